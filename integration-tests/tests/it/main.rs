@@ -15,7 +15,7 @@ mod cluster_late_news;
 mod cluster_ledger;
 mod cluster_network;
 mod cluster_tenants;
-mod cluster_treetops;
+mod cluster_top_k;
 mod compare;
 mod connections;
 mod damage;

@@ -122,8 +122,8 @@ impl QueryClient {
         })
     }
 
-    /// Resolves `wanted_type` to the stored types of one kind of measurement. The default is CPU time, or the only kind that exists. The list
-    /// is empty if the selection has no profiles.
+    /// Resolves `wanted_type` to the stored types of one kind of measurement. The default is CPU time, or the only kind that exists. The
+    /// list is empty if the selection has no profiles.
     #[boxed]
     pub async fn stored_types(&self) -> anyhow::Result<Vec<String>> {
         let name = self.wanted_type.as_deref().unwrap_or_default();

@@ -6,7 +6,7 @@ mod heatmap;
 mod function_series;
 mod function_index;
 mod coverage;
-mod treetop;
+mod local_top_k;
 mod query;
 
 use flamelake_model::{Labels, ProfileType, StatusError};

@@ -6,8 +6,7 @@ use std::collections::BTreeSet;
 use flamelake_api::flamelake::{ingester, query};
 use flamelake_api::roles::{IngesterQuery, Watermark};
 use flamelake_api::{AnswerAssembler, answer_chunks};
-use flamelake_model::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
-use flamelake_model::forest::{Demand, Treetop, TreetopNode};
+use flamelake_model::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
 use flamelake_model::function_index::{FunctionIndex, FunctionIndexQuery, FunctionOccurrence};
 use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, FunctionTotals,
@@ -20,6 +19,7 @@ use flamelake_model::query::{
     QueryStats, SampleFilter, Selection, TimeSeriesQuery, TimeSpan,
 };
 use flamelake_model::selector::Selector;
+use flamelake_model::top_k::{Demand, LocalTopK, LocalTopKNode};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -54,9 +54,10 @@ fn sample_labels() -> SampleLabels {
 }
 
 fn coverage() -> Coverage {
-    let burst = Burst { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
+    let summary = PushSummary { first_ms: -5, last_ms: 7, end_ms: 9, pushes: 3, timed_pushes: 2, duration_ns: 11 };
     let groups = vec![GroupSums { group: vec![None, Some("a".to_owned())], sums: vec![(0, -8)] }];
-    let processes = vec![ProcessCoverage { labels: Labels::from_pairs([("pod", "a")]), bursts: vec![burst], groups }];
+    let processes =
+        vec![ProcessCoverage { labels: Labels::from_pairs([("pod", "a")]), summaries: vec![summary], groups }];
     Coverage { cell_ms: 15, new_sample_labels: sample_labels(), has_states: true, processes }
 }
 
@@ -70,10 +71,10 @@ fn functions(functions: FunctionMatch) -> PartialQuery {
     })
 }
 
-fn treetop() -> Treetop {
-    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
+fn local_top_k() -> LocalTopK {
+    let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
     let nodes = vec![node(0, 0, 0, 30), node(0, 1, 60, 0), node(1, 0, 90, 120), node(0, 0, 30, 0)];
-    Treetop::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
+    LocalTopK::new(vec!["a".to_owned(), "b".to_owned()], nodes, 30).unwrap()
 }
 
 fn queries() -> Vec<PartialQuery> {
@@ -82,17 +83,17 @@ fn queries() -> Vec<PartialQuery> {
         PartialQuery::LabelValues { selection: selection(), name: "pod".to_owned() },
         PartialQuery::Series { selection: selection(), label_names: vec!["a".to_owned()] },
         PartialQuery::Tree { selection: selection(), filter: filter() },
-        PartialQuery::Forest { selection: selection(), filter: filter(), demand: Demand::first(5) },
-        PartialQuery::Forest {
+        PartialQuery::TreeSet { selection: selection(), filter: filter(), demand: Demand::first(5) },
+        PartialQuery::TreeSet {
             selection: selection(),
             filter: filter(),
-            demand: Demand { heaviest: 3, floor: 9, listed: Some(treetop().into()) },
+            demand: Demand { heaviest: 3, floor: 9, listed: Some(local_top_k().into()) },
         },
         PartialQuery::Pprof {
             selection: selection(),
             filter: SampleFilter::default(),
             go_pgo: Some(GoPgo { keep_locations: 5, aggregate_callees: true }),
-            shown: Some(treetop().into()),
+            shown: Some(local_top_k().into()),
         },
         PartialQuery::Pprof { selection: selection(), filter: filter(), go_pgo: None, shown: None },
         PartialQuery::TimeSeries(TimeSeriesQuery {
@@ -168,7 +169,7 @@ fn results() -> Vec<PartialResult> {
         PartialResult::Tree(tree),
         PartialResult::Pprof((0..3_000_000u32).map(|at| at as u8).collect()),
         PartialResult::Pprof(Vec::new()),
-        PartialResult::Treetop(treetop()),
+        PartialResult::LocalTopK(local_top_k()),
         PartialResult::TimeSeries(vec![series]),
         PartialResult::FunctionSeries(function_series()),
         PartialResult::Functions(function_index()),
@@ -257,7 +258,7 @@ fn columns_of_dots_must_fit_each_other() {
 fn answer(result: PartialResult) -> PartialAnswer {
     PartialAnswer {
         result,
-        stats: QueryStats { samples: 1, profiles: 2, set_aside: vec!["X: cut".to_owned()], ring_epoch: 7 },
+        stats: QueryStats { samples: 1, profiles: 2, excluded: vec!["X: cut".to_owned()], ring_epoch: 7 },
     }
 }
 

@@ -27,7 +27,7 @@ const EXISTENCE_PAUSE: u32 = 4;
 
 /// The facts of a catalog state that decide when work is due. The state itself stays in the catalog's bounded cache.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Outline {
+pub(crate) struct CatalogFacts {
     pub(crate) version: u64,
     pub(crate) is_format_2: bool,
     /// Differs between states with different live blocks, because their ids are random.
@@ -44,7 +44,7 @@ pub(crate) struct Outline {
     has_marks: bool,
 }
 
-impl Outline {
+impl CatalogFacts {
     pub(crate) fn of(catalog: &CatalogStore, state: &CatalogState) -> Self {
         let mut levels = [0; 3];
         for meta in state.blocks.values() {
@@ -87,7 +87,7 @@ impl Pace {
 #[derive(Clone, Copy, Debug, Default)]
 struct Entry {
     /// `None` until the catalog has been read.
-    outline: Option<Outline>,
+    facts: Option<CatalogFacts>,
     poll: Pace,
     /// The version that had nothing to merge, and the Unix time in nanoseconds at which a window of it becomes complete.
     merged: Option<(u64, i64)>,
@@ -106,7 +106,7 @@ struct Entry {
 
 impl Entry {
     fn cleanup_pause_max(&self) -> u32 {
-        if self.outline.is_some_and(|outline| outline.is_empty()) { EMPTY_CLEANUP_PAUSE_MAX } else { CLEANUP_PAUSE_MAX }
+        if self.facts.is_some_and(|facts| facts.is_empty()) { EMPTY_CLEANUP_PAUSE_MAX } else { CLEANUP_PAUSE_MAX }
     }
 }
 
@@ -142,15 +142,15 @@ impl Agenda {
         self.entries.lock().extract_if(.., |tenant, _| !is_kept(tenant)).map(|(tenant, _)| tenant).collect()
     }
 
-    pub(crate) fn outline(&self, tenant: &TenantId) -> Option<Outline> {
-        self.get(tenant).outline
+    pub(crate) fn facts(&self, tenant: &TenantId) -> Option<CatalogFacts> {
+        self.get(tenant).facts
     }
 
     /// The number of live blocks of all tenants, by level.
     pub(crate) fn levels(&self) -> [i64; 3] {
         let entries = self.entries.lock();
-        let outlines = entries.values().filter_map(|entry| entry.outline);
-        outlines.fold([0; 3], |sum, outline| std::array::from_fn(|level| sum[level] + outline.levels[level]))
+        let factss = entries.values().filter_map(|entry| entry.facts);
+        factss.fold([0; 3], |sum, facts| std::array::from_fn(|level| sum[level] + facts.levels[level]))
     }
 
     pub(crate) fn is_poll_due(&self, tenant: &TenantId, now: Duration) -> bool {
@@ -158,10 +158,10 @@ impl Agenda {
     }
 
     /// Records the newest known state. After a change, the next poll comes soon, which shows whether the tenant is busy.
-    pub(crate) fn polled(&self, tenant: &TenantId, outline: Outline, now: Duration) {
+    pub(crate) fn polled(&self, tenant: &TenantId, facts: CatalogFacts, now: Duration) {
         self.change(tenant, |entry| {
-            let has_changed = entry.outline.replace(outline).is_some_and(|known| known.version != outline.version);
-            let steps_max = if outline.is_empty() { EMPTY_POLL_PAUSE_MAX } else { POLL_PAUSE_MAX };
+            let has_changed = entry.facts.replace(facts).is_some_and(|known| known.version != facts.version);
+            let steps_max = if facts.is_empty() { EMPTY_POLL_PAUSE_MAX } else { POLL_PAUSE_MAX };
             entry.poll = if has_changed { Pace { done_at: now, steps: 1 } } else { entry.poll.slower(now, steps_max) };
         });
     }
@@ -210,12 +210,12 @@ impl Agenda {
     }
 
     pub(crate) fn is_sweep_due(&self, tenant: &TenantId, now: Duration, now_ms: i64) -> bool {
-        let Entry { outline: Some(outline), sweep, swept_version, has_pending_deletes, .. } = self.get(tenant) else {
+        let Entry { facts: Some(facts), sweep, swept_version, has_pending_deletes, .. } = self.get(tenant) else {
             return true;
         };
-        let steps = if outline.version == swept_version { sweep.steps } else { sweep.steps.min(PAUSE_FIRST) };
+        let steps = if facts.version == swept_version { sweep.steps } else { sweep.steps.min(PAUSE_FIRST) };
         has_pending_deletes
-            || outline.destruction_ms.is_some_and(|at_ms| at_ms <= now_ms)
+            || facts.destruction_ms.is_some_and(|at_ms| at_ms <= now_ms)
             || Pace { steps, ..sweep }.is_due(now, self.cleanup_step)
     }
 
@@ -237,7 +237,7 @@ impl Agenda {
     /// Whether to check that the catalog still exists. An empty catalog has nothing to lose.
     pub(crate) fn is_existence_check_due(&self, tenant: &TenantId, now: Duration) -> bool {
         let entry = self.get(tenant);
-        entry.outline.is_some_and(|outline| !outline.is_empty()) && entry.existence.is_due(now, self.cleanup_step)
+        entry.facts.is_some_and(|facts| !facts.is_empty()) && entry.existence.is_due(now, self.cleanup_step)
     }
 
     pub(crate) fn existence_checked(&self, tenant: &TenantId, now: Duration) {
@@ -247,7 +247,7 @@ impl Agenda {
     pub(crate) fn is_delete_check_due(&self, tenant: &TenantId, now: Duration) -> bool {
         let entry = self.get(tenant);
         entry.has_pending_deletes
-            || entry.outline.is_some_and(|outline| outline.has_deleted)
+            || entry.facts.is_some_and(|facts| facts.has_deleted)
             || entry.deletes.is_due(now, self.cleanup_step)
     }
 

@@ -115,7 +115,7 @@ impl Compactor {
             };
             self.agenda.merged(tenant, state.version, until_ns);
         }
-        if self.agenda.outline(tenant).is_none_or(|known| known.version != state.version) {
+        if self.agenda.facts(tenant).is_none_or(|known| known.version != state.version) {
             self.note(tenant, state);
         }
     }
@@ -253,25 +253,21 @@ impl Compactor {
         if !self.deps.ownership.owns(tenant) {
             return self.take_turn(tenant, self.config.compaction_interval).await;
         }
-        let mut outline = self.outline(tenant).await?;
+        let mut facts = self.facts(tenant).await?;
         let has_room = self.deps.bucket.free_space() == FreeSpace::Enough;
-        if !outline.is_format_2
-            && outline.version > 0
-            && has_room
-            && self.deps.catalog.allowed_format() >= FORMAT_SHARDS
-        {
-            outline = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
-            info!(%tenant, version = outline.version, "the catalog has format 2 now, which earlier releases cannot read");
+        if !facts.is_format_2 && facts.version > 0 && has_room && self.deps.catalog.allowed_format() >= FORMAT_SHARDS {
+            facts = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
+            info!(%tenant, version = facts.version, "the catalog has format 2 now, which earlier releases cannot read");
         }
         let is_due = self.shared.contains(tenant)
-            || self.agenda.is_merge_due(tenant, outline.version, self.deps.clock.unix_nanos());
+            || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
         let turn =
             if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
-        let outline = self.agenda.outline(tenant).unwrap_or(outline);
-        self.publish_live_blocks(tenant, &outline).await;
-        let blocks = outline.levels.iter().sum::<i64>() as usize;
-        let commits = self.agenda.commits_since_checkpoint(tenant, outline.version);
-        if outline.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {
+        let facts = self.agenda.facts(tenant).unwrap_or(facts);
+        self.publish_live_blocks(tenant, &facts).await;
+        let blocks = facts.levels.iter().sum::<i64>() as usize;
+        let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
+        if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {
             self.agenda.checkpointed(tenant, self.deps.catalog.checkpoint(tenant).await?);
         }
         turn
@@ -283,6 +279,6 @@ impl Compactor {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }
         let excluded: usize = self.excluded.lock().values().map(BTreeSet::len).sum();
-        self.metrics.blocks_aside.set(i64::try_from(excluded).unwrap_or(i64::MAX));
+        self.metrics.blocks_excluded.set(i64::try_from(excluded).unwrap_or(i64::MAX));
     }
 }

@@ -1,4 +1,5 @@
-//! Deletes by selector. An accepted delete is durable, and it is done when no stored copy of its rows is left (docs/design/deletes.md#format-version-1).
+//! Deletes by selector. An accepted delete is durable, and it is done when no stored copy of its rows is left
+//! (docs/design/deletes.md#format-version-1).
 //!
 //! The objects in a delete's folder alone determine its progress. Each step is a put-if-absent or a catalog commit, so any process can
 //! perform it at any time, even twice.

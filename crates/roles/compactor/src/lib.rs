@@ -30,4 +30,4 @@ pub use error::{DeleteError, MergeError};
 pub use ownership::{Ownership, OwnsAll, Seat};
 pub use plan::{Job, PlanLimits, Task, plan, plan_shards};
 pub use service::{Compactor, CompactorDeps};
-pub use status::{CompactorRpc, CompactorStatus, SetAside, compactor_service, status_routes};
+pub use status::{CompactorRpc, CompactorStatus, ExcludedBlock, compactor_service, status_routes};

@@ -9,7 +9,7 @@ use serde::Serialize;
 use tracing::warn;
 
 use crate::Compactor;
-use crate::agenda::Outline;
+use crate::agenda::CatalogFacts;
 
 /// One line of the list.
 #[derive(Serialize)]
@@ -26,14 +26,13 @@ struct Line {
 
 impl Compactor {
     /// Writes the list unless this process has already written one with the same blocks. After a failure, the next round tries again.
-    pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, outline: &Outline) {
+    pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, facts: &CatalogFacts) {
         // An earlier release would not keep the list up to date after a rollback.
-        if !outline.is_format_2 || !self.deps.ownership.owns(tenant) || self.agenda.is_published(tenant, outline.digest)
-        {
+        if !facts.is_format_2 || !self.deps.ownership.owns(tenant) || self.agenda.is_published(tenant, facts.digest) {
             return;
         }
         // A full disk has its own alert.
-        if let Err(error) = self.write_list(tenant, outline.version).await
+        if let Err(error) = self.write_list(tenant, facts.version).await
             && error.code() != ErrorCode::ResourceExhausted
         {
             warn!(%tenant, error = &error as &dyn std::error::Error, "the list of live blocks for SQL engines is written later");
@@ -43,7 +42,7 @@ impl Compactor {
     async fn write_list(&self, tenant: &TenantId, version: u64) -> Result<(), CatalogError> {
         let state = self.state_from(tenant, version).await?;
         self.deps.bucket.put(&format!("tenants/{tenant}/live/blocks.json"), encode(&state).into()).await?;
-        self.agenda.set_published(tenant, Some(Outline::of(&self.deps.catalog, &state).digest));
+        self.agenda.set_published(tenant, Some(CatalogFacts::of(&self.deps.catalog, &state).digest));
         Ok(())
     }
 }

@@ -28,7 +28,7 @@ flamelake_runtime::metrics! {
             "Bytes of merged blocks (in) and of their results (out).", &["direction"];
         blocks: IntGaugeVec = "flamelake_compactor_blocks",
             "Live blocks of the tenants of this compactor, by level (2 includes all higher ones).", &["level"];
-        blocks_aside: IntGauge = "flamelake_compactor_blocks_aside", "Live blocks that cannot be merged. The server logs name them.";
+        blocks_excluded: IntGauge = "flamelake_compactor_blocks_aside", "Live blocks that cannot be merged. The server logs name them.";
         last_round: IntGaugeVec = "flamelake_compactor_last_round_timestamp_seconds",
             "When a round over all tenants (merge, cleanup) last ended without a failure, in Unix seconds.", &["work"];
         deletes_total: IntCounterVec = "flamelake_compactor_deletes_total", "Deletes accepted and completed by this process.", &["event"];

@@ -100,14 +100,14 @@ impl From<&CompactorConfig> for PlanLimits {
 }
 
 /// Returns jobs that share no block: level 1 before level 2, and the oldest window first. The result is empty if nothing is left to merge.
-/// Blocks in `set_aside` are ignored.
+/// Blocks in `excluded` are ignored.
 pub fn plan<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
-    set_aside: &BTreeSet<Ulid>,
+    excluded: &BTreeSet<Ulid>,
     limits: &PlanLimits,
     now_ns: i64,
 ) -> Vec<Job> {
-    let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(|block| !set_aside.contains(&block.ulid)).collect();
+    let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(|block| !excluded.contains(&block.ulid)).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
     let mut jobs = Vec::new();
     let mut taken = BTreeSet::new();

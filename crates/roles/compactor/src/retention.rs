@@ -15,7 +15,7 @@ use flamelake_object_storage::FreeSpace;
 use tracing::{info, warn};
 
 use crate::Compactor;
-use crate::agenda::Outline;
+use crate::agenda::CatalogFacts;
 
 /// Operators are alerted if more than `1 / SUDDEN_SHARE` of a tenant's bytes expires at once.
 const SUDDEN_SHARE: u64 = 10;
@@ -31,9 +31,9 @@ pub(crate) struct Expiry {
 
 impl Compactor {
     /// Whether any block is past the current retention. This needs no request, so every round notices a changed retention.
-    pub(crate) fn has_expired_block(&self, tenant: &TenantId, outline: &Outline) -> bool {
+    pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogFacts) -> bool {
         let retention = self.deps.limits.for_tenant(tenant).retention_period;
-        outline.oldest_ns.is_some_and(|time_ns| overdue(time_ns, retention, self.deps.clock.unix_nanos()).is_some())
+        facts.oldest_ns.is_some_and(|time_ns| overdue(time_ns, retention, self.deps.clock.unix_nanos()).is_some())
     }
 
     pub(crate) async fn apply_retention(

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::active_merges::ActiveMerges;
-use crate::agenda::{Agenda, Outline};
+use crate::agenda::{Agenda, CatalogFacts};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
@@ -191,26 +191,26 @@ impl Compactor {
             self.deps.catalog.stop_observing(tenant);
             return Ok(());
         }
-        let outline = self.outline(tenant).await?;
+        let facts = self.facts(tenant).await?;
         self.metrics.cleanups_total.inc();
-        if !self.agenda.is_retained(tenant) || self.has_expired_block(tenant, &outline) {
+        if !self.agenda.is_retained(tenant) || self.has_expired_block(tenant, &facts) {
             self.agenda.set_retained(tenant, false);
             // An older state is good enough: whether a block has expired depends on that block alone, and its removal is a commit.
-            let state = self.state_from(tenant, outline.version).await?;
+            let state = self.state_from(tenant, facts.version).await?;
             let expiry = self.apply_retention(tenant, &state).await?;
             self.agenda.set_retained(tenant, !self.deps.catalog.is_observing(tenant, GraceCondition::Expired));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes;
             findings.sudden_expiries += i64::from(expiry.is_sudden);
         }
-        if self.needs_sweep(tenant, &outline).await? {
-            let kept = self.sweep(tenant, &outline).await?;
+        if self.needs_sweep(tenant, &facts).await? {
+            let kept = self.sweep(tenant, &facts).await?;
             findings.lock().blocks_kept += kept;
         }
         Ok(())
     }
 
-    async fn needs_sweep(&self, tenant: &TenantId, outline: &Outline) -> Result<bool, CatalogError> {
+    async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogFacts) -> Result<bool, CatalogError> {
         let now = self.deps.clock.monotonic();
         if self.agenda.is_sweep_due(tenant, now, self.now_ms())
             || self.deps.catalog.is_observing(tenant, GraceCondition::Unlisted)
@@ -221,7 +221,7 @@ impl Compactor {
         if !self.agenda.is_existence_check_due(tenant, now) {
             return Ok(false);
         }
-        if !self.deps.catalog.has_version(tenant, outline.version).await? {
+        if !self.deps.catalog.has_version(tenant, facts.version).await? {
             self.agenda.require_sweep(tenant);
             return Ok(true);
         }
@@ -230,7 +230,7 @@ impl Compactor {
     }
 
     /// Sweeps a tenant, and returns the number of blocks that are kept for an operator.
-    async fn sweep(&self, tenant: &TenantId, before: &Outline) -> Result<usize, CatalogError> {
+    async fn sweep(&self, tenant: &TenantId, before: &CatalogFacts) -> Result<usize, CatalogError> {
         // The list must stop naming a block before its files are destroyed, and a former owner may have put an old list.
         if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
             self.agenda.set_published(tenant, None);

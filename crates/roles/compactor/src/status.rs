@@ -18,7 +18,7 @@ use crate::active_merges::MergeStatus;
 
 /// A block that is excluded from merging. The server logs give the reason.
 #[derive(Clone, Debug, Serialize)]
-pub struct SetAside {
+pub struct ExcludedBlock {
     /// The tenant that owns the block.
     pub tenant: String,
     /// The id of the block.
@@ -36,7 +36,7 @@ pub struct CompactorStatus {
     /// The same for the last round of retention and sweeping.
     pub last_cleanup_round_ms: i64,
     /// The blocks that are excluded from merging.
-    pub set_aside: Vec<SetAside>,
+    pub set_aside: Vec<ExcludedBlock>,
 }
 
 impl Compactor {
@@ -45,7 +45,7 @@ impl Compactor {
         let round = |work: &str| self.metrics.last_round.with_label_values(&[work]).get().saturating_mul(1000);
         let excluded = self.excluded.lock();
         let of_tenant = |(tenant, blocks): (&TenantId, &std::collections::BTreeSet<Ulid>)| {
-            let block = |block: &Ulid| SetAside { tenant: tenant.to_string(), block: block.to_string() };
+            let block = |block: &Ulid| ExcludedBlock { tenant: tenant.to_string(), block: block.to_string() };
             blocks.iter().map(block).collect::<Vec<_>>()
         };
         CompactorStatus {
@@ -75,7 +75,7 @@ impl CompactorService for CompactorRpc {
             let MergeStatus { tenant, level, blocks, since_ms } = merge;
             v1::Merge { tenant, level, blocks, since_ms }
         };
-        let excluded = |SetAside { tenant, block }: SetAside| v1::SetAside { tenant, block };
+        let excluded = |ExcludedBlock { tenant, block }: ExcludedBlock| v1::SetAside { tenant, block };
         Ok(Response::new(v1::StatusResponse {
             merges: merges.into_iter().map(merge).collect(),
             last_merge_round_ms,

@@ -6,7 +6,7 @@ use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::TenantId;
 
 use crate::Compactor;
-use crate::agenda::Outline;
+use crate::agenda::CatalogFacts;
 
 impl Compactor {
     /// Lists the owned tenants, sorted, and forgets all others. Their grace periods stop counting in this process.
@@ -21,10 +21,10 @@ impl Compactor {
         Ok(owned)
     }
 
-    /// Returns the outline of the newest known state. It sends requests only if a poll is due.
-    pub(crate) async fn outline(&self, tenant: &TenantId) -> Result<Outline, CatalogError> {
+    /// Returns the facts of the newest known state. It sends requests only if a poll is due.
+    pub(crate) async fn facts(&self, tenant: &TenantId) -> Result<CatalogFacts, CatalogError> {
         let catalog = &self.deps.catalog;
-        let Some(known) = self.agenda.outline(tenant) else {
+        let Some(known) = self.agenda.facts(tenant) else {
             return Ok(self.note(tenant, &*catalog.load(tenant).await?));
         };
         // Other roles of this process share the cache, so their commits are noticed for free.
@@ -53,9 +53,9 @@ impl Compactor {
     }
 
     /// Records a state that has just been read.
-    pub(crate) fn note(&self, tenant: &TenantId, state: &CatalogState) -> Outline {
-        let outline = Outline::of(&self.deps.catalog, state);
-        self.agenda.polled(tenant, outline, self.deps.clock.monotonic());
-        outline
+    pub(crate) fn note(&self, tenant: &TenantId, state: &CatalogState) -> CatalogFacts {
+        let facts = CatalogFacts::of(&self.deps.catalog, state);
+        self.agenda.polled(tenant, facts, self.deps.clock.monotonic());
+        facts
     }
 }

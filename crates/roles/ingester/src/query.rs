@@ -26,7 +26,7 @@ pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery)
         SourceError::Status(status) => status,
         damaged @ SourceError::Damaged { .. } => StatusError::internal(damaged.to_string()),
     })?;
-    answer.stats.set_aside.extend(shared.damaged_logs());
+    answer.stats.excluded.extend(shared.damaged_logs());
     Ok(answer)
 }
 

@@ -1,6 +1,6 @@
 //! Reads what a comparison needs. The rules that judge it are in `flamelake_analysis::compare`. Each side is read in four stages:
 //!
-//! 1. A survey gives its rate or average, its processes, and the weight of each profile.
+//! 1. A coverage query gives its rate or average, its processes, and the weight of each profile.
 //! 2. The sums of all functions show which are worth testing.
 //! 3. Those functions are read over time, for all processes together.
 //! 4. They are read for each of a sample of processes, over the whole time.
@@ -21,7 +21,7 @@ use crate::Querier;
 use crate::budget::{hold_until_sent, in_budget};
 use crate::check::FunctionSeriesInput;
 use crate::merge::off_reactor;
-use crate::service::{Answer, Caller, merge_set_aside};
+use crate::service::{Answer, Caller, merge_excluded};
 
 /// Only this number of the costliest functions is tested.
 const FUNCTIONS_MAX: usize = 1_000;
@@ -50,8 +50,8 @@ impl Querier {
         inputs: [&[FunctionSeriesInput]; 2],
         options: CompareOptions,
     ) -> Result<(Answer<Comparison>, Option<ReleaseQuestion>), StatusError> {
-        let mut before = Box::pin(SideReader::survey(self, caller, inputs[0])).await?;
-        let mut after = Box::pin(SideReader::survey(self, caller, inputs[1])).await?;
+        let mut before = Box::pin(SideReader::read_coverage(self, caller, inputs[0])).await?;
+        let mut after = Box::pin(SideReader::read_coverage(self, caller, inputs[1])).await?;
         let unit = common_unit(&before, &after)?;
         let (mut baseline, mut candidate) = (before.read_sums().await?, after.read_sums().await?);
         (baseline.name, candidate.name) =
@@ -71,7 +71,7 @@ impl Querier {
             || differences(&after.selector, &before.selector).next().is_some();
         let subject = Subject { unit, has_two_selections };
         let mut found = off_reactor(move || compare(sides.each_ref(), &subject, &options)).await?;
-        let set_aside = merge_set_aside(std::mem::take(&mut before.set_aside), std::mem::take(&mut after.set_aside));
+        let excluded = merge_excluded(std::mem::take(&mut before.excluded), std::mem::take(&mut after.excluded));
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
         hold_until_sent(Charge::of(rows * ROW_BYTES).await);
@@ -85,7 +85,7 @@ impl Querier {
             }
             _ => None,
         };
-        Ok((Answer { value: found, set_aside }, question))
+        Ok((Answer { value: found, excluded }, question))
     }
 }
 

@@ -86,7 +86,7 @@ impl FanOut {
         Bounds::of_memory(flamelake_runtime::memory::limit()).check_whole(&answer.result)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
-        if !answer.stats.set_aside.is_empty() {
+        if !answer.stats.excluded.is_empty() {
             self.metrics.partial_answers.inc();
         }
         Ok(answer)
@@ -194,7 +194,7 @@ impl FanOut {
     ) -> Result<PartialAnswer, StatusError> {
         let plan = plan.await?;
         let query = plan.ingesters.query.clone();
-        let recent = ingesters.query(&plan.ingesters, &plan.holders).instrument(span!("ask ingesters"));
+        let recent = ingesters.query(&plan.ingesters, &plan.marked).instrument(span!("ask ingesters"));
         let Some(gateways) = plan.gateways else {
             return merge(&query, [recent.await?].into_iter().chain(plan.known).collect()).await;
         };
@@ -209,7 +209,7 @@ impl FanOut {
 /// Reports the rows that the catalog records as lost, in the same way as damaged blocks.
 fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
     let note = |LogRange { log, from, to, .. }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
-    answer.stats.set_aside.extend(state.lost.iter().map(note));
+    answer.stats.excluded.extend(state.lost.iter().map(note));
     answer
 }
 

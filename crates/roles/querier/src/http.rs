@@ -33,7 +33,7 @@ use crate::error::QuerierError;
 use crate::merge::off_reactor;
 use crate::release_judge::ReleaseJudge;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
-use crate::service::{Answer, Caller, merge_set_aside};
+use crate::service::{Answer, Caller, merge_excluded};
 use crate::{Querier, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
@@ -191,13 +191,13 @@ async fn render(
         )
     };
     let (graph, points, ungrouped) = Box::pin(querier.run(&caller, "render", all)).await?;
-    let set_aside = merge_set_aside(merge_set_aside(graph.set_aside, points.set_aside), ungrouped.set_aside);
+    let excluded = merge_excluded(merge_excluded(graph.excluded, points.excluded), ungrouped.excluded);
     let (graph, points, ungrouped) = (graph.value, points.value, ungrouped.value);
     let document = move || {
         let groups = series.group_by.first().map(|label| axis.groups(label, &points)).transpose()?;
         Ok(Document::single(graph, &query.profile_type, axis.timeline(ungrouped.as_ref().unwrap_or(&points))?, groups))
     };
-    json(Answer { value: document, set_aside }).await
+    json(Answer { value: document, excluded }).await
 }
 
 async fn render_diff(
@@ -262,13 +262,13 @@ where
     T: Serialize,
     F: FnOnce() -> Result<T, StatusError> + Send + 'static,
 {
-    let Answer { value: build, set_aside } = document;
+    let Answer { value: build, excluded } = document;
     let written = off_reactor(move || {
         let document = build()?;
         serde_json::to_vec(&document).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
     });
     let value = written.await??;
-    Ok(answer(Answer { value, set_aside }, |bytes| {
+    Ok(answer(Answer { value, excluded }, |bytes| {
         ([(header::CONTENT_TYPE, "application/json")], bytes).into_response()
     }))
 }
@@ -276,7 +276,7 @@ where
 /// Builds a response, and adds a header that lists the excluded data if the answer is partial.
 fn answer<T>(answer: Answer<T>, respond: impl FnOnce(T) -> Response) -> Response {
     let mut response = respond(answer.value);
-    if let Some(value) = partial_header(&answer.set_aside) {
+    if let Some(value) = partial_header(&answer.excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);
     }
     response

@@ -7,7 +7,7 @@ use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QuerySt
 use flamelake_model::{ErrorCode, StatusError};
 
 use crate::failover::{FailoverDeadline, query_with_retry};
-use crate::holders::{Holders, request_for};
+use crate::marked::{MarkedIngesters, request_for};
 use crate::merge::{gather, merge};
 
 /// A snapshot of the ingesters.
@@ -23,12 +23,17 @@ pub(crate) struct AllIngesters {
 }
 
 impl AllIngesters {
-    pub(crate) async fn query(&self, request: &IngesterQuery, holders: &Holders) -> Result<PartialAnswer, StatusError> {
+    pub(crate) async fn query(
+        &self,
+        request: &IngesterQuery,
+        marked: &MarkedIngesters,
+    ) -> Result<PartialAnswer, StatusError> {
         if self.members.is_empty() {
             return Err(StatusError::unavailable("no ingester is known: the answer would be incomplete"));
         }
-        let is_holder = holders.among(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
-        let asked: Vec<_> = self.members.iter().filter(|member| is_holder(&member.name)).collect();
+        let may_have_rows =
+            marked.among(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
+        let asked: Vec<_> = self.members.iter().filter(|member| may_have_rows(&member.name)).collect();
         if asked.is_empty() {
             return Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() });
         }
@@ -54,7 +59,7 @@ impl AllIngesters {
 
 /// Builds an empty partial answer that reports what is missing.
 pub(crate) fn excluded_part(query: &PartialQuery, note: String) -> PartialAnswer {
-    let stats = QueryStats { set_aside: vec![note], ..QueryStats::default() };
+    let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
     PartialAnswer { result: PartialResult::empty(query), stats }
 }
 

@@ -7,13 +7,13 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
-use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, NamedServices, Roster, Ulid};
+use flamelake_catalog::{BlockMeta, CatalogState, CatalogStore, NamedServices, PartitionList, Ulid};
 use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::{StatusError, TenantId, TimestampNs, label_name};
 
-use crate::holders::Holders;
+use crate::marked::MarkedIngesters;
 
 /// The querier's view of the catalog. It is a trait so that tests can control the versions.
 #[async_trait]
@@ -31,7 +31,7 @@ pub(crate) trait Catalog: Send + Sync {
 
     /// Returns the partitions of a block whose entry has only a summary, or `None` if they cannot be read. A store-gateway then finds
     /// out what is wrong with the block.
-    async fn roster(&self, _tenant: &TenantId, _block: Ulid) -> Option<Roster> {
+    async fn partition_list(&self, _tenant: &TenantId, _block: Ulid) -> Option<PartitionList> {
         None
     }
 }
@@ -50,8 +50,8 @@ impl Catalog for CatalogStore {
         self.cached(tenant)
     }
 
-    async fn roster(&self, tenant: &TenantId, block: Ulid) -> Option<Roster> {
-        Self::roster(self, tenant, block).await.ok().flatten()
+    async fn partition_list(&self, tenant: &TenantId, block: Ulid) -> Option<PartitionList> {
+        Self::partition_list(self, tenant, block).await.ok().flatten()
     }
 }
 
@@ -59,7 +59,7 @@ impl Catalog for CatalogStore {
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
     pub(crate) ingesters: IngesterQuery,
-    pub(crate) holders: Holders,
+    pub(crate) marked: MarkedIngesters,
     /// `None` when no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
     /// The answer for the blocks that need no store-gateway.
@@ -108,7 +108,7 @@ impl Plan {
             set_missing_aside,
         });
         let rows = filter.estimate_rows(state);
-        Self { ingesters, holders: Holders::of(state), gateways, known, rows, summarised }
+        Self { ingesters, marked: MarkedIngesters::of(state), gateways, known, rows, summarised }
     }
 
     /// Refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
@@ -155,7 +155,7 @@ impl Work {
 fn reads_samples(query: &PartialQuery) -> bool {
     let by_kind = match query {
         PartialQuery::Tree { .. }
-        | PartialQuery::Forest { .. }
+        | PartialQuery::TreeSet { .. }
         | PartialQuery::Pprof { .. }
         | PartialQuery::FunctionSeries(_) => true,
         PartialQuery::TimeSeries(series) => !series.filter.call_site.is_empty(),

@@ -10,8 +10,8 @@ use flamelake_model::query::{PartialQuery, PartialResult, Selection};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::Querier;
+use crate::coverage::CoverageInput;
 use crate::service::{Answer, Caller, ResultPayload};
-use crate::survey::SurveyInput;
 
 /// A background query checks this often whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
@@ -45,7 +45,7 @@ impl ProfileReads for Querier {
     ) -> Result<(Coverage, SampleLabels), StatusError> {
         let caller = Caller { tenants: vec![tenant.clone()], utf8_label_names: true };
         let input =
-            SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+            CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
         let mut sample_labels = SampleLabels::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
@@ -67,8 +67,8 @@ impl Querier {
             }
             self.sleep(YIELD_PAUSE).await;
         }
-        let Answer { value, set_aside } = self.run(caller, "Findings", call).await?;
-        match set_aside.first() {
+        let Answer { value, excluded } = self.run(caller, "Findings", call).await?;
+        match excluded.first() {
             None => Ok(value),
             Some(what) => Err(StatusError::new(ErrorCode::DataLoss, format!("some data could not be read: {what}"))),
         }

@@ -1,6 +1,6 @@
 //! Builds the report of `/api/v1/readings`. This module fetches the data; the rules that turn it into numbers are in `flamelake_analysis`.
 //!
-//! A survey of the profile rows gives the total, the groups and the weight of each profile. Every table is then read once for each class
+//! A coverage query gives the total, the groups and the weight of each profile. Every table is then read once for each weight group
 //! of profiles that weigh alike.
 
 mod types;
@@ -25,10 +25,10 @@ use self::types::Resolved;
 use crate::Querier;
 use crate::budget::{hold_until_sent, in_budget};
 use crate::check::{FunctionSeriesInput, FunctionsInput};
+use crate::coverage::{CoverageInput, WeightedReadings};
 use crate::functions::{check_points, check_values};
 use crate::merge::off_reactor;
-use crate::service::{Answer, Caller, merge_set_aside};
-use crate::survey::{Survey, SurveyInput};
+use crate::service::{Answer, Caller, merge_excluded};
 
 /// A valid type ID that replaces the real ones while the rest of a request is validated.
 pub(crate) const ANY_TYPE: &str = "::::";
@@ -54,7 +54,7 @@ pub(crate) enum Part {
 pub(crate) struct ReadingsInput {
     /// The selection, groups, step and filters. Its profile type can also be a name for people, or empty.
     pub(crate) query: FunctionSeriesInput,
-    /// If false, the step of `query` is ignored, and the survey chooses one.
+    /// If false, the step of `query` is ignored, and the coverage query chooses one.
     pub(crate) is_step_given: bool,
     pub(crate) parts: Vec<Part>,
     pub(crate) by: FunctionValue,
@@ -113,17 +113,17 @@ impl Querier {
                 let checked = CheckedReadings { input, query, focus, max_nodes };
                 in_budget(|| Box::pin(self.report(caller, &checked))).await?
             }
-            None => Answer { value: too_old(input)?, set_aside: Vec::new() },
+            None => Answer { value: too_old(input)?, excluded: Vec::new() },
         };
-        answer.value.notes.splice(0..0, self.missing_data(caller, (untyped.start, untyped.end), &answer.set_aside));
+        answer.value.notes.splice(0..0, self.missing_data(caller, (untyped.start, untyped.end), &answer.excluded));
         Ok(answer)
     }
 
     /// Returns the notes about the part of a range that a limit has cut, and about data that could not be read.
-    pub(crate) fn missing_data(&self, caller: &Caller, (start, end): (i64, i64), set_aside: &[String]) -> Vec<Note> {
+    pub(crate) fn missing_data(&self, caller: &Caller, (start, end): (i64, i64), excluded: &[String]) -> Vec<Note> {
         let cut = self.range_cut(caller, start, end).map(|cut| Note::new("range_cut", cut.to_string()));
-        let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", some_of(set_aside));
-        cut.into_iter().chain((!set_aside.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
+        let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", some_of(excluded));
+        cut.into_iter().chain((!excluded.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
     }
 
     /// The prices of the caller's tenants. A query of several tenants has no costs if their prices differ.
@@ -141,19 +141,20 @@ impl Querier {
         let Resolved { selections, is_stored, notes } = resolved.value;
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
         let (profile_ids, group_by) = (query.filter.profile_ids.clone(), query.group_by.clone());
-        let survey = SurveyInput { selections, profile_ids, group_by, step_ms };
-        let Answer { value: Survey { readings, classes }, set_aside } = self.survey(caller, &survey).await?;
+        let weighted = CoverageInput { selections, profile_ids, group_by, step_ms };
+        let Answer { value: WeightedReadings { readings, weight_groups }, excluded } =
+            self.read_coverage(caller, &weighted).await?;
 
         let (ids, unit) = (types.iter().map(ToString::to_string).collect::<Vec<_>>(), types[0].sample_unit.clone());
         let mut filter = query.filter.clone();
         filter.leaf_skips = leaf_skips(&ids[0]);
         let steps = input.has_steps().then(|| readings.steps());
-        let mut reader = SampleReader::new(self, caller, survey.selections, classes, filter, steps);
+        let mut reader = SampleReader::new(self, caller, weighted.selections, weight_groups, filter, steps);
         let totals = Totals { samples: reader.filtered(&query.group_by, &unit).await?, readings };
 
         let range = (query.selection.range.start().0, query.selection.range.end().0);
         let mut report = Report::new(ids, unit, range, totals.total());
-        // A type whose profiles are all empty is in no list of types, so only the survey shows that it exists.
+        // A type whose profiles are all empty is in no list of types, so only the coverage query shows that it exists.
         if !is_stored && report.total.profiles == 0 {
             report.profile_types.clear();
         }
@@ -170,8 +171,8 @@ impl Querier {
             report.apply_prices(&prices);
         }
         hold_until_sent(Charge::of(response_bytes(&report)).await);
-        let set_aside = merge_set_aside(merge_set_aside(resolved.set_aside, set_aside), reader.into_set_aside());
-        Ok(Answer { value: report, set_aside })
+        let excluded = merge_excluded(merge_excluded(resolved.excluded, excluded), reader.into_excluded());
+        Ok(Answer { value: report, excluded })
     }
 }
 

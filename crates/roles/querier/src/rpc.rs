@@ -130,17 +130,17 @@ fn caller(context: &RequestContext) -> Caller {
 async fn reply<T>(call: impl Future<Output = Result<Answer<T>, StatusError>>) -> Result<Reply<T>, StatusError> {
     let (answer, mut headers) = range_cut::with_header(call).await;
     let answer = answer?;
-    if let Some(value) = partial_header(&answer.set_aside) {
+    if let Some(value) = partial_header(&answer.excluded) {
         headers.insert(PARTIAL_HEADER, value);
     }
     Ok(Reply { message: answer.value, headers })
 }
 
-pub(crate) fn partial_header(set_aside: &[String]) -> Option<HeaderValue> {
-    if set_aside.is_empty() {
+pub(crate) fn partial_header(excluded: &[String]) -> Option<HeaderValue> {
+    if excluded.is_empty() {
         return None;
     }
-    let text = set_aside.join("; ");
+    let text = excluded.join("; ");
     let plain = text.chars().map(|char| if char == ' ' || char.is_ascii_graphic() { char } else { '?' });
     HeaderValue::try_from(plain.take(PARTIAL_HEADER_BYTES_MAX).collect::<String>()).ok()
 }

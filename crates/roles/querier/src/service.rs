@@ -10,7 +10,7 @@
 //! `answers` has one method with these steps for each kind of query. `functions` and `compare` hold the queries that run the steps more
 //! than once. This file adds what all queries share: the queue, the timeout and the metrics.
 
-mod crowns;
+mod top_k;
 mod exports;
 mod answers;
 
@@ -212,7 +212,7 @@ impl Querier {
             check_selected_ids(&query)?;
         }
         let value = T::from_result(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))?;
-        Ok(Answer { value, set_aside: answer.stats.set_aside })
+        Ok(Answer { value, excluded: answer.stats.excluded })
     }
 
     /// Returns the combined limits of all tenants of a request.
@@ -253,7 +253,7 @@ impl Querier {
 }
 
 /// Merges two lists of excluded data into one sorted list without duplicates.
-pub(crate) fn merge_set_aside(left: Vec<String>, right: Vec<String>) -> Vec<String> {
+pub(crate) fn merge_excluded(left: Vec<String>, right: Vec<String>) -> Vec<String> {
     let mut all: Vec<String> = left.into_iter().chain(right).collect();
     all.sort();
     all.dedup();

@@ -29,7 +29,7 @@ enum BlockAnswer {
     /// Partial answers that add up to the block's answer.
     Answer(Parts),
     /// The block is damaged. The text gives its name and the reason.
-    SetAside(String),
+    Excluded(String),
 }
 
 pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
@@ -76,7 +76,7 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, S
         let (done, _reservation) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
         match done? {
             BlockAnswer::Answer(parts) => total = total.add(parts).await?,
-            BlockAnswer::SetAside(note) => total.set_aside(note),
+            BlockAnswer::Excluded(note) => total.exclude(note),
         }
     }
 }
@@ -93,7 +93,7 @@ async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, S
             let few = execute_block(shared, tenant, block, query, |meta| next_partition_batch(meta, first)).await;
             match few {
                 Ok((parts, rest)) => (total, next) = (total.add(parts).await?, rest),
-                Err(error) => total.set_aside(read.set_aside(block, error).await?),
+                Err(error) => total.exclude(read.exclude(block, error).await?),
             }
         }
         shared.metrics.blocks_read.inc();
@@ -143,13 +143,13 @@ impl BlockRead {
                 shared.metrics.blocks_read.inc();
                 Ok(BlockAnswer::Answer(parts))
             }
-            Err(error) => self.set_aside(block, error).await.map(BlockAnswer::SetAside),
+            Err(error) => self.exclude(block, error).await.map(BlockAnswer::Excluded),
         }
     }
 
     /// Decides what a failed block read means. Returns the note with which the block is excluded from the answer, or the error that fails
     /// the query.
-    async fn set_aside(&self, block: Ulid, error: SourceError) -> Result<String, StatusError> {
+    async fn exclude(&self, block: Ulid, error: SourceError) -> Result<String, StatusError> {
         let Self { shared, tenant, set_missing_aside, .. } = self;
         match error {
             SourceError::Status(status) => Err(status),
@@ -159,7 +159,7 @@ impl BlockRead {
                 Err(StatusError::from_coded(&StoreGatewayError::Missing { block: name, reason }))
             }
             SourceError::Damaged { name, reason, missing: _ } => {
-                shared.metrics.blocks_set_aside.inc();
+                shared.metrics.blocks_excluded.inc();
                 shared.cache.forget(tenant, block).await;
                 if shared.record_damage(tenant, block) {
                     warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
@@ -202,7 +202,7 @@ async fn execute_block(
 fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
     const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);
-    if !matches!(*query, PartialQuery::Tree { .. } | PartialQuery::Forest { .. } | PartialQuery::Pprof { .. }) {
+    if !matches!(*query, PartialQuery::Tree { .. } | PartialQuery::TreeSet { .. } | PartialQuery::Pprof { .. }) {
         return query;
     }
     let (first, last) = (TimestampNs(meta.min_time_ns).to_ms().0, TimestampNs(meta.max_time_ns).to_ms().0);
@@ -211,7 +211,7 @@ fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<Parti
     let end = if end.0 >= last { TimestampMs(end.0.max(last.saturating_add(DAY_MS))) } else { end };
     if let Ok(range) = TimeRange::new(start, end)
         && let PartialQuery::Tree { selection, .. }
-        | PartialQuery::Forest { selection, .. }
+        | PartialQuery::TreeSet { selection, .. }
         | PartialQuery::Pprof { selection, .. } = Arc::make_mut(&mut query)
     {
         selection.range = range;

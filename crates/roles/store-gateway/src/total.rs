@@ -39,8 +39,8 @@ impl Total {
     }
 
     /// Records a block that is excluded from the answer.
-    pub(crate) fn set_aside(&mut self, note: String) {
-        self.merger.set_aside(note);
+    pub(crate) fn exclude(&mut self, note: String) {
+        self.merger.exclude(note);
     }
 
     /// Merges the parts. Large trees and profiles take milliseconds, so they are merged on a blocking thread instead of one that serves

@@ -76,7 +76,7 @@ impl World {
         let answer = self.run_query("a", blocks).await.unwrap();
         let PartialResult::Tree(tree) = answer.result else { panic!("not a tree") };
         let lines: Vec<String> = tree.stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect();
-        (lines.join("\n"), answer.stats.set_aside)
+        (lines.join("\n"), answer.stats.excluded)
     }
 
     /// The value of a counter or gauge of the gateway.
@@ -181,7 +181,7 @@ async fn names_and_their_number_are_checked() {
 }
 
 #[tokio::test]
-async fn a_damaged_block_is_set_aside_and_named_until_it_is_repaired() {
+async fn a_damaged_block_is_excluded_and_named_until_it_is_repaired() {
     let files = block(&tenant("a"), 2, "main;b 10").files;
     for (name, bytes) in &files {
         let world = World::new(StoreGatewayConfig::default());
@@ -190,11 +190,11 @@ async fn a_damaged_block_is_set_aside_and_named_until_it_is_repaired() {
         world.put(&tenant("a"), ulid(2), name, flipped(bytes)).await;
         // A flame graph does not read `frames.parquet`, so damage to it goes unnoticed.
         let is_needed = name != "frames.parquet";
-        let (folded, set_aside) = world.folded(&[1, 2]).await;
+        let (folded, excluded) = world.folded(&[1, 2]).await;
         assert_eq!(folded, if is_needed { "main;a 1" } else { "main;a 1\nmain;b 10" }, "{name}");
-        assert_eq!(set_aside.len(), usize::from(is_needed), "{name}: {set_aside:?}");
+        assert_eq!(excluded.len(), usize::from(is_needed), "{name}: {excluded:?}");
         let start = format!("block {}: {name}: ", ulid(2));
-        assert!(set_aside.iter().all(|note| note.starts_with(&start)), "{set_aside:?}");
+        assert!(excluded.iter().all(|note| note.starts_with(&start)), "{excluded:?}");
         assert_eq!(world.metric("blocks_set_aside_total"), f64::from(is_needed));
         world.put(&tenant("a"), ulid(2), name, bytes.clone()).await;
         let repaired = ("main;a 1\nmain;b 10".to_owned(), Vec::new());
@@ -245,8 +245,8 @@ async fn open_blocks_are_kept_and_their_bytes_are_bounded() {
             world.block(*number, &folded).await;
         }
         for _ in 0..5 {
-            let (folded, set_aside) = world.folded(&numbers).await;
-            assert!(folded.contains("main;function_7;leaf 20") && set_aside.is_empty());
+            let (folded, excluded) = world.folded(&numbers).await;
+            assert!(folded.contains("main;function_7;leaf 20") && excluded.is_empty());
         }
         (world.metric("blocks_opened_total"), world.metric("cache_bytes"))
     };
@@ -272,7 +272,7 @@ async fn tenants_have_their_own_blocks_even_under_one_name() {
     world.store(&tenant("b"), &of_a).await;
     let answer = world.run_query("b", &[1]).await.unwrap();
     assert!(matches!(&answer.result, PartialResult::Tree(tree) if tree.is_empty()), "{:?}", answer.result);
-    assert!(answer.stats.set_aside[0].contains("it is of block"), "{:?}", answer.stats);
+    assert!(answer.stats.excluded[0].contains("it is of block"), "{:?}", answer.stats);
     world.store(&tenant("b"), &block(&tenant("b"), 1, "main;own 2")).await;
     let PartialResult::Tree(tree) = world.run_query("b", &[1]).await.unwrap().result else { panic!("not a tree") };
     assert_eq!(tree.total(), 2);

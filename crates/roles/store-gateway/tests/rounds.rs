@@ -153,7 +153,7 @@ impl World {
             set_missing_aside: false,
         };
         let answer = gateway.query(request).await.unwrap();
-        assert!(answer.stats.set_aside.is_empty(), "{:?}", answer.stats);
+        assert!(answer.stats.excluded.is_empty(), "{:?}", answer.stats);
         let rounds = started.elapsed().as_millis() / LATENCY.as_millis();
         (answer, Cost { gets: self.gets() - before, rounds: rounds as u32 })
     }

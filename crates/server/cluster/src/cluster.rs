@@ -11,7 +11,7 @@ use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tracing::warn;
 
-use crate::gate::{Gate, GatedIngester, GatedSingleIngester};
+use crate::admission::{Admission, AdmittingIngester, AdmittingSingleIngester};
 use crate::members::RingMembers;
 use crate::recovery::Recoverer;
 use crate::registration::Registration;
@@ -54,7 +54,7 @@ pub struct Cluster {
     instance: Instance,
     members: Arc<RingMembers>,
     registration: Arc<Registration>,
-    gate: Gate,
+    admission: Admission,
     /// Whether the process leaves the ring at SIGTERM.
     leaves: AtomicBool,
     /// False if the process stops because one of its parts has failed.
@@ -66,13 +66,13 @@ impl Cluster {
     /// Creates the cluster state. The process can see the members, but has not joined yet.
     pub fn new(config: ClusterConfig, instance: Instance, deps: ClusterDeps) -> Self {
         let ClusterDeps { ring, remote, clock } = deps;
-        let gate = Gate::default();
+        let admission = Admission::default();
         let members =
             RingMembers::new(ring.handle(), instance.id.clone(), Arc::clone(&remote), SharedClock::clone(&clock));
         let registration = Registration::new(
             ring.handle(),
             instance.clone(),
-            gate.clone(),
+            admission.clone(),
             remote,
             SharedClock::clone(&clock),
             config.lease_ttl,
@@ -85,7 +85,7 @@ impl Cluster {
             instance,
             members: Arc::new(members),
             registration: Arc::new(registration),
-            gate,
+            admission,
             clock,
         }
     }
@@ -115,17 +115,17 @@ impl Cluster {
         Arc::clone(&self.registration) as _
     }
 
-    /// Wraps this process's ingester in a gate, which lets pushes pass only while it is registered. Also makes it available to the other
+    /// Wraps this process's ingester so that it admits pushes only while it is registered. Also makes it available to the other
     /// roles of this process.
     pub fn admit(&self, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
-        let gate = self.gate.clone();
-        let gated: Arc<dyn IngesterApi> = if self.config.is_alone {
-            Arc::new(GatedSingleIngester { inner: ingester, gate })
+        let admission = self.admission.clone();
+        let admitting: Arc<dyn IngesterApi> = if self.config.is_alone {
+            Arc::new(AdmittingSingleIngester { inner: ingester, admission })
         } else {
-            Arc::new(GatedIngester { inner: ingester, gate, ring: self.handle() })
+            Arc::new(AdmittingIngester { inner: ingester, admission, ring: self.handle() })
         };
-        self.members.set_ingester(Arc::clone(&gated));
-        gated
+        self.members.set_ingester(Arc::clone(&admitting));
+        admitting
     }
 
     /// Creates the task that uses this process's ingester to recover the logs of lost ingesters.
@@ -162,7 +162,7 @@ impl Cluster {
     /// Stops accepting pushes and changes the state to `LEAVING`, so that other members send their work elsewhere.
     #[boxed]
     pub async fn retire(&self) {
-        self.gate.close();
+        self.admission.close();
         run_with_timeout(
             &self.clock,
             "tell that this process leaves",
@@ -184,7 +184,7 @@ impl Cluster {
 
     /// The time in Unix milliseconds since which the ingester is read-only, or `None` if it accepts pushes.
     pub fn read_only_since_ms(&self) -> Option<i64> {
-        self.gate.read_only_since_ms()
+        self.admission.read_only_since_ms()
     }
 
     /// Switches read-only mode on or off. Returns the time in Unix milliseconds since which it is on.

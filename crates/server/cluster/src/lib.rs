@@ -7,7 +7,7 @@
 mod life;
 mod cluster;
 mod registration;
-mod gate;
+mod admission;
 mod spreads;
 mod announcements;
 mod members;

@@ -12,7 +12,7 @@ use tokio::sync::{Mutex, OnceCell};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::gate::Gate;
+use crate::admission::Admission;
 use crate::remote::Remote;
 
 /// Delay between attempts to reach etcd or a member.
@@ -21,12 +21,12 @@ const PAUSE: Duration = Duration::from_millis(200);
 /// of this process from an ingester (`IngesterSet::epoch`).
 const LEASES: u32 = 3;
 
-/// Changes this process's state in the ring, and opens and closes the gate accordingly.
+/// Changes this process's state in the ring, and admits or refuses pushes accordingly.
 #[derive(Debug)]
 pub(crate) struct Registration {
     ring: RingHandle,
     instance: Instance,
-    gate: Gate,
+    admission: Admission,
     remote: Arc<dyn Remote>,
     clock: SharedClock,
     lease_ttl: Duration,
@@ -39,13 +39,13 @@ impl Registration {
     pub(crate) fn new(
         ring: RingHandle,
         instance: Instance,
-        gate: Gate,
+        admission: Admission,
         remote: Arc<dyn Remote>,
         clock: SharedClock,
         lease_ttl: Duration,
     ) -> Self {
         let (membership, superseded) = (Mutex::default(), OnceCell::new());
-        Self { ring, instance, gate, remote, clock, lease_ttl, membership, superseded }
+        Self { ring, instance, admission, remote, clock, lease_ttl, membership, superseded }
     }
 
     /// Takes a new membership in the state `JOINING`, announces it to the other members, and makes it `ACTIVE`.
@@ -85,7 +85,7 @@ impl Registration {
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return Ok(None) };
         let since = membership.set_read_only(read_only).await?;
-        self.gate.set_read_only(since);
+        self.admission.set_read_only(since);
         Ok(since)
     }
 
@@ -105,17 +105,17 @@ impl Registration {
         }
     }
 
-    /// Becomes `ACTIVE`. The gate opens first, because a distributor may see the new state in etcd before this process gets the
+    /// Becomes `ACTIVE`. Pushes are admitted first, because a distributor may see the new state in etcd before this process gets the
     /// confirmation.
     async fn activate(&self, membership: &Membership) {
         let superseded = membership.superseded_token();
         if superseded.is_cancelled() {
             return;
         }
-        self.gate.open();
+        self.admission.open();
         self.retry_until_done(|| membership.set_state(State::Active)).await;
         if superseded.is_cancelled() {
-            self.gate.close();
+            self.admission.close();
         }
     }
 
@@ -137,7 +137,7 @@ impl Registration {
         };
         let snapshot = self.ring.until(is_in).await;
         // Read-only mode carries over from the previous registration.
-        self.gate.set_read_only(snapshot.get(&self.instance.id).and_then(|seen| seen.member.read_only_since_ms));
+        self.admission.set_read_only(snapshot.get(&self.instance.id).and_then(|seen| seen.member.read_only_since_ms));
         let others = snapshot.members().iter().filter(|seen| seen.member.id != self.instance.id && seen.healthy);
         let announce = join_all(others.map(|seen| self.announce(&seen.member, snapshot.epoch())));
         tokio::select! {
@@ -173,7 +173,7 @@ impl Registrar for Registration {
     }
 
     async fn register_again(&self) {
-        self.gate.close();
+        self.admission.close();
         let slot = self.membership.lock().await;
         let Some(membership) = slot.as_ref() else { return };
         self.retry_until_done(|| membership.set_state(State::Joining)).await;
@@ -196,7 +196,7 @@ mod tests {
     /// A write to etcd that has failed or is still unconfirmed may nevertheless have reached the distributors.
     #[tokio::test(start_paused = true)]
     async fn pushes_pass_before_the_store_confirms_the_active_state() {
-        let (store, clock, gate) = (MemoryStore::new(), SystemClock::shared(), Gate::default());
+        let (store, clock, admission) = (MemoryStore::new(), SystemClock::shared(), Admission::default());
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
         let ring = Ring::with_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
         let instance = Instance {
@@ -212,15 +212,15 @@ mod tests {
         };
         let membership = ring.join(instance.clone(), State::Joining).await.unwrap();
         let remote = Arc::new(GrpcRemote::new(Peers::new(PeerConfig::default())));
-        let registration = Registration::new(ring.handle(), instance, gate.clone(), remote, clock, PAUSE);
-        assert!(gate.check().is_err());
+        let registration = Registration::new(ring.handle(), instance, admission.clone(), remote, clock, PAUSE);
+        assert!(admission.check().is_err());
 
         store.set_down(true);
         let mut activated = std::pin::pin!(registration.activate(&membership));
         assert!(tokio::time::timeout(3 * PAUSE, &mut activated).await.is_err(), "the store has not confirmed it");
-        assert!(gate.check().is_ok());
+        assert!(admission.check().is_ok());
         store.set_down(false);
         activated.await;
-        assert!(gate.check().is_ok());
+        assert!(admission.check().is_ok());
     }
 }

@@ -30,7 +30,7 @@ use crate::process::Process;
 use crate::query_budget;
 use crate::reload::Reloader;
 use crate::self_profiling;
-use crate::single::Tenure;
+use crate::single::Ownership;
 use crate::target::Roles;
 use crate::tls::Tls;
 use crate::wiring::{self, System};
@@ -78,7 +78,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     // 3. Build the roles. An ingester replays its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
     let system = life.unless_failed(built).await?.context("start")?;
-    let (ingester, tenure) = (system.ingester.clone(), system.tenure.clone());
+    let (ingester, ownership) = (system.ingester.clone(), system.ownership.clone());
     state.readiness.set(REPLAY, true);
 
     // 4. Serve the routes of all parts, and start their tasks.
@@ -88,8 +88,8 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     ports.serve(&mut life, settings, guard, &state.health, &admin, parts)?;
     tasks.into_iter().for_each(|begin| begin(&mut life));
     state.report_shutdown(&mut life);
-    if let Some(tenure) = &tenure {
-        state.watch_tenure(tenure, &mut life);
+    if let Some(ownership) = &ownership {
+        state.watch_ownership(ownership, &mut life);
     }
 
     // 5. Join the ring, and accept pushes until the process is told to stop.
@@ -107,8 +107,8 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
         stopped = life.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
     }
-    if let Some(tenure) = tenure.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
-        tenure.release_disks().await;
+    if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
+        ownership.release_disks().await;
     }
     info!("stopped");
     Ok(())
@@ -173,10 +173,10 @@ impl State {
     }
 
     /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.
-    fn watch_tenure(&self, tenure: &Arc<Tenure>, life: &mut Lifecycle) {
-        let (tenure, readiness, health) = (Arc::clone(tenure), Arc::clone(&self.readiness), self.health.clone());
-        life.background("tenure", |stop| async move {
-            if stop.run_until_cancelled(tenure.until_replaced()).await.is_some() {
+    fn watch_ownership(&self, ownership: &Arc<Ownership>, life: &mut Lifecycle) {
+        let (ownership, readiness, health) = (Arc::clone(ownership), Arc::clone(&self.readiness), self.health.clone());
+        life.background("ownership", |stop| async move {
+            if stop.run_until_cancelled(ownership.until_replaced()).await.is_some() {
                 readiness.set(BUCKET, false);
                 health.set("", false);
                 stop.cancelled().await;

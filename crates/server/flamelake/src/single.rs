@@ -1,10 +1,11 @@
-//! A server without etcd is the only one on its bucket, and reads every log that earlier servers have left (docs/design/log.md#a-single-server).
+//! A server without etcd is the only one on its bucket, and reads every log that earlier servers have left
+//! (docs/design/log.md#a-single-server).
 //!
 //! In a folder, a lock refuses a second server. In a remote bucket, the server that started last wins, and the earlier one stops answering.
 
 mod record;
 mod disk;
-mod tenure;
+mod ownership;
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -19,15 +20,15 @@ use prometheus::Registry;
 use tracing::{info, warn};
 
 use self::disk::LogDisk;
+pub(crate) use self::ownership::Ownership;
 use self::record::ServerRecord;
-pub(crate) use self::tenure::Tenure;
 use crate::config::ServerSettings;
 
 /// The logs and the claim on the bucket that a single server acquires before its ingester starts.
 pub(crate) struct Takeover {
     /// The current location of logs and all earlier ones.
     pub(crate) logs: Arc<dyn LogStore>,
-    pub(crate) tenure: Arc<Tenure>,
+    pub(crate) ownership: Arc<Ownership>,
     /// The disk of this server's log, unless the log is in the storage.
     own_disk: Option<LogDisk>,
     has_earlier_disks: bool,
@@ -71,21 +72,21 @@ impl Takeover {
         }
         let has_earlier_disks = disks.len() > usize::from(own_disk.is_some());
         let is_remote = !matches!(settings.storage.backend.as_str(), "filesystem" | "in-memory");
-        let tenure = Arc::new(Tenure::new(bucket.clone(), Arc::clone(clock), number, is_remote));
+        let ownership = Arc::new(Ownership::new(bucket.clone(), Arc::clone(clock), number, is_remote));
         if is_remote || disks != previous.disks {
-            tenure.record(disks).await?;
+            ownership.record(disks).await?;
         }
-        Ok(Self { logs: Arc::new(CombinedLogStore::new(current, others)), tenure, own_disk, has_earlier_disks })
+        Ok(Self { logs: Arc::new(CombinedLogStore::new(current, others)), ownership, own_disk, has_earlier_disks })
     }
 
     /// Takes over the logs written under other ingester names. Call it after the ingester has started and before it serves requests.
     pub(crate) async fn complete(self, ingester: &Ingester, name: &str) -> anyhow::Result<()> {
         // If another server claimed the bucket before this server's log existed, it has not sealed that log, so check the claim again.
-        self.tenure.confirm().await?;
+        self.ownership.confirm().await?;
         ingester.take_over_other_logs(name).await.context("take over the logs of an earlier ring.instance-id")?;
         if self.has_earlier_disks {
             match ingester.flush(None).await {
-                Ok(()) => self.tenure.record(Vec::from_iter(self.own_disk)).await?,
+                Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,
                 Err(error) => warn!(%error, "the log of an earlier log.url is still needed: keep its folder"),
             }
         }
@@ -99,7 +100,7 @@ pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow
     if previous.disks.is_empty() {
         bail!("no server has left a log on a disk of its own, so there is nothing to abandon");
     }
-    Tenure::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
+    Ownership::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
     Ok(previous.disks.into_iter().map(|disk| disk.folder).collect())
 }
 

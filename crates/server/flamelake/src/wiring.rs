@@ -25,7 +25,7 @@ use crate::config::ServerSettings;
 use crate::contribution::Contribution;
 use crate::limit_gauges;
 use crate::process::Process;
-use crate::single::Tenure;
+use crate::single::Ownership;
 use crate::target::Roles;
 use store::LazyStore;
 
@@ -35,7 +35,7 @@ pub(crate) struct System {
     pub(crate) contribution: Contribution,
     pub(crate) ingester: Option<Arc<Ingester>>,
     /// The claim on the bucket, if this is a single server.
-    pub(crate) tenure: Option<Arc<Tenure>>,
+    pub(crate) ownership: Option<Arc<Ownership>>,
     pub(crate) limits: Arc<TenantLimits>,
 }
 
@@ -61,8 +61,8 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
         distributor::uploads(&deps, &store).await?,
         store.into_contribution(),
     ]);
-    let (ingester, tenure) = ingester.map(|built| (built.ingester, built.tenure)).unzip();
-    Ok(System { contribution, ingester, tenure: tenure.flatten(), limits })
+    let (ingester, ownership) = ingester.map(|built| (built.ingester, built.ownership)).unzip();
+    Ok(System { contribution, ingester, ownership: ownership.flatten(), limits })
 }
 
 /// The dependencies that the builders of all roles share.

@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 pub(crate) use self::trial::hold_trial;
 use crate::document::{Change, Document, StoredFinding, finding_id};
-use crate::reader::{Inventory, Reader, Survey, select_service};
+use crate::reader::{Inventory, ProfiledFleet, Reader, select_service};
 
 /// How often the watch runs each rule.
 const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
@@ -67,9 +67,9 @@ impl Inspection<'_> {
     }
 
     /// Reads the service's processes within the span, and for at least `length_ms` before its end.
-    async fn survey(&self, subject: Subject, length_ms: i64) -> Result<Option<Survey>, StatusError> {
+    async fn read_subject(&self, subject: Subject, length_ms: i64) -> Result<Option<ProfiledFleet>, StatusError> {
         let span = Span::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
-        self.reader.survey(&select_service(self.service), self.inventory, subject, span).await
+        self.reader.read_subject(&select_service(self.service), self.inventory, subject, span).await
     }
 
     /// The service's findings of one kind whose cost has not gone away.
@@ -79,13 +79,13 @@ impl Inspection<'_> {
     }
 
     /// Begins a finding about `subject`, which sets it apart from the service's other findings of its kind.
-    fn new_finding(&self, kind: FindingKind, subject: &str, survey: &Survey) -> Finding {
+    fn new_finding(&self, kind: FindingKind, subject: &str, profiled: &ProfiledFleet) -> Finding {
         Finding {
             id: finding_id(kind, self.service, subject),
             kind,
             service: self.service.to_owned(),
             title: self.service.to_owned(),
-            profile_type: survey.profile_type.to_string(),
+            profile_type: profiled.profile_type.to_string(),
             found_ms: self.reader.now_ms,
             ..Finding::default()
         }

@@ -28,7 +28,7 @@ pub(crate) struct Inventory {
 
 /// The processes of a service with one profile type.
 #[derive(Clone, Debug)]
-pub(crate) struct Survey {
+pub(crate) struct ProfiledFleet {
     pub(crate) subject: Subject,
     pub(crate) profile_type: ProfileType,
     pub(crate) fleet: Fleet,
@@ -101,27 +101,27 @@ impl Reader {
     }
 
     /// Reads the processes that have a subject. Of several types, it takes the one with the newest profiles, because agents get replaced.
-    pub(crate) async fn survey(
+    pub(crate) async fn read_subject(
         &self,
         selector: &Selector,
         inventory: &Inventory,
         subject: Subject,
         span: Span,
-    ) -> Result<Option<Survey>, StatusError> {
-        let mut best: Option<(&String, i64, Survey)> = None;
+    ) -> Result<Option<ProfiledFleet>, StatusError> {
+        let mut best: Option<(&String, i64, ProfiledFleet)> = None;
         for id in inventory.types.get(&subject).into_iter().flatten() {
             let Ok(profile_type) = ProfileType::parse(id) else { continue };
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
             let Some(Span { until_ms, .. }) = fleet.span() else { continue };
-            let is_better = |(other, other_ms, _): &(&String, i64, Survey)| match (until_ms - other_ms).abs() {
+            let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
                 ..=CELL_MS => supersedes(id, other),
                 _ => until_ms > *other_ms,
             };
             if best.as_ref().is_none_or(is_better) {
-                best = Some((id, until_ms, Survey { subject, profile_type, fleet }));
+                best = Some((id, until_ms, ProfiledFleet { subject, profile_type, fleet }));
             }
         }
-        Ok(best.map(|(_, _, survey)| survey))
+        Ok(best.map(|(_, _, profiled)| profiled))
     }
 
     pub(crate) async fn read_fleet(

@@ -44,10 +44,10 @@ impl Findings {
         let types = [(subject, question.profile_types.iter().cloned().collect())].into();
         let inventory = Inventory { types, version_label: Some(label), ..Inventory::default() };
         let span = Span::new(whole.from_ms - HISTORY_MS, whole.until_ms);
-        let Some(survey) = reader.survey(&shared, &inventory, subject, span).await? else { return Ok(None) };
-        let plan = move || (ReleasePlan::for_spans(&survey.fleet, [&versions[0], &versions[1]], spans), survey);
-        let (Ok(plan), survey) = compute(plan).await? else { return Ok(None) };
-        let Ok(trial) = Box::pin(hold_trial(&reader, &survey, &plan)).await? else { return Ok(None) };
+        let Some(profiled) = reader.read_subject(&shared, &inventory, subject, span).await? else { return Ok(None) };
+        let plan = move || (ReleasePlan::for_spans(&profiled.fleet, [&versions[0], &versions[1]], spans), profiled);
+        let (Ok(plan), profiled) = compute(plan).await? else { return Ok(None) };
+        let Ok(trial) = Box::pin(hold_trial(&reader, &profiled, &plan)).await? else { return Ok(None) };
         let growths = question.growths.clone();
         compute(move || ReleaseJudgement::new(&trial, &growths)).await
     }

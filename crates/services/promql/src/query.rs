@@ -116,7 +116,7 @@ async fn execute_with<T: Send + 'static>(
     let scope = Scope { steps, lookback_ms, push_down };
     let plan = Plan::new(&query, scope)?;
     check_ranges(&plan, range_ms_max)?;
-    let (Answer { value: data, set_aside }, samples) = load_all(source, &plan, samples_max).await?;
+    let (Answer { value: data, excluded }, samples) = load_all(source, &plan, samples_max).await?;
     let guard = StopOnDrop::default();
     let stop = Arc::clone(&guard.0);
     let evaluated = flamelake_runtime::spawn_blocking(move || {
@@ -126,7 +126,7 @@ async fn execute_with<T: Send + 'static>(
     });
     let value = evaluated.await.map_err(|error| StatusError::internal(format!("the evaluation ended: {error}")))??;
     drop(guard);
-    Ok(Answer { value, set_aside })
+    Ok(Answer { value, excluded })
 }
 
 fn check_kind(root: &Expr, instant: bool) -> Result<(), StatusError> {

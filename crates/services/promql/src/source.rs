@@ -55,18 +55,18 @@ pub(crate) async fn load_all(
         let index = match known.iter().position(|(asked, _)| *asked == load) {
             Some(index) => index,
             None => {
-                let Answer { value, set_aside } = source.load(&load).await?;
+                let Answer { value, excluded } = source.load(&load).await?;
                 samples += value.iter().map(|series| series.points.len()).sum::<usize>();
                 check_samples(samples, samples_max)?;
-                data.set_aside.extend(set_aside);
+                data.excluded.extend(excluded);
                 known.push((load, value));
                 known.len() - 1
             }
         };
         data.value.selectors.push(known[index].1.clone());
     }
-    data.set_aside.sort();
-    data.set_aside.dedup();
+    data.excluded.sort();
+    data.excluded.dedup();
     Ok((data, samples))
 }
 

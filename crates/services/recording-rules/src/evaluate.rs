@@ -139,9 +139,9 @@ impl Evaluator {
             start_ms: span.start_ms,
             end_ms: span.end_ms,
         };
-        let Answer { value, set_aside } = self.querier.window_totals(query).await?;
-        if !set_aside.is_empty() {
-            let left_out = set_aside.join("; ");
+        let Answer { value, excluded } = self.querier.window_totals(query).await?;
+        if !excluded.is_empty() {
+            let left_out = excluded.join("; ");
             if !accept_gaps {
                 return Err(StatusError::unavailable(format!("the answer would leave out {left_out}")));
             }

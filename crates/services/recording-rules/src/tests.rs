@@ -64,8 +64,8 @@ impl WindowTotals for FakeQuerier {
                 None => self.calls.fetch_add(1, Ordering::Relaxed),
             },
         };
-        let set_aside = if has("gaps") { vec!["ingester x: away".to_owned()] } else { Vec::new() };
-        Ok(flamelake_model::Answer { value: (0..groups).map(total).collect(), set_aside })
+        let excluded = if has("gaps") { vec!["ingester x: away".to_owned()] } else { Vec::new() };
+        Ok(flamelake_model::Answer { value: (0..groups).map(total).collect(), excluded })
     }
 }
 

@@ -310,7 +310,7 @@ fn outcome_response(id: &Id, ended: Outcome) -> Answer<v1::SelectMergeStacktrace
 
 fn status_response(id: &Id, status: v1::AsyncQueryStatus, error: String) -> Answer<v1::SelectMergeStacktracesResponse> {
     let r#async = Some(message(id, status, error));
-    Answer { value: v1::SelectMergeStacktracesResponse { r#async, ..Default::default() }, set_aside: Vec::new() }
+    Answer { value: v1::SelectMergeStacktracesResponse { r#async, ..Default::default() }, excluded: Vec::new() }
 }
 
 fn message(id: &Id, status: v1::AsyncQueryStatus, error_message: String) -> v1::AsyncQueryResponse {

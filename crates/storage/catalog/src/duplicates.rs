@@ -24,12 +24,12 @@ impl CatalogStore {
         audit: &mut Audit,
         is_due: impl Fn(Ulid) -> bool,
     ) -> Result<(), CatalogError> {
-        for (meta, holders) in std::mem::take(&mut audit.duplicates) {
+        for (meta, live_blocks) in std::mem::take(&mut audit.duplicates) {
             // For an incomplete block, such as one whose destruction was interrupted, only the ranges can be compared.
             if !is_due(meta.ulid) || !audit.inventory.is_complete(&meta) {
                 continue;
             }
-            let reason = match Box::pin(self.is_held(tenant, &meta, &holders)).await {
+            let reason = match Box::pin(self.is_held(tenant, &meta, &live_blocks)).await {
                 Ok(true) => continue,
                 Ok(false) => KeepReason::PartlyHeld,
                 Err(error) => KeepReason::NotComparable(CatalogError::unless_lasting(error)?),
@@ -41,23 +41,23 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Whether `holders` contain every profile of the block. Compares one service at a time, so that memory use does not grow with the size
-    /// of the blocks.
-    async fn is_held(&self, tenant: &TenantId, meta: &BlockMeta, holders: &[Ulid]) -> Result<bool, ReadError> {
+    /// Whether `live_blocks` contain every profile of the block. Compares one service at a time, so that memory use does not grow with the
+    /// size of the blocks.
+    async fn is_held(&self, tenant: &TenantId, meta: &BlockMeta, live_blocks: &[Ulid]) -> Result<bool, ReadError> {
         if meta.partitions.is_empty() {
             return Ok(true);
         }
         let open = |block| BlockReader::open(self.inner.bucket.clone(), tenant, block);
         let mut own = open(meta.ulid).await?;
-        let mut holders = futures::future::try_join_all(holders.iter().copied().map(open)).await?;
+        let mut live_blocks = futures::future::try_join_all(live_blocks.iter().copied().map(open)).await?;
         for partition in &meta.partitions {
             let mut missing = Profiles::new();
             each_profile(&mut own, partition.part, |id| _ = missing.insert(id)).await?;
-            for holder in &mut holders {
+            for live_block in &mut live_blocks {
                 let same_service =
-                    holder.meta().partitions.iter().filter(|other| other.service_name == partition.service_name);
+                    live_block.meta().partitions.iter().filter(|other| other.service_name == partition.service_name);
                 for part in same_service.map(|other| other.part).collect::<Vec<_>>() {
-                    each_profile(holder, part, |id| _ = missing.remove(&id)).await?;
+                    each_profile(live_block, part, |id| _ = missing.remove(&id)).await?;
                 }
             }
             if !missing.is_empty() {

@@ -13,7 +13,7 @@ use prometheus::Registry;
 use crate::cache::Cache;
 use crate::grace::Countdowns;
 use crate::metrics::Metrics;
-use crate::roster_cache::RosterCache;
+use crate::partition_list_cache::PartitionListCache;
 use crate::upgrade::{FormatUpgrade, Members};
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
@@ -32,7 +32,7 @@ pub(crate) struct Inner {
     pub(crate) metrics: Metrics,
     pub(crate) cache: Mutex<Cache>,
     pub(crate) countdowns: Mutex<Countdowns>,
-    pub(crate) rosters: Mutex<RosterCache>,
+    pub(crate) partition_lists: Mutex<PartitionListCache>,
     pub(crate) upgrade: FormatUpgrade,
 }
 
@@ -42,10 +42,20 @@ impl CatalogStore {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
         let store_time = StoreTime::new(Arc::clone(&clock));
-        let (rosters, upgrade, countdowns) =
-            (Mutex::new(RosterCache::new(&config)), FormatUpgrade::default(), Mutex::default());
+        let (partition_lists, upgrade, countdowns) =
+            (Mutex::new(PartitionListCache::new(&config)), FormatUpgrade::default(), Mutex::default());
         Self {
-            inner: Arc::new(Inner { bucket, clock, store_time, config, metrics, cache, countdowns, rosters, upgrade }),
+            inner: Arc::new(Inner {
+                bucket,
+                clock,
+                store_time,
+                config,
+                metrics,
+                cache,
+                countdowns,
+                partition_lists,
+                upgrade,
+            }),
         }
     }
 

@@ -225,8 +225,8 @@ impl Journal {
         self.shared.uncovered.lock().bytes()
     }
 
-    /// Returns, per log, the last segment that blocks must cover so that at most `keep_bytes` stay uncovered. The map is empty if the log is
-    /// that short already.
+    /// Returns, per log, the last segment that blocks must cover so that at most `keep_bytes` stay uncovered. The map is empty if the log
+    /// is that short already.
     pub fn oldest_segments(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
         self.shared.uncovered.lock().oldest(keep_bytes)
     }

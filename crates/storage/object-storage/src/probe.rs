@@ -29,8 +29,8 @@ pub struct Finding {
 }
 
 impl Bucket {
-    /// Races two creates for each of several names, and then sends a third. Only one may win, the object must hold the winner's bytes, and a
-    /// listing must show it. Otherwise the error names the remedy. This takes about 40 small requests.
+    /// Races two creates for each of several names, and then sends a third. Only one may win, the object must hold the winner's bytes, and
+    /// a listing must show it. Otherwise the error names the remedy. This takes about 40 small requests.
     ///
     /// A local folder on a full disk passes without being checked. Its data can still be read, and a folder that does not support hard
     /// links could not create anything anyway.

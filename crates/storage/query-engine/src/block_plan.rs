@@ -163,7 +163,7 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
             let needs = Needs { functions: true, ..Needs::default() };
             return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
-        PartialQuery::Tree { filter, .. } | PartialQuery::Forest { filter, .. } => {
+        PartialQuery::Tree { filter, .. } | PartialQuery::TreeSet { filter, .. } => {
             Needs { profiles: true, symbols: functions, samples: Some(samples(filter)), functions: false }
         }
         PartialQuery::Pprof { filter, .. } => {

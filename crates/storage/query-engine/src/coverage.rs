@@ -1,14 +1,14 @@
 //! Summarises the pushes of each process from the rows of profiles, without reading samples.
 //!
-//! The rows are read twice. The first pass finds the pushes, whose series share a time and an id. The second adds the totals of the selected
-//! series to the bursts of their process.
+//! The rows are read twice. The first pass finds the pushes, whose series share a time and an id. The second adds the totals of the
+//! selected series to the push summaries of their process.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
 use flamelake_model::coverage::{
-    Burst, Coverage, CoverageQuery, Group, GroupSums, ProcessCoverage, add_push, find_burst, join_bursts,
+    Coverage, CoverageQuery, Group, GroupSums, ProcessCoverage, PushSummary, add_push, find_summary, join_summaries,
 };
 use flamelake_model::process::SampleLabels;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
@@ -83,7 +83,7 @@ impl<'a> Scan<'a> {
         let mut numbers = HashMap::new();
         for (series, entry) in (0_u32..).zip(partition.entries.iter()).filter(|(_, it)| filter.has_type_and_time(it)) {
             let process = *numbers.entry(query.sample_labels.process_of(&entry.labels)).or_insert_with_key(|labels| {
-                processes.push(ProcessCoverage { labels: labels.clone(), bursts: Vec::new(), groups: Vec::new() });
+                processes.push(ProcessCoverage { labels: labels.clone(), summaries: Vec::new(), groups: Vec::new() });
                 processes.len() - 1
             });
             process_of.insert(series, process);
@@ -92,12 +92,14 @@ impl<'a> Scan<'a> {
         Self { source, partition, query, filter, rows, others, process_of, processes }
     }
 
-    /// Collects the bursts of the selected processes. If one push has series of two processes, the labels in which they differ are added to
+    /// Collects the push summaries of the selected processes. If one push has series of two processes, the labels in which they differ are
+    /// added to
     /// `new_labels`.
     async fn find_pushes(&mut self, new_labels: &mut SampleLabels, stats: &mut QueryStats) -> Result<(), SourceError> {
         let Self { source, partition, filter, rows, ref process_of, .. } = *self;
         let hasher = foldhash::quality::FixedState::default();
-        // The series in which each push was seen first. A retry that was stored twice occurs twice there, and counts as often as it is summed.
+        // The series in which each push was seen first. A retry that was stored twice occurs twice there, and counts as often as it is
+        // summed.
         let mut first_series = HashMap::<u64, u32, RandomState>::default();
         let (mut shared_pushes, mut charge) = (BTreeSet::new(), Charge::empty());
         for (is_selected, all) in [(true, &partition.series), (false, &self.others)] {
@@ -113,8 +115,9 @@ impl<'a> Scan<'a> {
                             Entry::Vacant(_) => continue,
                         };
                         if first == series {
-                            let push = Burst::of_push(TimestampNs(profile.time_ns).to_ms().0, profile.duration_ns);
-                            add_push(&mut self.processes[process].bursts, push, self.query.cell_ms);
+                            let push =
+                                PushSummary::of_push(TimestampNs(profile.time_ns).to_ms().0, profile.duration_ns);
+                            add_push(&mut self.processes[process].summaries, push, self.query.cell_ms);
                         } else if first != last_partner {
                             last_partner = first;
                             shared_pushes.insert((process_of[&first], process));
@@ -129,7 +132,7 @@ impl<'a> Scan<'a> {
         for (left, right) in shared_pushes {
             add_differences(new_labels, &self.processes[left].labels, &self.processes[right].labels);
         }
-        self.processes.iter_mut().for_each(|process| join_bursts(&mut process.bursts, self.query.cell_ms));
+        self.processes.iter_mut().for_each(|process| join_summaries(&mut process.summaries, self.query.cell_ms));
         Ok(())
     }
 
@@ -145,13 +148,13 @@ impl<'a> Scan<'a> {
             let mut sink = |series: u32, profiles: &[ProfileRow]| {
                 let Some(&process) = self.process_of.get(&series) else { return };
                 let group = query.group_by.iter().map(|name| labels(series).get(name).map(str::to_owned)).collect();
-                let (bursts, sums) = (&self.processes[process].bursts, sums.entry((process, group)).or_default());
+                let (summaries, sums) = (&self.processes[process].summaries, sums.entry((process, group)).or_default());
                 let before = sums.len();
                 for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
-                    let burst = find_burst(bursts, TimestampNs(profile.time_ns).to_ms().0) as u32;
+                    let summary = find_summary(summaries, TimestampNs(profile.time_ns).to_ms().0) as u32;
                     match sums[before..].last_mut() {
-                        Some((last, sum)) if *last == burst => *sum = sum.wrapping_add(profile.total),
-                        _ => sums.push((burst, profile.total)),
+                        Some((last, sum)) if *last == summary => *sum = sum.wrapping_add(profile.total),
+                        _ => sums.push((summary, profile.total)),
                     }
                 }
                 has_states |= sums.len() > before && is_state_series(labels(series));
@@ -165,7 +168,7 @@ impl<'a> Scan<'a> {
         for ((process, group), sums) in sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
             self.processes[process].groups.push(GroupSums { group, sums });
         }
-        self.processes.retain(|process| !process.bursts.is_empty());
+        self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
         Ok(Coverage { has_states, processes: self.processes, ..Coverage::new(query.cell_ms) })
     }

@@ -7,7 +7,8 @@ use crate::id_filter::IdSubset;
 use crate::process_filter::ProcessSubset;
 use crate::select::SeriesFilter;
 use crate::{
-    ProfileSource, SourceError, coverage, forest, function_series, functions, heatmap, labels, pprof, time_series, tree,
+    ProfileSource, SourceError, coverage, function_series, functions, heatmap, labels, pprof, time_series, tree,
+    tree_set,
 };
 
 /// Answers a query from one source. Dropping the future cancels the query at its next pause or read.
@@ -29,8 +30,8 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
             PartialResult::LabelSets(labels::series(source, query, selection, label_names).await?)
         }
         PartialQuery::Tree { filter, .. } => PartialResult::Tree(tree::tree(source, query, filter, &mut stats).await?),
-        PartialQuery::Forest { filter, demand, .. } => {
-            PartialResult::Forest(Box::new(forest::forest(source, query, filter, demand, &mut stats).await?))
+        PartialQuery::TreeSet { filter, demand, .. } => {
+            PartialResult::TreeSet(Box::new(tree_set::tree_set(source, query, filter, demand, &mut stats).await?))
         }
         PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
             PartialResult::Pprof(pprof::pprof(source, query, filter, *go_pgo, shown.as_deref(), &mut stats).await?)

@@ -19,7 +19,7 @@ mod call_site;
 mod leaves;
 mod stack_sums;
 mod tree;
-mod forest;
+mod tree_set;
 mod shown_stacks;
 mod pprof;
 mod grid;

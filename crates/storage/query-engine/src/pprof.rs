@@ -4,9 +4,9 @@ use std::cmp::Ordering;
 use std::collections::HashSet;
 
 use flamelake_model::ProfileId;
-use flamelake_model::forest::Treetop;
 use flamelake_model::query::{GoPgo, PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
+use flamelake_model::top_k::LocalTopK;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{Coverage, FunctionParts, MappingParts, MappingRef, PprofBuilder, is_go_instance};
 use flamelake_symbols::SymbolDetail;
@@ -27,7 +27,7 @@ pub(crate) async fn pprof(
     query: &PartialQuery,
     filter: &SampleFilter,
     go_pgo: Option<GoPgo>,
-    shown: Option<&Treetop>,
+    shown: Option<&LocalTopK>,
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, SourceError> {
     let series_filter = SeriesFilter::for_values(query);

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_model::forest::Treetop;
+use flamelake_model::top_k::LocalTopK;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
@@ -22,7 +22,7 @@ pub(crate) struct ShownStacks {
 }
 
 impl<'a> ShownPaths<'a> {
-    pub(crate) fn new(list: &'a Treetop) -> Self {
+    pub(crate) fn new(list: &'a LocalTopK) -> Self {
         let nodes = list.nodes().iter().zip(0..).skip(1);
         Self(nodes.map(|(node, at)| ((node.parent, list.names()[node.name as usize].as_str()), at)).collect())
     }

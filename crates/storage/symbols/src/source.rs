@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_model::forest::Outline;
+use flamelake_model::top_k::CallTrie;
 
 /// A function, with its strings resolved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -81,8 +81,8 @@ pub trait SymbolSource: Send + Sync {
     fn stack_location(&self, stack: u32) -> u32;
     /// Returns the node of the function tree in which a stack ends.
     fn function_node(&self, stack: u32) -> u32;
-    /// Replaces each stack by its [`function_node`](Self::function_node). Most of these lookups miss the CPU's cache. In a loop without calls,
-    /// it waits for many at once.
+    /// Replaces each stack by its [`function_node`](Self::function_node). Most of these lookups miss the CPU's cache. In a loop without
+    /// calls, it waits for many at once.
     fn replace_by_function_nodes(&self, values: &mut [(u32, i64)]) {
         values.iter_mut().for_each(|(id, _)| *id = self.function_node(*id));
     }
@@ -97,7 +97,7 @@ pub trait SymbolSource: Send + Sync {
     /// Returns the text of a name id.
     fn name(&self, name: u32) -> &str;
     /// Returns the function tree with the same ids, if the source has it in preorder.
-    fn outline(&self) -> Option<Arc<Outline>> {
+    fn trie(&self) -> Option<Arc<CallTrie>> {
         None
     }
     /// Looks up a location. Requires [`SymbolDetail::Locations`].

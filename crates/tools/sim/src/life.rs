@@ -1,4 +1,5 @@
-//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::Lifecycle`, as in the server, but with short intervals.
+//! Wires up and runs each kind of process. Startup and shutdown use `flamelake_cluster::Lifecycle`, as in the server, but with short
+//! intervals.
 
 use std::sync::Arc;
 use std::time::Duration;

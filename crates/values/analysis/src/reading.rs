@@ -1,12 +1,12 @@
 //! The number that a person reads for a selection and its groups: a rate, an average or a sum (docs/concepts.md#rate).
 //!
-//! This is the only place with these rules. The input is the pushes of each process. `stints` gives each of them its time, `series` spreads
-//! them over the steps of a chart, and `classes` carries their weights over to tables of functions.
+//! This is the only place with these rules. The input is the pushes of each process. `periods` gives each of them its time, `series`
+//! spreads them over the steps of a chart, and `weight_groups` carries their weights over to tables of functions.
 
-mod stints;
+mod periods;
 mod steps;
 mod series;
-mod classes;
+mod weight_groups;
 mod sampling;
 mod twins;
 
@@ -18,13 +18,13 @@ use flamelake_model::process::SampleLabels;
 use flamelake_model::{Labels, ProfileType, is_state, label_name};
 use serde::{Deserialize, Serialize};
 
-pub use self::classes::Class;
-use self::classes::weigh_snapshots;
+pub use self::periods::ActivePeriod;
+use self::periods::{extend_to_edges, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::Steps;
-pub use self::stints::Stint;
-use self::stints::{extend_to_edges, hold_bursts, length, unite};
 use self::twins::twins_note;
+pub use self::weight_groups::WeightGroup;
+use self::weight_groups::weigh_snapshots;
 use crate::amount::{format_reading, format_value};
 use crate::money::YearlyCost;
 
@@ -98,7 +98,7 @@ pub struct Process {
     /// Its labels, without sample labels and those of the type.
     pub labels: Labels,
     /// Ascending.
-    pub stints: Vec<Stint>,
+    pub periods: Vec<ActivePeriod>,
     /// The index of the profile type among those that were read.
     pub part: usize,
     groups: Vec<GroupSums>,
@@ -183,13 +183,13 @@ impl Readings {
         for (part, coverage) in parts.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
-                let mut stints = hold_bursts(&process.bursts, are_states, kept_share, steps.range().end().0);
+                let mut periods = hold_summaries(&process.summaries, are_states, kept_share, steps.range().end().0);
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
-                    stints[at as usize].sum = stints[at as usize].sum.wrapping_add(sum);
+                    periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);
                 }
                 Process {
                     labels: process.labels,
-                    stints,
+                    periods,
                     part,
                     groups: process.groups,
                     snapshot_weight: 1.0,
@@ -200,8 +200,8 @@ impl Readings {
         if are_states {
             weigh_snapshots(&mut processes);
         }
-        let mut stints: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.stints).collect();
-        let spans = extend_to_edges(&mut stints, steps.range().end().0);
+        let mut periods: Vec<_> = processes.iter_mut().flat_map(|process| &mut process.periods).collect();
+        let spans = extend_to_edges(&mut periods, steps.range().end().0);
         let (rate_unit, rate_scale) = rate_unit(&profile_type);
         let mut readings = Self {
             measure: if are_states { Measure::Average } else { Measure::Rate },
@@ -245,12 +245,12 @@ impl Readings {
                 self.cohorts.len() - 1
             });
             let cohort = &mut self.cohorts[number];
-            let pushes: u64 = process.stints.iter().map(|stint| stint.pushes).sum();
+            let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
             cohort.processes.push(at);
             cohort.pushes += pushes;
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
-            cohort.process_ms += process.stints.iter().map(Stint::process_ms).sum::<f64>();
-            cohort.spans.extend(unite(process.stints.iter().map(|stint| (stint.from_ms, stint.until_ms))));
+            cohort.process_ms += process.periods.iter().map(ActivePeriod::process_ms).sum::<f64>();
+            cohort.spans.extend(unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))));
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
                 self.total.members.push((at, position));
@@ -295,9 +295,9 @@ impl Readings {
         let range = self.steps.range();
         let (range_ms, covered_ms) = (range.end().0.saturating_sub(range.start().0) as f64, length(&self.spans) as f64);
         let mut notes: Vec<Note> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
-        let stints = self.processes.iter().flat_map(|process| &process.stints);
+        let periods = self.processes.iter().flat_map(|process| &process.periods);
         let untimed: u64 =
-            stints.filter(|stint| stint.held_ms() == 0 && stint.sum != 0).map(|stint| stint.pushes).sum();
+            periods.filter(|period| period.held_ms() == 0 && period.sum != 0).map(|period| period.pushes).sum();
         let subject = if untimed == 1 { "1 profile has".to_owned() } else { format!("{untimed} profiles have") };
         match (untimed, self.measure) {
             (0, _) => {}
@@ -316,16 +316,19 @@ impl Readings {
         notes
     }
 
-    /// Iterates over what each process contributed to a group in each of its stints.
-    fn contributions<'a>(&'a self, tally: &'a GroupTally) -> impl Iterator<Item = (&'a Process, &'a Stint, i64)> {
+    /// Iterates over what each process contributed to a group in each of its active periods.
+    fn contributions<'a>(
+        &'a self,
+        tally: &'a GroupTally,
+    ) -> impl Iterator<Item = (&'a Process, &'a ActivePeriod, i64)> {
         tally.members.iter().flat_map(|&(process, group)| {
             let process = &self.processes[process];
-            process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.stints[at as usize], sum))
+            process.groups[group].sums.iter().map(move |&(at, sum)| (process, &process.periods[at as usize], sum))
         })
     }
 
-    fn weight(&self, process: &Process, stint: &Stint) -> f64 {
-        if self.measure == Measure::Average { process.snapshot_weight } else { stint.weight }
+    fn weight(&self, process: &Process, period: &ActivePeriod) -> f64 {
+        if self.measure == Measure::Average { process.snapshot_weight } else { period.weight }
     }
 
     /// Amounts have a rate if at least half of their sum has a duration.
@@ -333,8 +336,9 @@ impl Readings {
         if self.measure == Measure::Average {
             return Measure::Average;
         }
-        let balance =
-            |(_, stint, sum): (_, &Stint, i64)| i128::from(sum).abs() * if stint.held_ms() > 0 { 1 } else { -1 };
+        let balance = |(_, period, sum): (_, &ActivePeriod, i64)| {
+            i128::from(sum).abs() * if period.held_ms() > 0 { 1 } else { -1 }
+        };
         let has_time = tally.cohorts.iter().any(|cohort| !self.cohorts[*cohort].spans.is_empty());
         if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 { Measure::Rate } else { Measure::Sum }
     }
@@ -351,11 +355,11 @@ impl Readings {
     fn read(&self, tally: &GroupTally) -> Reading {
         let cohorts = || tally.cohorts.iter().map(|cohort| &self.cohorts[*cohort]);
         let (mut sum, mut weighted_sum, mut times) = (0_i64, 0.0, None::<(i64, i64)>);
-        for (process, stint, own) in self.contributions(tally) {
+        for (process, period, own) in self.contributions(tally) {
             sum = sum.wrapping_add(own);
-            weighted_sum += own as f64 * self.weight(process, stint);
-            let (first_ms, last_ms) = times.unwrap_or((stint.first_ms, stint.last_ms));
-            times = Some((first_ms.min(stint.first_ms), last_ms.max(stint.last_ms)));
+            weighted_sum += own as f64 * self.weight(process, period);
+            let (first_ms, last_ms) = times.unwrap_or((period.first_ms, period.last_ms));
+            times = Some((first_ms.min(period.first_ms), last_ms.max(period.last_ms)));
         }
         let own_ms = length(&unite(cohorts().flat_map(|cohort| cohort.spans.iter().copied()))) as f64;
         let (all_ms, process_ms) = (length(&self.spans) as f64, cohorts().map(|cohort| cohort.process_ms).sum::<f64>());

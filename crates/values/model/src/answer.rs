@@ -6,12 +6,12 @@ pub struct Answer<T> {
     /// The result itself.
     pub value: T,
     /// Names of damaged or unreachable data that the result does not contain. Empty: the result is complete.
-    pub set_aside: Vec<String>,
+    pub excluded: Vec<String>,
 }
 
 impl<T> Answer<T> {
     /// Converts the result and keeps the list of missing data.
     pub fn map<U>(self, change: impl FnOnce(T) -> U) -> Answer<U> {
-        Answer { value: change(self.value), set_aside: self.set_aside }
+        Answer { value: change(self.value), excluded: self.excluded }
     }
 }

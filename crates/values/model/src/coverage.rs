@@ -1,7 +1,7 @@
 //! When each process pushed and how long its profiles took: the query, its partial results, and how they are merged.
 //!
 //! Rates and averages are computed from this (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them all to
-//! the querier, so they are summarised in bursts. Two pushes of a process are in one burst if they are in the same cell of time and no
+//! the querier, so they are summarised. Two pushes of a process are in one push summary if they are in the same cell of time and no
 //! silence of more than [`SILENCE_MAX_MS`] separates them. That depends only on the pushes, not on where they are stored (promise P8).
 
 use crate::process::SampleLabels;
@@ -24,7 +24,7 @@ pub struct CoverageQuery {
     pub profile_ids: Vec<ProfileId>,
     /// Label names to group the sums by.
     pub group_by: Vec<String>,
-    /// No burst crosses a multiple of this length. At least 1.
+    /// No push summary crosses a multiple of this length. At least 1.
     pub cell_ms: i64,
     /// The sample labels that are known so far.
     pub sample_labels: SampleLabels,
@@ -32,7 +32,7 @@ pub struct CoverageQuery {
 
 /// Consecutive pushes of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Burst {
+pub struct PushSummary {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
@@ -47,8 +47,8 @@ pub struct Burst {
     pub duration_ns: i64,
 }
 
-impl Burst {
-    /// The burst of one push. A duration that is not positive is unknown.
+impl PushSummary {
+    /// The push summary of one push. A duration that is not positive is unknown.
     pub fn of_push(time_ms: i64, duration_ns: i64) -> Self {
         let duration_ns = duration_ns.max(0);
         let end_ms = time_ms.saturating_add(duration_ns / 1_000_000);
@@ -62,7 +62,7 @@ impl Burst {
         }
     }
 
-    /// Adds a burst that does not begin earlier, if the two belong together. Returns whether they do.
+    /// Adds a push summary that does not begin earlier, if the two belong together. Returns whether they do.
     fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
         let belongs = self.first_ms.div_euclid(cell_ms) == next.first_ms.div_euclid(cell_ms)
             && next.first_ms <= self.end_ms.saturating_add(SILENCE_MAX_MS);
@@ -77,22 +77,23 @@ impl Burst {
     }
 }
 
-/// Sorts bursts and joins those that belong together.
-pub fn join_bursts(bursts: &mut Vec<Burst>, cell_ms: i64) {
-    bursts.sort_by_key(|burst| burst.first_ms);
-    bursts.dedup_by(|next, burst| burst.absorb(next, cell_ms));
+/// Sorts push summaries and joins those that belong together.
+pub fn join_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
+    summaries.sort_by_key(|summary| summary.first_ms);
+    summaries.dedup_by(|next, summary| summary.absorb(next, cell_ms));
 }
 
-/// Appends a push to a list of bursts. It joins the last burst if it can, which keeps the list short while pushes come in order.
-pub fn add_push(bursts: &mut Vec<Burst>, push: Burst, cell_ms: i64) {
-    if !bursts.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.absorb(&push, cell_ms)) {
-        bursts.push(push);
+/// Appends a push to a list of push summaries. It joins the last push summary if it can, which keeps the list short while pushes come in
+/// order.
+pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, cell_ms: i64) {
+    if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.absorb(&push, cell_ms)) {
+        summaries.push(push);
     }
 }
 
-/// Returns the index of the joined burst that holds the push at `time_ms`.
-pub fn find_burst(bursts: &[Burst], time_ms: i64) -> usize {
-    bursts.partition_point(|burst| burst.first_ms <= time_ms).saturating_sub(1)
+/// Returns the index of the joined push summary that holds the push at `time_ms`.
+pub fn find_summary(summaries: &[PushSummary], time_ms: i64) -> usize {
+    summaries.partition_point(|summary| summary.first_ms <= time_ms).saturating_sub(1)
 }
 
 /// What one process contributed to one group.
@@ -100,14 +101,15 @@ pub fn find_burst(bursts: &[Burst], time_ms: i64) -> usize {
 pub struct GroupSums {
     /// The group.
     pub group: Group,
-    /// The index of a burst and the wrapping sum in it, ascending. A burst without a selected series of the group is left out.
+    /// The index of a push summary and the wrapping sum in it, ascending. A push summary without a selected series of the group is left
+    /// out.
     pub sums: Vec<(u32, i64)>,
 }
 
 impl GroupSums {
-    /// Sorts the sums, and adds up those of the same burst.
+    /// Sorts the sums, and adds up those of the same push summary.
     pub fn normalise(sums: &mut Vec<(u32, i64)>) {
-        sums.sort_by_key(|(burst, _)| *burst);
+        sums.sort_by_key(|(summary, _)| *summary);
         sums.dedup_by(|next, sum| {
             let is_same = next.0 == sum.0;
             if is_same {
@@ -123,35 +125,35 @@ impl GroupSums {
 pub struct ProcessCoverage {
     /// See [`SampleLabels::process_of`].
     pub labels: Labels,
-    /// Joined bursts, ascending, never empty.
-    pub bursts: Vec<Burst>,
+    /// Joined push summaries, ascending, never empty.
+    pub summaries: Vec<PushSummary>,
     /// Sorted by group.
     pub groups: Vec<GroupSums>,
 }
 
 impl ProcessCoverage {
     fn count_points(&self) -> usize {
-        self.bursts.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
+        self.summaries.len().max(self.groups.iter().map(|group| group.sums.len()).sum())
     }
 
     fn merge(&mut self, mut other: Self, cell_ms: i64) {
-        let mut bursts = [&self.bursts[..], &other.bursts[..]].concat();
-        join_bursts(&mut bursts, cell_ms);
-        self.renumber(&bursts);
-        other.renumber(&bursts);
+        let mut summaries = [&self.summaries[..], &other.summaries[..]].concat();
+        join_summaries(&mut summaries, cell_ms);
+        self.renumber(&summaries);
+        other.renumber(&summaries);
         let by_group = |left: &GroupSums, right: &GroupSums| left.group.cmp(&right.group);
         self.groups = merge_sorted(std::mem::take(&mut self.groups), other.groups, by_group, |group, other| {
             group.sums.extend(other.sums);
             true
         });
         self.groups.iter_mut().for_each(|group| GroupSums::normalise(&mut group.sums));
-        self.bursts = bursts;
+        self.summaries = summaries;
     }
 
-    /// Points the sums at the joined bursts that contain their own.
-    fn renumber(&mut self, joined: &[Burst]) {
-        for (burst, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
-            *burst = find_burst(joined, self.bursts[*burst as usize].first_ms) as u32;
+    /// Points the sums at the joined push summaries that contain their own.
+    fn renumber(&mut self, joined: &[PushSummary]) {
+        for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
+            *summary = find_summary(joined, self.summaries[*summary as usize].first_ms) as u32;
         }
     }
 }
@@ -170,8 +172,8 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Memory for one point: a burst and a sum.
-    pub const POINT_BYTES: usize = size_of::<Burst>() + size_of::<(u32, i64)>();
+    /// Memory for one point: a push summary and a sum.
+    pub const POINT_BYTES: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
 
     /// The result for no rows.
     pub fn new(cell_ms: i64) -> Self {
@@ -194,7 +196,7 @@ impl Coverage {
         });
     }
 
-    /// Number of points: for each process its bursts or its sums, whichever are more.
+    /// Number of points: for each process its push summaries or its sums, whichever are more.
     pub fn count_points(&self) -> usize {
         self.processes.iter().map(ProcessCoverage::count_points).sum()
     }
@@ -214,7 +216,7 @@ mod tests {
         for &(time, duration, group, value) in pushes {
             let process = ProcessCoverage {
                 labels: Labels::default(),
-                bursts: vec![Burst::of_push(time * 1000, duration * 1_000_000_000)],
+                summaries: vec![PushSummary::of_push(time * 1000, duration * 1_000_000_000)],
                 groups: vec![GroupSums { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
             all.merge(Coverage { processes: vec![process], ..Coverage::new(CELL_MS) });
@@ -223,17 +225,18 @@ mod tests {
     }
 
     #[test]
-    fn a_long_silence_or_the_edge_of_a_cell_ends_a_burst() {
+    fn a_long_silence_or_the_edge_of_a_cell_ends_a_summary() {
         let all = coverage(&[(0, 10, 0, 1), (130, 0, 0, 2), (251, 10, 0, 4), (595, 10, 0, 8), (605, 10, 1, 16)]);
         let process = &all.processes[0];
-        let bursts: Vec<_> = process.bursts.iter().map(|it| (it.first_ms / 1000, it.pushes, it.timed_pushes)).collect();
-        assert_eq!(bursts, [(0, 2, 1), (251, 1, 1), (595, 1, 1), (605, 1, 1)]);
+        let summaries: Vec<_> =
+            process.summaries.iter().map(|it| (it.first_ms / 1000, it.pushes, it.timed_pushes)).collect();
+        assert_eq!(summaries, [(0, 2, 1), (251, 1, 1), (595, 1, 1), (605, 1, 1)]);
         assert_eq!([&process.groups[0].sums[..], &process.groups[1].sums], [&[(0, 3), (1, 4), (2, 8)][..], &[(3, 16)]]);
     }
 
     proptest! {
         #[test]
-        fn bursts_do_not_depend_on_how_pushes_are_spread(
+        fn summaries_do_not_depend_on_how_pushes_are_spread(
             pushes in proptest::collection::vec(((-900_i64..2_000, 0_i64..200, 0_u8..3, 0_i64..9), 0_usize..3), 0..24),
         ) {
             let mut sorted: Vec<_> = pushes.iter().map(|(push, _)| *push).collect();

@@ -22,7 +22,7 @@ pub mod rows;
 pub mod tree;
 pub mod flamegraph;
 pub mod flamegraph_diff;
-pub mod forest;
+pub mod top_k;
 pub mod process;
 mod selection;
 pub mod query;

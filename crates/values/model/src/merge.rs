@@ -12,11 +12,11 @@ use std::collections::BTreeSet;
 
 pub use self::bounds::Bounds;
 use crate::StatusError;
-use crate::forest::Forest;
 use crate::function_index::FunctionIndex;
 use crate::heatmap::merge_heatmaps;
 use crate::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, TimeSpan};
 use crate::time_series::add_time_series;
+use crate::top_k::TreeSet;
 
 /// Sums encoded profiles. This crate cannot parse pprof, so the caller supplies the implementation.
 pub trait ProfileSum: Default {
@@ -84,8 +84,8 @@ impl<P: ProfileSum> Merger<P> {
                 *all = merge_heatmaps([std::mem::take(all), part]);
             }
             (PartialResult::TimeSpan(all), PartialResult::TimeSpan(part)) => *all = TimeSpan::join(*all, part),
-            (PartialResult::Forest(all), part) => {
-                all.append(part.into_forest().ok_or_else(mismatch)?, self.bounds.tree_bytes)
+            (PartialResult::TreeSet(all), part) => {
+                all.append(part.into_tree_set().ok_or_else(mismatch)?, self.bounds.tree_bytes)
             }
             _ => return Err(mismatch()),
         }
@@ -108,20 +108,20 @@ impl<P: ProfileSum> Merger<P> {
         }
     }
 
-    /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too. Forests
+    /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too. Tree sets
     /// may be large, as long as their trees stay apart.
     pub fn is_quick(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
-        if let Some(forests) = results().map(PartialResult::as_forest).collect::<Option<Vec<_>>>() {
-            return Forest::append_quickly(&forests, self.bounds.tree_bytes);
+        if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {
+            return TreeSet::append_quickly(&tree_sets, self.bounds.tree_bytes);
         }
         parts.len() <= PARTS_MAX && results().all(PartialResult::is_small)
     }
 
     /// Records data that could not be read and is missing from the result.
-    pub fn set_aside(&mut self, note: String) {
-        self.stats.merge(QueryStats { set_aside: vec![note], ..QueryStats::default() });
+    pub fn exclude(&mut self, note: String) {
+        self.stats.merge(QueryStats { excluded: vec![note], ..QueryStats::default() });
     }
 
     /// Returns the merged result, which is either final or a part for another merger.

@@ -1,14 +1,12 @@
 //! The queries that a querier sends to ingesters and store-gateways, and the partial results that they return.
 //!
-//! A partial result is exact for the rows it covers, and a treetop states a bound for what it leaves out. Nothing is rounded or rendered
-//! until the querier has merged all parts (promise P8).
-//! Until that last step, all sums are wrapping `i64`.
+//! A partial result is exact for the rows it covers, and a local top-k states a bound for what it leaves out. Nothing is rounded or
+//! rendered until the querier has merged all parts (promise P8). Until that last step, all sums are wrapping `i64`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use crate::coverage::{Coverage, CoverageQuery};
-use crate::forest::{Demand, Forest, Treetop};
 use crate::function_index::{FunctionIndex, FunctionIndexQuery};
 pub use crate::function_series::{
     FunctionMatch, FunctionPoint, FunctionSeries, FunctionSeriesQuery, FunctionTotals, PartialFunctionSeries,
@@ -17,6 +15,7 @@ use crate::heatmap::{HeatmapDots, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{SampleFilter, Selection};
 pub use crate::time_series::{ExemplarKind, PartialExemplar, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
+use crate::top_k::{Demand, LocalTopK, TreeSet};
 use crate::tree::Tree;
 use crate::{Labels, TimestampMs, TimestampNs};
 
@@ -56,7 +55,7 @@ pub enum PartialQuery {
         filter: SampleFilter,
     },
     /// The same rows as `Tree`, for a flame graph that shows only the heaviest nodes. A source may also answer with the whole tree.
-    Forest {
+    TreeSet {
         /// The profiles to read.
         selection: Selection,
         /// The samples to count.
@@ -73,7 +72,7 @@ pub enum PartialQuery {
         /// How to trim the stacks for PGO, if at all.
         go_pgo: Option<GoPgo>,
         /// The paths that the answer will show. A source may replace the rest of each stack by a mark.
-        shown: Option<Arc<Treetop>>,
+        shown: Option<Arc<LocalTopK>>,
     },
     /// Totals over time.
     TimeSeries(TimeSeriesQuery),
@@ -97,7 +96,7 @@ impl PartialQuery {
             | Self::LabelValues { selection, .. }
             | Self::Series { selection, .. }
             | Self::Tree { selection, .. }
-            | Self::Forest { selection, .. }
+            | Self::TreeSet { selection, .. }
             | Self::Pprof { selection, .. }
             | Self::TimeSpan(selection) => selection,
             Self::TimeSeries(query) => &query.selection,
@@ -111,7 +110,7 @@ impl PartialQuery {
     /// The processes to which the query is restricted, if it is.
     pub fn processes(&self) -> Option<&ProcessFilter> {
         match self {
-            Self::Tree { filter, .. } | Self::Forest { filter, .. } | Self::Pprof { filter, .. } => {
+            Self::Tree { filter, .. } | Self::TreeSet { filter, .. } | Self::Pprof { filter, .. } => {
                 filter.processes.as_deref()
             }
             Self::TimeSeries(query) => query.filter.processes.as_deref(),
@@ -172,10 +171,10 @@ pub enum PartialResult {
     LabelSets(BTreeSet<Labels>),
     /// The result of `Tree`.
     Tree(Tree),
-    /// The result of `Forest` within a process.
-    Forest(Box<Forest>),
-    /// The result of `Forest` from another process.
-    Treetop(Treetop),
+    /// The result of `TreeSet` within a process.
+    TreeSet(Box<TreeSet>),
+    /// The result of `TreeSet` from another process.
+    LocalTopK(LocalTopK),
     /// The result of `Pprof`: an uncompressed `google.v1.Profile`. Empty if nothing matched.
     Pprof(Vec<u8>),
     /// The result of `TimeSeries`, sorted by group.
@@ -193,20 +192,20 @@ pub enum PartialResult {
 }
 
 impl PartialResult {
-    /// Converts any answer to a `Forest` query. Returns `None` for another kind of result.
-    pub fn into_forest(self) -> Option<Forest> {
-        let mut forest = Forest::default();
+    /// Converts any answer to a `TreeSet` query. Returns `None` for another kind of result.
+    pub fn into_tree_set(self) -> Option<TreeSet> {
+        let mut tree_set = TreeSet::default();
         match self {
-            Self::Forest(own) => forest = *own,
-            Self::Treetop(top) => forest.add((&top).into()),
-            Self::Tree(tree) => forest.add_merged(tree),
+            Self::TreeSet(own) => tree_set = *own,
+            Self::LocalTopK(top) => tree_set.add((&top).into()),
+            Self::Tree(tree) => tree_set.add_merged(tree),
             _ => return None,
         }
-        Some(forest)
+        Some(tree_set)
     }
 
-    pub(crate) fn as_forest(&self) -> Option<&Forest> {
-        if let Self::Forest(forest) = self { Some(forest) } else { None }
+    pub(crate) fn as_tree_set(&self) -> Option<&TreeSet> {
+        if let Self::TreeSet(tree_set) = self { Some(tree_set) } else { None }
     }
 
     /// Whether merging this result is faster than handing it to another thread.
@@ -221,7 +220,7 @@ impl PartialResult {
             }
             Self::Coverage(coverage) => coverage.processes.len() <= ITEMS_MAX && coverage.count_points() <= ITEMS_MAX,
             Self::TimeSpan(_) => true,
-            Self::Tree(_) | Self::Forest(_) | Self::Treetop(_) => false,
+            Self::Tree(_) | Self::TreeSet(_) | Self::LocalTopK(_) => false,
             Self::Pprof(_) | Self::FunctionSeries(_) | Self::Functions(_) | Self::Heatmap(_) => false,
         }
     }
@@ -234,8 +233,8 @@ impl PartialResult {
             Self::Strings(strings) => strings.len() * POINT_BYTES,
             Self::LabelSets(sets) => sets.len() * LABELS_BYTES,
             Self::Tree(tree) => tree.memory_bytes(),
-            Self::Forest(forest) => forest.memory_bytes(),
-            Self::Treetop(top) => top.memory_bytes(),
+            Self::TreeSet(tree_set) => tree_set.memory_bytes(),
+            Self::LocalTopK(top) => top.memory_bytes(),
             Self::Pprof(bytes) => bytes.len(),
             Self::TimeSeries(series) => {
                 let points = crate::time_series::count_points(series) + crate::time_series::count_exemplars(series);
@@ -259,7 +258,7 @@ impl PartialResult {
             PartialQuery::LabelNames(_) | PartialQuery::LabelValues { .. } => Self::Strings(BTreeSet::new()),
             PartialQuery::Series { .. } => Self::LabelSets(BTreeSet::new()),
             PartialQuery::Tree { .. } => Self::Tree(Tree::default()),
-            PartialQuery::Forest { demand, .. } => Self::Forest(Box::new(Forest::new(demand.clone()))),
+            PartialQuery::TreeSet { demand, .. } => Self::TreeSet(Box::new(TreeSet::new(demand.clone()))),
             PartialQuery::Pprof { .. } => Self::Pprof(Vec::new()),
             PartialQuery::TimeSeries(_) => Self::TimeSeries(Vec::new()),
             PartialQuery::FunctionSeries(_) => Self::FunctionSeries(FunctionSeries::default()),
@@ -272,13 +271,13 @@ impl PartialResult {
 }
 
 impl QueryStats {
-    /// Adds the statistics of another part. `set_aside` stays sorted and free of duplicates.
+    /// Adds the statistics of another part. `excluded` stays sorted and free of duplicates.
     pub fn merge(&mut self, other: Self) {
         self.samples += other.samples;
         self.profiles += other.profiles;
-        self.set_aside.extend(other.set_aside);
-        self.set_aside.sort();
-        self.set_aside.dedup();
+        self.excluded.extend(other.excluded);
+        self.excluded.sort();
+        self.excluded.dedup();
         self.ring_epoch = self.ring_epoch.max(other.ring_epoch);
     }
 }
@@ -291,7 +290,7 @@ pub struct QueryStats {
     /// Number of profiles that were read.
     pub profiles: u64,
     /// The damaged or missing blocks and segments that were excluded, each with the reason. Empty if the result is complete.
-    pub set_aside: Vec<String>,
+    pub excluded: Vec<String>,
     /// The newest ring epoch that any responder has seen; 0 if none reported one. If the caller's epoch is older, it has missed members.
     pub ring_epoch: u64,
 }

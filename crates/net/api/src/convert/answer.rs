@@ -1,11 +1,11 @@
 //! Converts partial answers to and from `flamelake.query.v1`, and splits them into chunks for streaming between roles.
 
 use bytes::{Buf as _, Bytes};
-use flamelake_model::forest::Pruned;
 use flamelake_model::heatmap::HeatmapDots;
 use flamelake_model::query::{
     PartialAnswer, PartialExemplar, PartialPoint, PartialResult, PartialTimeSeries, QueryStats, TimeSpan,
 };
+use flamelake_model::top_k::Pruned;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Label, Labels, ProfileId, StatusError, TimestampMs, TimestampNs};
 use prost::Message as _;
@@ -91,11 +91,11 @@ impl From<PartialResult> for v1::PartialResult {
                 kind::Result::LabelSets(kind::LabelSets { sets: sets.iter().map(v1::LabelSet::from).collect() })
             }
             PartialResult::Tree(tree) => kind::Result::Tree(tree.encode().into()),
-            PartialResult::Forest(forest) => match forest.prune() {
+            PartialResult::TreeSet(tree_set) => match tree_set.prune() {
                 Pruned::Top(top) => kind::Result::Treetop((&top).into()),
                 Pruned::Whole(tree) => kind::Result::Tree(tree.encode().into()),
             },
-            PartialResult::Treetop(top) => kind::Result::Treetop((&top).into()),
+            PartialResult::LocalTopK(top) => kind::Result::Treetop((&top).into()),
             PartialResult::Pprof(pprof) => kind::Result::Pprof(pprof.into()),
             PartialResult::TimeSeries(series) => kind::Result::TimeSeries(kind::TimeSeriesList {
                 series: series.into_iter().map(v1::TimeSeries::from).collect(),
@@ -128,7 +128,7 @@ impl TryFrom<v1::PartialResult> for PartialResult {
             kind::Result::Tree(bytes) => {
                 Self::Tree(Tree::decode(&bytes).map_err(|error| StatusError::internal(error.to_string()))?)
             }
-            kind::Result::Treetop(top) => Self::Treetop(top.try_into()?),
+            kind::Result::Treetop(top) => Self::LocalTopK(top.try_into()?),
             kind::Result::Pprof(bytes) => Self::Pprof(bytes.into()),
             kind::Result::TimeSeries(list) => {
                 Self::TimeSeries(list.series.into_iter().map(PartialTimeSeries::try_from).collect::<Result<_, _>>()?)
@@ -236,7 +236,7 @@ impl From<QueryStats> for v1::QueryStats {
         Self {
             samples: stats.samples,
             profiles: stats.profiles,
-            set_aside: stats.set_aside,
+            set_aside: stats.excluded,
             ring_epoch: stats.ring_epoch,
         }
     }
@@ -247,7 +247,7 @@ impl From<v1::QueryStats> for QueryStats {
         Self {
             samples: stats.samples,
             profiles: stats.profiles,
-            set_aside: stats.set_aside,
+            excluded: stats.set_aside,
             ring_epoch: stats.ring_epoch,
         }
     }

@@ -1,6 +1,6 @@
 //! Converts the pushes of processes, and filters by process, to and from `flamelake.query.v1`.
 
-use flamelake_model::coverage::{Burst, Coverage, GroupSums, ProcessCoverage};
+use flamelake_model::coverage::{Coverage, GroupSums, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::{Labels, StatusError};
 
@@ -70,21 +70,22 @@ impl TryFrom<partial_result::Coverage> for Coverage {
 
 impl From<ProcessCoverage> for v1::ProcessCoverage {
     fn from(process: ProcessCoverage) -> Self {
-        let burst = |Burst { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| process_coverage::Burst {
-            first_ms,
-            to_last_ms: last_ms.wrapping_sub(first_ms),
-            to_end_ms: end_ms.wrapping_sub(first_ms),
-            pushes,
-            timed_pushes,
-            duration_ns,
-        };
+        let summary =
+            |PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns }| process_coverage::Burst {
+                first_ms,
+                to_last_ms: last_ms.wrapping_sub(first_ms),
+                to_end_ms: end_ms.wrapping_sub(first_ms),
+                pushes,
+                timed_pushes,
+                duration_ns,
+            };
         let group = |GroupSums { group, sums }| {
             let (bursts, sums) = sums.into_iter().unzip();
             process_coverage::Sums { group: group.into_iter().map(|value| Value { value }).collect(), bursts, sums }
         };
         Self {
             labels: Some(v1::LabelSet::from(&process.labels)),
-            bursts: process.bursts.into_iter().map(burst).collect(),
+            bursts: process.summaries.into_iter().map(summary).collect(),
             groups: process.groups.into_iter().map(group).collect(),
         }
     }
@@ -96,18 +97,18 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
     fn try_from(process: v1::ProcessCoverage) -> Result<Self, StatusError> {
         let count = process.bursts.len();
         let fits = |sums: &process_coverage::Sums| {
-            sums.bursts.len() == sums.sums.len() && sums.bursts.iter().all(|burst| (*burst as usize) < count)
+            sums.bursts.len() == sums.sums.len() && sums.bursts.iter().all(|summary| (*summary as usize) < count)
         };
         if count == 0 || !process.groups.iter().all(fits) {
             return Err(StatusError::internal("the sums of a partial answer do not match its pushes"));
         }
-        let burst = |burst: process_coverage::Burst| Burst {
-            first_ms: burst.first_ms,
-            last_ms: burst.first_ms.wrapping_add(burst.to_last_ms),
-            end_ms: burst.first_ms.wrapping_add(burst.to_end_ms),
-            pushes: burst.pushes,
-            timed_pushes: burst.timed_pushes,
-            duration_ns: burst.duration_ns,
+        let summary = |summary: process_coverage::Burst| PushSummary {
+            first_ms: summary.first_ms,
+            last_ms: summary.first_ms.wrapping_add(summary.to_last_ms),
+            end_ms: summary.first_ms.wrapping_add(summary.to_end_ms),
+            pushes: summary.pushes,
+            timed_pushes: summary.timed_pushes,
+            duration_ns: summary.duration_ns,
         };
         let group = |sums: process_coverage::Sums| GroupSums {
             group: sums.group.into_iter().map(|value| value.value).collect(),
@@ -115,7 +116,7 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
         };
         Ok(Self {
             labels: process.labels.as_ref().map(Labels::from).unwrap_or_default(),
-            bursts: process.bursts.into_iter().map(burst).collect(),
+            summaries: process.bursts.into_iter().map(summary).collect(),
             groups: process.groups.into_iter().map(group).collect(),
         })
     }

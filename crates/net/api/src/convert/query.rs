@@ -33,7 +33,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 (None, Question::Series(kind::Series { label_names: label_names.clone() }))
             }
             PartialQuery::Tree { filter, .. } => (Some(filter), Question::Tree(kind::Tree { demand: None })),
-            PartialQuery::Forest { filter, demand, .. } => {
+            PartialQuery::TreeSet { filter, demand, .. } => {
                 (Some(filter), Question::Tree(kind::Tree { demand: Some(demand.into()) }))
             }
             PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
@@ -95,12 +95,12 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             Question::Series(kind::Series { label_names }) => Self::Series { selection, label_names },
             Question::Tree(kind::Tree { demand: None }) => Self::Tree { selection, filter },
             Question::Tree(kind::Tree { demand: Some(demand) }) => {
-                Self::Forest { selection, filter, demand: demand.try_into()? }
+                Self::TreeSet { selection, filter, demand: demand.try_into()? }
             }
             Question::Pprof(kind::Pprof { go_pgo, shown }) => {
                 let go_pgo = go_pgo
                     .map(|pgo| GoPgo { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
-                let shown = shown.map(flamelake_model::forest::Treetop::try_from).transpose()?.map(Into::into);
+                let shown = shown.map(flamelake_model::top_k::LocalTopK::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
             Question::TimeSeries(series) => {

@@ -22,17 +22,17 @@ struct Window<'a> {
     shards: BTreeMap<Shard, Vec<&'a BlockMeta>>,
 }
 
-/// Returns tasks that share no block: level 1 before level 2, and the oldest window first. Blocks in `set_aside` are ignored.
+/// Returns tasks that share no block: level 1 before level 2, and the oldest window first. Blocks in `excluded` are ignored.
 ///
 /// The lane of a block does not depend on other blocks. So `compactors` processes that plan at different versions rarely take the same one.
 pub fn plan_shards<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
-    set_aside: &BTreeSet<Ulid>,
+    excluded: &BTreeSet<Ulid>,
     limits: &PlanLimits,
     compactors: usize,
     now_ns: i64,
 ) -> Vec<Task> {
-    let is_free = |block: &&BlockMeta| !set_aside.contains(&block.ulid) && !is_part_of_a_flush(block);
+    let is_free = |block: &&BlockMeta| !excluded.contains(&block.ulid) && !is_part_of_a_flush(block);
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(is_free).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
     let (by_day, days_to_cut) = cuts::take_across_days(&mut blocks, limits, now_ns);

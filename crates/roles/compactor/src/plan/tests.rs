@@ -79,7 +79,7 @@ fn the_budget_limits_the_partitions_of_a_job() {
 }
 
 #[test]
-fn what_is_set_aside_is_left_alone() {
+fn what_is_excluded_is_left_alone() {
     let blocks = [block(1, 0, 0, 1, 1), block(2, 0, 0, 1, 1)];
     assert_eq!(plan(&blocks, &BTreeSet::from([Ulid(2)]), &LIMITS, 9 * HOUR), []);
 }

@@ -167,8 +167,8 @@ async fn a_lost_race_deletes_nothing() {
 }
 
 #[tokio::test]
-async fn a_damaged_block_is_set_aside() {
-    let mut rng = seeded_rng("a_damaged_block_is_set_aside");
+async fn a_damaged_block_is_excluded() {
+    let mut rng = seeded_rng("a_damaged_block_is_excluded");
     let world = World::new(1 << 30);
     for _ in 0..4 {
         world.add(random_block(&mut rng), 0).await;

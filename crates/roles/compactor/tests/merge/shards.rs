@@ -1,4 +1,5 @@
-//! Tests catalogs of format 2: the gate, splits into shards, their division among compactors, and deletes, retention and repair on shards.
+//! Tests catalogs of format 2: the switch to it, splits into shards, their division among compactors, and deletes, retention and repair on
+//! shards.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -63,9 +64,9 @@ pub(crate) async fn expect_no_garbage(world: &World) {
 }
 
 #[tokio::test]
-async fn the_gate_opens_when_all_members_have_been_new_for_the_delay() {
+async fn the_format_switches_when_all_members_have_been_new_for_the_delay() {
     let (world, format) = (World::new(1 << 30), Arc::new(AtomicU32::new(1)));
-    for block in blocks("the_gate_opens", 2) {
+    for block in blocks("the_format_switches", 2) {
         world.add(block, 0).await;
     }
     let (compactor, before) = (world.compactor_among(&format), world.some_answers().await);
@@ -83,7 +84,7 @@ async fn the_gate_opens_when_all_members_have_been_new_for_the_delay() {
             (expected, expected == 2),
             "{common} after {minutes} minutes"
         );
-        assert_eq!((block.version, block.services()), (1, SERVICES.len()), "merged while the gate was closed");
+        assert_eq!((block.version, block.services()), (1, SERVICES.len()), "merged before the switch");
     }
     check(&world.some_answers().await, &before, "after the upgrade");
 }

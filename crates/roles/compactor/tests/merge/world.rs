@@ -14,13 +14,13 @@ use flamelake_block::writer::{BlockIdentity, block_folder, write_block};
 use flamelake_catalog::{CatalogConfig, CatalogState, CatalogStore, Commit, CommitOutcome};
 use flamelake_compactor::{Compactor, CompactorConfig, CompactorDeps, Job, Ownership, OwnsAll};
 use flamelake_config::{ByteSize, Limits, LimitsSource};
-use flamelake_model::forest::{Crown, Demand, Verdict};
 use flamelake_model::query::{
     ExemplarKind, FunctionMatch, FunctionSeriesQuery, GoPgo, PartialQuery, PartialResult, SampleFilter, Selection,
     TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesRows};
 use flamelake_model::selector::Selector;
+use flamelake_model::top_k::{Demand, GlobalTopK, Verdict};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs};
 use flamelake_object_storage::faulty::{Faults, FaultyStore};
 use flamelake_object_storage::{Bucket, BucketDeps, RetryPolicy};
@@ -450,7 +450,7 @@ fn queries() -> Vec<PartialQuery> {
         let selection = || selection(Some(kind), selector);
         for filter in &filters {
             all.push(PartialQuery::Tree { selection: selection(), filter: filter.clone() });
-            all.push(PartialQuery::Forest {
+            all.push(PartialQuery::TreeSet {
                 selection: selection(),
                 filter: filter.clone(),
                 demand: Demand::default(),
@@ -487,10 +487,10 @@ fn named(names: &[&str]) -> FunctionMatch {
 fn text(result: PartialResult) -> Vec<String> {
     match result {
         PartialResult::Tree(tree) => tree.stacks().into_iter().map(|stack| format!("{stack:?}")).collect(),
-        result @ (PartialResult::Forest(_) | PartialResult::Treetop(_)) => {
-            let verdict = Crown::find([result.into_forest().unwrap()], 3, &Demand::default());
-            let Verdict::Exact(crown) = verdict else { panic!("{verdict:?}") };
-            vec![format!("{:?}", crown.view().nodes())]
+        result @ (PartialResult::TreeSet(_) | PartialResult::LocalTopK(_)) => {
+            let verdict = GlobalTopK::find([result.into_tree_set().unwrap()], 3, &Demand::default());
+            let Verdict::Exact(top_k) = verdict else { panic!("{verdict:?}") };
+            vec![format!("{:?}", top_k.view().nodes())]
         }
         PartialResult::Pprof(bytes) => pprof_text(&bytes),
         PartialResult::Strings(all) => all.into_iter().collect(),

@@ -90,7 +90,7 @@ impl Process {
         }
         let mut merged = flamelake_model::tree::Tree::default();
         for answer in answers {
-            assert!(answer.stats.set_aside.is_empty());
+            assert!(answer.stats.excluded.is_empty());
             let PartialResult::Tree(tree) = answer.result else { panic!("a tree") };
             merged.merge(&tree);
         }

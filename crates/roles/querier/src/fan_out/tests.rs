@@ -239,7 +239,7 @@ async fn a_missing_block_is_planned_around() {
 
 /// The catalog version has not changed, so the block cannot have been moved.
 #[tokio::test]
-async fn a_block_that_stays_missing_is_set_aside() {
+async fn a_block_that_stays_missing_is_excluded() {
     let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 2, ErrorCode::NotFound));
     let versions = AdvancingCatalog { given: AtomicUsize::new(0), last: 2 };
     assert_eq!(ask_on(versions, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);

@@ -17,7 +17,7 @@ impl Querier {
     ) -> Result<Answer<FunctionIndex>, StatusError> {
         let query = self.check(caller, |checker| checker.function_index(input))?;
         let Some(query) = query else {
-            return Ok(Answer { value: FunctionIndex::new(input.limit), set_aside: Vec::new() });
+            return Ok(Answer { value: FunctionIndex::new(input.limit), excluded: Vec::new() });
         };
         self.execute(caller, PartialQuery::Functions(query)).await
     }

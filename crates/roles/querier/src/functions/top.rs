@@ -15,7 +15,7 @@ use flamelake_model::function_series::{
 use super::Grid;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
-use crate::service::{Answer, Caller, merge_set_aside};
+use crate::service::{Answer, Caller, merge_excluded};
 
 /// The time series of the costliest functions, and the totals to compare them with.
 #[derive(Clone, Debug)]
@@ -42,7 +42,7 @@ impl Querier {
         let Some(query) = self.check_functions(caller, input)? else { return Ok(Answer::default()) };
         let query = query.covering_range();
         let grid = Grid::of(&query)?;
-        let Answer { value: sums, set_aside } = self.execute_function_series(caller, query.in_one_bucket()).await?;
+        let Answer { value: sums, excluded } = self.execute_function_series(caller, query.in_one_bucket()).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
@@ -52,7 +52,7 @@ impl Querier {
         let FunctionSeries { functions, totals } = answer.value;
         let functions = in_order_of(&top, functions);
         let value = Some(TopFunctions { query, functions, totals, found });
-        Ok(Answer { value, set_aside: merge_set_aside(set_aside, answer.set_aside) })
+        Ok(Answer { value, excluded: merge_excluded(excluded, answer.excluded) })
     }
 }
 

@@ -91,7 +91,7 @@ impl World {
         let outcome = match self.gateways.query(request).await {
             Ok(PartialAnswer { result: PartialResult::Strings(found), stats }) => {
                 assert_eq!((found.len(), stats.profiles), (blocks.len(), blocks.len() as u64));
-                assert!(stats.set_aside.is_empty());
+                assert!(stats.excluded.is_empty());
                 found.into_iter().collect::<Vec<_>>().join(" ")
             }
             Ok(_) => panic!("the query returns strings"),

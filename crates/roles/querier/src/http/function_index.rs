@@ -18,7 +18,7 @@ use super::{Params, Routes, json};
 use crate::Querier;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;
-use crate::service::{Answer, Caller, merge_set_aside};
+use crate::service::{Answer, Caller, merge_excluded};
 
 /// The length of the range if the request gives no start.
 const LENGTH_MS: i64 = 24 * HOUR_MS;
@@ -82,10 +82,10 @@ pub(super) async fn list(
     let found = async {
         let index = querier.function_index(&caller, &input).await?;
         if !with_shares {
-            return Ok(Answer { value: (index.value, None), set_aside: index.set_aside });
+            return Ok(Answer { value: (index.value, None), excluded: index.excluded });
         }
         let shares = shares(querier, &caller, &input, &index.value, step).await?;
-        Ok(Answer { value: (index.value, shares.value), set_aside: merge_set_aside(index.set_aside, shares.set_aside) })
+        Ok(Answer { value: (index.value, shares.value), excluded: merge_excluded(index.excluded, shares.excluded) })
     };
     let found = Box::pin(querier.run(&caller, "functions", found)).await?;
     json(found.map(|(index, shares)| move || Ok(document(&index, shares.as_ref())))).await

@@ -58,13 +58,13 @@ pub(super) async fn go(
     if let Some(why) = go_pgo_refusal(&profile.value) {
         return Err(StatusError::new(ErrorCode::FailedPrecondition, why).into());
     }
-    let set_aside = profile.set_aside;
+    let excluded = profile.excluded;
     let packed = off_reactor(move || pack(&profile.value)).await??;
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, r#"attachment; filename="default.pgo""#),
     ];
-    Ok(answer(crate::service::Answer { value: packed, set_aside }, |packed| (headers, packed).into_response()))
+    Ok(answer(crate::service::Answer { value: packed, excluded }, |packed| (headers, packed).into_response()))
 }
 
 /// Combines the parameters `service` and `query` into one selector. At least one of them is required.

@@ -47,7 +47,7 @@ struct Fixed;
 
 fn result(query: &PartialQuery) -> PartialResult {
     match query {
-        PartialQuery::Tree { selection, .. } | PartialQuery::Forest { selection, .. } => {
+        PartialQuery::Tree { selection, .. } | PartialQuery::TreeSet { selection, .. } => {
             let mut tree = Tree::default();
             if !selection.selector.to_string().contains("nothing") {
                 tree.add(["main", "a"], 3);
@@ -76,7 +76,7 @@ fn result(query: &PartialQuery) -> PartialResult {
 #[async_trait]
 impl IngesterQueryApi for Fixed {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        let stats = QueryStats { set_aside: vec!["block X: cut".to_owned()], ..QueryStats::default() };
+        let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
         Ok(PartialAnswer { result: result(&request.query), stats })
     }
 

@@ -100,7 +100,7 @@ async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusErr
     let tenant = TenantId::parse("t").unwrap();
     let request = IngesterQuery { tenant, catalog_version: 1, watermarks: Vec::new(), query: query() };
     AllIngesters { members: members.ingesters(), marking: BTreeSet::new(), partial: false, failover: None }
-        .query(&request, &Holders::Unknown)
+        .query(&request, &MarkedIngesters::Unknown)
         .await
         .map(found)
 }
@@ -149,15 +149,15 @@ async fn partial_results_name_who_was_not_reached() {
     };
     let reached = members([("a", &[]), ("b", &[DOWN, DOWN])]);
     let asked = AllIngesters { members: reached.ingesters(), marking: BTreeSet::new(), partial: true, failover: None }
-        .query(&request, &Holders::Unknown)
+        .query(&request, &MarkedIngesters::Unknown)
         .await
         .unwrap();
-    assert_eq!(asked.stats.set_aside, ["ingester b: down"]);
+    assert_eq!(asked.stats.excluded, ["ingester b: down"]);
     assert_eq!(found(asked).0, "a");
     // Partial results excuse only unreachable members. Other errors still fail the query.
     let damaged = members([("a", &[ErrorCode::Internal])]);
     let asked = AllIngesters { members: damaged.ingesters(), marking: BTreeSet::new(), partial: true, failover: None }
-        .query(&request, &Holders::Unknown)
+        .query(&request, &MarkedIngesters::Unknown)
         .await;
     assert_eq!(asked.unwrap_err().code, ErrorCode::Internal);
 
@@ -169,7 +169,7 @@ async fn partial_results_name_who_was_not_reached() {
     };
     let gateways = ShardedGateways::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
     let asked = gateways.query(request).await.unwrap();
-    assert_eq!(asked.stats.set_aside, ["no store-gateway answers for block 0, 1: down"]);
+    assert_eq!(asked.stats.excluded, ["no store-gateway answers for block 0, 1: down"]);
 }
 
 /// A ring that has no store-gateway until a query waits for one.
@@ -193,21 +193,21 @@ async fn a_query_waits_for_the_first_gateway() {
 }
 
 /// Asks `a` and `b`, which open marks, and `old`, which does not.
-async fn ask_holders(holders: Holders) -> String {
+async fn ask_marked(marked: MarkedIngesters) -> String {
     let request =
         IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks: Vec::new(), query: query() };
     let (members, marking) =
         (members([("a", &[]), ("b", &[]), ("old", &[])]).ingesters(), ["a".to_owned(), "b".to_owned()].into());
-    found(AllIngesters { members, marking, partial: false, failover: None }.query(&request, &holders).await.unwrap()).0
+    found(AllIngesters { members, marking, partial: false, failover: None }.query(&request, &marked).await.unwrap()).0
 }
 
 #[tokio::test]
 async fn only_marked_ingesters_and_those_without_marks_are_asked() {
-    let marked = |names: &[&str]| Holders::Marked(names.iter().map(|name| (*name).to_owned()).collect());
-    assert_eq!(ask_holders(marked(&[])).await, "old");
-    assert_eq!(ask_holders(marked(&["b"])).await, "b old");
-    assert_eq!(ask_holders(marked(&["b", "stranger"])).await, "a b old");
-    assert_eq!(ask_holders(Holders::Unknown).await, "a b old");
+    let marked = |names: &[&str]| MarkedIngesters::Known(names.iter().map(|name| (*name).to_owned()).collect());
+    assert_eq!(ask_marked(marked(&[])).await, "old");
+    assert_eq!(ask_marked(marked(&["b"])).await, "b old");
+    assert_eq!(ask_marked(marked(&["b", "stranger"])).await, "a b old");
+    assert_eq!(ask_marked(MarkedIngesters::Unknown).await, "a b old");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Completes a plan for blocks whose catalog entries do not list their partitions (docs/design/shards.md#queries).
 //!
-//! Most queries need nothing more. Lists of services, and queries that may be too large, read the rosters of these blocks.
+//! Most queries need nothing more. Lists of services, and queries that may be too large, read the partition lists of these blocks.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -15,11 +15,11 @@ use futures::stream::{self, StreamExt as _};
 use super::{BlockFilter, Catalog, Plan};
 use crate::merge::off_reactor;
 
-/// Maximum number of rosters that one query reads concurrently.
-const ROSTERS_CONCURRENT: usize = 16;
+/// Maximum number of partition lists that one query reads concurrently.
+const LISTS_CONCURRENT: usize = 16;
 
 impl Plan {
-    /// Answers what the rosters can answer, and refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
+    /// Answers what the partition lists can answer, and refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
@@ -39,12 +39,13 @@ impl Plan {
             return;
         }
         let blocks: Vec<Ulid> = self.summarised.iter().map(|block| block.ulid).collect();
-        let mut rosters = stream::iter(blocks).map(|block| catalog.roster(tenant, block)).buffered(ROSTERS_CONCURRENT);
+        let mut partition_lists =
+            stream::iter(blocks).map(|block| catalog.partition_list(tenant, block)).buffered(LISTS_CONCURRENT);
         let mut rows = self.rows as f64;
         while rows.round() <= samples_max as f64
-            && let Some(roster) = rosters.next().await
+            && let Some(partition_list) = partition_lists.next().await
         {
-            for part in roster.as_deref().unwrap_or_default() {
+            for part in partition_list.as_deref().unwrap_or_default() {
                 let (Service { name, profile_types }, own) =
                     (&*part.service, filter.work.rows(part.profiles, part.samples));
                 rows += filter.rows_in(name, profile_types, (part.min_time_ns, part.max_time_ns), own);
@@ -61,12 +62,13 @@ impl Plan {
         names: &[String],
     ) -> Result<(), StatusError> {
         let (filter, tenant) = (BlockFilter::new(query), &self.ingesters.tenant);
-        let read = |blocks: Vec<Ulid>| async move { (catalog.roster(tenant, blocks[0]).await, blocks) };
-        let mut rosters = stream::iter(self.blocks_with_equal_lists(&filter)).map(read).buffered(ROSTERS_CONCURRENT);
+        let read = |blocks: Vec<Ulid>| async move { (catalog.partition_list(tenant, blocks[0]).await, blocks) };
+        let mut partition_lists =
+            stream::iter(self.blocks_with_equal_lists(&filter)).map(read).buffered(LISTS_CONCURRENT);
         let (mut services, mut addresses, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
-        while let Some((roster, blocks)) = rosters.next().await {
-            let Some(roster) = roster else { continue };
-            for part in roster.iter().filter(|part| filter.overlaps(part.min_time_ns, part.max_time_ns)) {
+        while let Some((partition_list, blocks)) = partition_lists.next().await {
+            let Some(partition_list) = partition_list else { continue };
+            for part in partition_list.iter().filter(|part| filter.overlaps(part.min_time_ns, part.max_time_ns)) {
                 // Comparing addresses is faster. An address is noted only while `services` keeps it from being used again.
                 let address = Arc::as_ptr(&part.service).addr();
                 if !addresses.contains(&address) && services.insert(Arc::clone(&part.service)) {
@@ -76,7 +78,7 @@ impl Plan {
             answered.extend(blocks.iter().map(Ulid::to_string));
             flamelake_runtime::pause().await;
         }
-        drop(rosters);
+        drop(partition_lists);
         let (names, wants_values) = (names.to_vec(), matches!(query, PartialQuery::LabelValues { .. }));
         let result = off_reactor(move || list(&services, &names, wants_values)).await??;
         self.known = Some(PartialAnswer { result, stats: QueryStats::default() });
@@ -85,7 +87,8 @@ impl Plan {
         Ok(())
     }
 
-    /// Groups the summarised blocks so that one roster stands for each group: they have the same services, and are within the range.
+    /// Groups the summarised blocks so that one partition list stands for each group: they have the same services, and are within the
+    /// range.
     fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
         let (mut inside, mut cut): (BTreeMap<&str, Vec<Ulid>>, _) = (BTreeMap::new(), Vec::new());
         for block in &self.summarised {

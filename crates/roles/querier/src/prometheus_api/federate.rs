@@ -40,22 +40,22 @@ pub(super) async fn federate(
     }
     let source = ProfileSource::new(&state.querier, &call.caller);
     let work = async {
-        let (mut samples, mut set_aside) = (Samples::new(), Vec::new());
+        let (mut samples, mut excluded) = (Samples::new(), Vec::new());
         for request in requests {
             let query = request.query.clone();
             let part = promql::samples(&source, request).await?;
-            set_aside.extend(part.set_aside);
+            excluded.extend(part.excluded);
             let add = move || {
                 samples.extend(named(&query, part.value)?);
                 Ok::<_, StatusError>(samples)
             };
             samples = off_reactor(add).await??;
         }
-        set_aside.sort();
-        set_aside.dedup();
-        Ok((samples, set_aside))
+        excluded.sort();
+        excluded.dedup();
+        Ok((samples, excluded))
     };
-    let (samples, set_aside) = state.run(&call, "promql-federate", Box::pin(work)).await?;
+    let (samples, excluded) = state.run(&call, "promql-federate", Box::pin(work)).await?;
     let accepted = headers.get(header::ACCEPT).and_then(|accept| accept.to_str().ok()).unwrap_or_default();
     let utf8 = accepted.replace(' ', "").contains("escaping=allow-utf-8");
     let kind = if utf8 {
@@ -65,7 +65,7 @@ pub(super) async fn federate(
     };
     let text = off_reactor(move || text(&samples, utf8).unwrap_or_default()).await?;
     let mut response = ([(header::CONTENT_TYPE, kind)], text).into_response();
-    if let Some(value) = partial_header(&set_aside) {
+    if let Some(value) = partial_header(&excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);
     }
     Ok(response)

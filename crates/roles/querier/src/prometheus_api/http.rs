@@ -64,9 +64,10 @@ fn json_response(text: String) -> Response {
     ([(header::CONTENT_TYPE, "application/json")], text).into_response()
 }
 
-/// Builds a success response with `warnings` and those about excluded or truncated data. Excluded data is also listed in `x-flamelake-partial`.
-fn answer(data: &str, set_aside: &[String], cut: bool, warnings: Vec<String>) -> Response {
-    let gaps = set_aside.iter().map(|gap| format!("the answer leaves out {gap}"));
+/// Builds a success response with `warnings` and those about excluded or truncated data. Excluded data is also listed in
+/// `x-flamelake-partial`.
+fn answer(data: &str, excluded: &[String], cut: bool, warnings: Vec<String>) -> Response {
+    let gaps = excluded.iter().map(|gap| format!("the answer leaves out {gap}"));
     let too_old = RangeCut::recorded().map(|cut| cut.to_string());
     let cut = cut.then(|| "results truncated due to limit".to_owned());
     let warnings: Vec<String> =
@@ -76,7 +77,7 @@ fn answer(data: &str, set_aside: &[String], cut: bool, warnings: Vec<String>) ->
     } else {
         json_response(format!(r#"{{"status":"success","data":{data},"warnings":[{}]}}"#, warnings.join(",")))
     };
-    if let Some(value) = partial_header(set_aside) {
+    if let Some(value) = partial_header(excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);
     }
     response
@@ -124,8 +125,8 @@ async fn evaluate(
     let request = state.build_request(call, query, steps, instant)?;
     let source = ProfileSource::new(&state.querier, &call.caller);
     let work = promql::answer(&source, request, limit);
-    let Answer { value: Document { data, is_cut }, set_aside } = state.run(call, method, Box::pin(work)).await?;
-    Ok(answer(&data, &set_aside, is_cut, source.warnings()))
+    let Answer { value: Document { data, is_cut }, excluded } = state.run(call, method, Box::pin(work)).await?;
+    Ok(answer(&data, &excluded, is_cut, source.warnings()))
 }
 
 async fn label_names(
@@ -180,13 +181,13 @@ async fn list_response(
     write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
     let limit = call.params.limit()?;
-    let Answer { value: strings, set_aside } = strings;
+    let Answer { value: strings, excluded } = strings;
     let is_cut = strings.len() > limit;
     let encode = move || {
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();
         format!("[{}]", entries.join(","))
     };
-    Ok(answer(&off_reactor(encode).await?, &set_aside, is_cut, Vec::new()))
+    Ok(answer(&off_reactor(encode).await?, &excluded, is_cut, Vec::new()))
 }
 
 async fn metadata(

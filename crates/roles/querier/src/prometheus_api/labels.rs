@@ -65,17 +65,17 @@ pub(crate) async fn names(
     caller: &Caller,
     request: &MetadataQuery,
 ) -> Result<Answer<Vec<String>>, StatusError> {
-    let (mut names, mut set_aside) = (BTreeSet::new(), Vec::new());
+    let (mut names, mut excluded) = (BTreeSet::new(), Vec::new());
     for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let found = querier.strings(caller, PartialQuery::LabelNames(selection)).await?;
-        set_aside.extend(found.set_aside);
+        excluded.extend(found.excluded);
         if !found.value.is_empty() {
             names.insert(label_name::NAME.to_owned());
             names.extend(selected.metric.has_function().then(|| FUNCTION.to_owned()));
         }
         names.extend(found.value.iter().filter_map(|stored| selected.metric.shown(stored)));
     }
-    Ok(answer(names, set_aside))
+    Ok(answer(names, excluded))
 }
 
 /// Returns the sorted values of a label.
@@ -85,13 +85,13 @@ pub(crate) async fn values(
     request: &MetadataQuery,
     name: &str,
 ) -> Result<Answer<Vec<String>>, StatusError> {
-    let (mut values, mut set_aside) = (BTreeSet::new(), Vec::new());
+    let (mut values, mut excluded) = (BTreeSet::new(), Vec::new());
     for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() && name == FUNCTION {
             let labels = LabelProjection::Only(vec![FUNCTION.to_owned()]);
             let found = load_function_series(querier, caller, selected, selection.range, labels).await?;
-            set_aside.extend(found.set_aside);
+            excluded.extend(found.excluded);
             values.extend(found.value.iter().map(|series| series.labels.value_or_empty(FUNCTION).to_owned()));
             continue;
         }
@@ -102,7 +102,7 @@ pub(crate) async fn values(
             _ => PartialQuery::LabelValues { selection, name: stored },
         };
         let found = querier.strings(caller, query).await?;
-        set_aside.extend(found.set_aside);
+        excluded.extend(found.excluded);
         if name != label_name::NAME {
             values = extended(values, found.value.into_iter()).await?;
         } else if !found.value.is_empty() {
@@ -110,7 +110,7 @@ pub(crate) async fn values(
             values.extend(Metric::ALL.into_iter().filter(|one| all || *one == metric).map(|one| one.name().to_owned()));
         }
     }
-    Ok(answer(values, set_aside))
+    Ok(answer(values, excluded))
 }
 
 /// Returns the sorted label sets of the matching series, each as a JSON object.
@@ -119,24 +119,24 @@ pub(crate) async fn series(
     caller: &Caller,
     request: &MetadataQuery,
 ) -> Result<Answer<Vec<String>>, StatusError> {
-    let (mut sets, mut set_aside): (BTreeSet<(&'static str, Labels)>, _) = (BTreeSet::new(), Vec::new());
+    let (mut sets, mut excluded): (BTreeSet<(&'static str, Labels)>, _) = (BTreeSet::new(), Vec::new());
     for (selected, selection) in request.selected(querier, caller)?.unwrap_or_default() {
         let metric = selected.metric;
         if metric.has_function() {
             let found = load_function_series(querier, caller, selected, selection.range, LabelProjection::All).await?;
-            set_aside.extend(found.set_aside);
+            excluded.extend(found.excluded);
             sets = extended(sets, found.value.into_iter().map(move |series| (metric.name(), series.labels))).await?;
             continue;
         }
         let query = PartialQuery::Series { selection, label_names: Vec::new() };
         let found: Answer<BTreeSet<Labels>> = querier.execute(caller, query).await?;
-        set_aside.extend(found.set_aside);
+        excluded.extend(found.excluded);
         let exposed = found.value.into_iter().map(move |stored| (metric.name(), metric.exposed_labels(&stored)));
         sets = extended(sets, exposed).await?;
     }
     let texts =
         off_reactor(move || sets.iter().map(|(name, labels)| document::metric(Some(name), labels)).collect()).await?;
-    Ok(Answer { value: texts, set_aside: sorted_unique(set_aside) })
+    Ok(Answer { value: texts, excluded: sorted_unique(excluded) })
 }
 
 /// Adds items to a set on a blocking thread, because a tenant can have millions of them.
@@ -174,8 +174,8 @@ async fn load_function_series(
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }
 
-fn answer(all: BTreeSet<String>, set_aside: Vec<String>) -> Answer<Vec<String>> {
-    Answer { value: all.into_iter().collect(), set_aside: sorted_unique(set_aside) }
+fn answer(all: BTreeSet<String>, excluded: Vec<String>) -> Answer<Vec<String>> {
+    Answer { value: all.into_iter().collect(), excluded: sorted_unique(excluded) }
 }
 
 fn sorted_unique(mut gaps: Vec<String>) -> Vec<String> {

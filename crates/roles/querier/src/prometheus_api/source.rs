@@ -64,8 +64,8 @@ impl<'a> ProfileSource<'a> {
         self.querier.range_cut(self.caller, load.after, load.until);
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
         let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
-        let Answer { value: mut natures, set_aside } = self.natures(selected, range).await?;
-        all.set_aside.extend(set_aside);
+        let Answer { value: mut natures, excluded } = self.natures(selected, range).await?;
+        all.excluded.extend(excluded);
         match load.usage.demand {
             Some(demand) => {
                 natures::apply_demand(&mut natures, demand)?.into_iter().for_each(|warning| self.warn(warning))
@@ -99,7 +99,7 @@ impl<'a> ProfileSource<'a> {
 
     fn add(&self, all: &mut Answer<Vec<RangeSeries>>, part: Answer<Vec<RangeSeries>>) -> Result<(), StatusError> {
         all.value.extend(part.value);
-        all.set_aside.extend(part.set_aside);
+        all.excluded.extend(part.excluded);
         check_samples(all.value.iter().map(|series| series.points.len()).sum(), self.querier.promql_samples_max())
     }
 
@@ -112,7 +112,7 @@ impl<'a> ProfileSource<'a> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
         let names = self.group_by(selected.metric, load, &selection, BTreeSet::new()).await?;
         let mut answer = self.read(selected, load, selection, &names.value).await?;
-        answer.set_aside.extend(names.set_aside);
+        answer.excluded.extend(names.excluded);
         Ok(answer)
     }
 
@@ -137,7 +137,7 @@ impl<'a> ProfileSource<'a> {
         let first = query.selection.range.start();
         let answer = self.querier.time_series(self.caller, query).await?;
         let series = answer.value.into_iter().map(|part| series(selected.metric, names, part, first));
-        Ok(Answer { value: series.filter(|series| !series.points.is_empty()).collect(), set_aside: answer.set_aside })
+        Ok(Answer { value: series.filter(|series| !series.points.is_empty()).collect(), excluded: answer.excluded })
     }
 
     /// Returns the part of an inclusive range that is within the look-back limit, if there is one.
@@ -185,7 +185,7 @@ impl<'a> ProfileSource<'a> {
             }
             LabelProjection::All | LabelProjection::AllBut(_) => {
                 let found = self.querier.strings(self.caller, PartialQuery::LabelNames(selection.clone())).await?;
-                names.set_aside = found.set_aside;
+                names.excluded = found.excluded;
                 let unwanted = match &load.labels {
                     LabelProjection::AllBut(names) => names.as_slice(),
                     _ => &[],

@@ -1,4 +1,4 @@
-//! Reads the samples of a report, once for each class of profiles that weigh alike.
+//! Reads the samples of a report, once for each weight group of profiles that weigh alike.
 
 use std::collections::BTreeSet;
 
@@ -7,20 +7,20 @@ use flamelake_analysis::reading::Steps;
 use flamelake_analysis::step_costs::StepCosts;
 use flamelake_analysis::totals::Samples;
 use flamelake_analysis::weighted_tree::WeightedTree;
-use flamelake_model::forest::Crown;
 use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
+use flamelake_model::top_k::GlobalTopK;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileId, StatusError, label_name};
 use flamelake_runtime::query_memory::Charge;
 
 use super::of_services;
 use crate::Querier;
+use crate::coverage::WeightedSelection;
 use crate::merge::off_reactor;
-use crate::service::{Caller, ResultPayload, merge_set_aside};
-use crate::survey::WeightClass;
+use crate::service::{Caller, ResultPayload, merge_excluded};
 
 /// The queries of one report, and the data that they had to leave out.
 pub(super) struct SampleReader<'a> {
@@ -28,12 +28,12 @@ pub(super) struct SampleReader<'a> {
     caller: &'a Caller,
     /// One selection for each stored type.
     selections: Vec<Selection>,
-    classes: Vec<WeightClass>,
+    weight_groups: Vec<WeightedSelection>,
     filter: SampleFilter,
     steps: Option<Steps>,
     /// Whether the request selects spans or traces.
     is_of_spans: bool,
-    set_aside: Vec<String>,
+    excluded: Vec<String>,
     /// The memory of the costs that [`Self::filtered`] has returned.
     charge: Charge,
 }
@@ -43,22 +43,22 @@ impl<'a> SampleReader<'a> {
         querier: &'a Querier,
         caller: &'a Caller,
         selections: Vec<Selection>,
-        classes: Vec<WeightClass>,
+        weight_groups: Vec<WeightedSelection>,
         filter: SampleFilter,
         steps: Option<Steps>,
     ) -> Self {
         let in_selector = selections.iter().any(|selection| selection.selector.matchers().iter().any(names_spans));
         let is_of_spans = in_selector || !filter.span_ids.is_empty() || !filter.trace_ids.is_empty();
         let unweighted =
-            |selection: &Selection| WeightClass { selection: selection.clone(), processes: None, factor: 1.0 };
-        let classes = if is_of_spans { selections.iter().map(unweighted).collect() } else { classes };
-        let (set_aside, charge) = (Vec::new(), Charge::empty());
-        Self { querier, caller, selections, classes, filter, steps, is_of_spans, set_aside, charge }
+            |selection: &Selection| WeightedSelection { selection: selection.clone(), processes: None, factor: 1.0 };
+        let weight_groups = if is_of_spans { selections.iter().map(unweighted).collect() } else { weight_groups };
+        let (excluded, charge) = (Vec::new(), Charge::empty());
+        Self { querier, caller, selections, weight_groups, filter, steps, is_of_spans, excluded, charge }
     }
 
     /// Lists the data that any query had to leave out.
-    pub(super) fn into_set_aside(self) -> Vec<String> {
-        self.set_aside
+    pub(super) fn into_excluded(self) -> Vec<String> {
+        self.excluded
     }
 
     /// Reads how much of each group passes the filters on samples.
@@ -89,7 +89,7 @@ impl<'a> SampleReader<'a> {
         group_by: &[String],
     ) -> Result<StepCosts, StatusError> {
         let (mut costs, mut charge) = (StepCosts::new(self.steps), Charge::empty());
-        for (selection, filter, factor) in self.each_class(&filter) {
+        for (selection, filter, factor) in self.each_weight_group(&filter) {
             let query = function_query(selection, filter, FunctionMatch::Names(functions.clone()), group_by);
             let query = match self.steps {
                 Some(steps) => query.in_steps(steps.step_ms()),
@@ -109,7 +109,7 @@ impl<'a> SampleReader<'a> {
     /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.
     pub(super) async fn table(&mut self, functions: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
         let (mut table, mut charge) = (FunctionTable::default(), Charge::empty());
-        for (selection, filter, factor) in self.each_class(&self.filter) {
+        for (selection, filter, factor) in self.each_weight_group(&self.filter) {
             let query = function_query(selection, filter, functions.clone(), &[]).over_whole_range();
             let part = self.execute(PartialQuery::FunctionSeries(query)).await?;
             table = off_reactor(move || {
@@ -124,16 +124,19 @@ impl<'a> SampleReader<'a> {
 
     /// Reads only the nodes that a flame graph shows, with their weight. Returns `None` if that takes the whole tree, as it does if the
     /// profiles have different weights.
-    pub(super) async fn crown(&mut self, max_nodes: Option<usize>) -> Result<Option<(Crown<1>, f64)>, StatusError> {
-        let Ok([(selection, filter, factor)]) = <[_; 1]>::try_from(self.each_class(&self.filter)) else {
+    pub(super) async fn top_k(
+        &mut self,
+        max_nodes: Option<usize>,
+    ) -> Result<Option<(GlobalTopK<1>, f64)>, StatusError> {
+        let Ok([(selection, filter, factor)]) = <[_; 1]>::try_from(self.each_weight_group(&self.filter)) else {
             return Ok(None);
         };
         let Some(answer) =
-            self.querier.crown(self.caller, [Some((selection, filter))], max_nodes, std::convert::identity).await?
+            self.querier.top_k(self.caller, [Some((selection, filter))], max_nodes, std::convert::identity).await?
         else {
             return Ok(None);
         };
-        self.set_aside = merge_set_aside(std::mem::take(&mut self.set_aside), answer.set_aside);
+        self.excluded = merge_excluded(std::mem::take(&mut self.excluded), answer.excluded);
         let factor = if answer.value.node_count() == 0 { 1.0 } else { factor };
         Ok(Some((answer.value, factor)))
     }
@@ -141,7 +144,7 @@ impl<'a> SampleReader<'a> {
     /// Reads the exact tree.
     pub(super) async fn tree(&mut self) -> Result<(WeightedTree, Charge), StatusError> {
         let (mut tree, mut charge) = (WeightedTree::default(), Charge::empty());
-        for (selection, filter, factor) in self.each_class(&self.filter) {
+        for (selection, filter, factor) in self.each_weight_group(&self.filter) {
             let part: Tree = self.execute(PartialQuery::Tree { selection, filter }).await?;
             charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
             tree = off_reactor(move || {
@@ -183,18 +186,18 @@ impl<'a> SampleReader<'a> {
         Ok((all, charge))
     }
 
-    /// Returns the selection, the filter and the weight of each class.
-    fn each_class(&self, filter: &SampleFilter) -> Vec<(Selection, SampleFilter, f64)> {
-        let of = |class: &WeightClass| {
-            let filter = SampleFilter { processes: class.processes.clone(), ..filter.clone() };
-            (class.selection.clone(), filter, class.factor)
+    /// Returns the selection, the filter and the weight of each weight group.
+    fn each_weight_group(&self, filter: &SampleFilter) -> Vec<(Selection, SampleFilter, f64)> {
+        let of = |weight_group: &WeightedSelection| {
+            let filter = SampleFilter { processes: weight_group.processes.clone(), ..filter.clone() };
+            (weight_group.selection.clone(), filter, weight_group.factor)
         };
-        self.classes.iter().map(of).collect()
+        self.weight_groups.iter().map(of).collect()
     }
 
     async fn execute<T: ResultPayload>(&mut self, query: PartialQuery) -> Result<T, StatusError> {
         let answer = self.querier.execute(self.caller, query).await?;
-        self.set_aside = merge_set_aside(std::mem::take(&mut self.set_aside), answer.set_aside);
+        self.excluded = merge_excluded(std::mem::take(&mut self.excluded), answer.excluded);
         Ok(answer.value)
     }
 }

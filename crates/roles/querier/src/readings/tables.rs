@@ -104,9 +104,9 @@ pub(super) async fn add_calls(
         return Ok(());
     }
     if !(with_callers || with_callees)
-        && let Some((crown, scale)) = reader.crown(checked.max_nodes).await?
+        && let Some((top_k, scale)) = reader.top_k(checked.max_nodes).await?
     {
-        report.tree = Some(off_reactor(move || draw_view(&crown.view(), scale)).await?);
+        report.tree = Some(off_reactor(move || draw_view(&top_k.view(), scale)).await?);
         return Ok(());
     }
     let (tree, charge) = reader.tree().await?;

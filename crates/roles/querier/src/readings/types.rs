@@ -14,8 +14,8 @@ use flamelake_model::{Labels, ProfileType, StatusError, is_state, label_name};
 
 use super::{of_services, some_of};
 use crate::Querier;
-use crate::service::{Answer, Caller, merge_set_aside};
-use crate::survey::SurveyInput;
+use crate::coverage::CoverageInput;
+use crate::service::{Answer, Caller, merge_excluded};
 
 /// The stored types that a request reads.
 #[derive(Debug)]
@@ -66,15 +66,15 @@ impl Querier {
         name: &str,
         selection: &Selection,
     ) -> Result<Answer<Resolved>, StatusError> {
-        let Answer { value: stored, mut set_aside } = self.stored_types(caller, selection).await?;
+        let Answer { value: stored, mut excluded } = self.stored_types(caller, selection).await?;
         let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
         // Parsing drops the sixth part that an ID can have.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
         // A type whose profiles are all empty is in no list of types. A heap that is all freed must not fall back to allocations.
         if let Some(id) = missing_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
-            if self.survey_one(caller, selections[0].clone()).await?.value.total().profiles > 0 {
-                return Ok(Answer { value: Resolved { selections, is_stored: true, notes: Vec::new() }, set_aside });
+            if self.read_coverage_of(caller, selections[0].clone()).await?.value.total().profiles > 0 {
+                return Ok(Answer { value: Resolved { selections, is_stored: true, notes: Vec::new() }, excluded });
             }
         }
         let ids = resolve_kind(&name, &stored.ids()).map_err(|kinds| ambiguous(&name, &kinds))?;
@@ -83,7 +83,7 @@ impl Querier {
             let text = || format!("No profile type matches {name:?}. The selection has {}.", choices(&kinds));
             let notes = (!kinds.is_empty()).then(|| Note::new("other_types", text())).into_iter().collect();
             let value = Resolved { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes };
-            return Ok(Answer { value, set_aside });
+            return Ok(Answer { value, excluded });
         }
         let (mut selections, mut notes) = (Vec::new(), Vec::from_iter(stored.left_out(&ids)));
         for id in &ids {
@@ -94,7 +94,7 @@ impl Querier {
                 let both = [&typed(presumed_type(preferred)?), &whole];
                 let twice = Box::pin(self.measured_twice(caller, both, &services)).await?;
                 repeated.extend(twice.value);
-                set_aside = merge_set_aside(set_aside, twice.set_aside);
+                excluded = merge_excluded(excluded, twice.excluded);
             }
             if repeated.is_empty() {
                 selections.push(whole);
@@ -110,7 +110,7 @@ impl Querier {
                 selections.push(of_services(&whole, MatchOp::MatchesNot, &repeated)?);
             }
         }
-        Ok(Answer { value: Resolved { selections, is_stored: true, notes }, set_aside })
+        Ok(Answer { value: Resolved { selections, is_stored: true, notes }, excluded })
     }
 
     /// Lists the kinds of measurement of the series that match a selector.
@@ -127,14 +127,14 @@ impl Querier {
             }
             None => Default::default(),
         };
-        let set_aside = merge_set_aside(stored.set_aside, declared.set_aside);
+        let excluded = merge_excluded(stored.excluded, declared.excluded);
         let row = |Kind { name, types }: Kind| {
             let are_states = types.iter().any(|id| is_state(id) || declared.value.contains(id));
             let measure = if are_states { Measure::Average } else { Measure::Rate };
             KindRow { name, unit: unit_of(&types[0]), profile_types: types, measure }
         };
         let kinds = list_kinds(&stored.value.ids()).into_iter().map(row).collect();
-        Ok(Answer { value: KindList { kinds, notes: self.missing_data(caller, (start, end), &set_aside) }, set_aside })
+        Ok(Answer { value: KindList { kinds, notes: self.missing_data(caller, (start, end), &excluded) }, excluded })
     }
 
     /// Lists the types that are states only because their clients declared it. Label queries do not return the declaration itself.
@@ -145,21 +145,21 @@ impl Querier {
     ) -> Result<Answer<Vec<String>>, StatusError> {
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
-        let Answer { value: candidates, set_aside } = self.stored_types(caller, &selection).await?;
+        let Answer { value: candidates, excluded } = self.stored_types(caller, &selection).await?;
         let mut states = Vec::new();
         for id in candidates.ids().into_iter().filter(|id| !is_state(id)) {
             let typed = Selection { profile_type: Some(presumed_type(&id)?), ..selection.clone() };
-            if self.survey_one(caller, typed).await?.value.total().measure == Measure::Average {
+            if self.read_coverage_of(caller, typed).await?.value.total().measure == Measure::Average {
                 states.push(id);
             }
         }
-        Ok(Answer { value: states, set_aside })
+        Ok(Answer { value: states, excluded })
     }
 
-    async fn survey_one(&self, caller: &Caller, selection: Selection) -> Result<Answer<Readings>, StatusError> {
+    async fn read_coverage_of(&self, caller: &Caller, selection: Selection) -> Result<Answer<Readings>, StatusError> {
         let input =
-            SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
-        Ok(Box::pin(self.survey(caller, &input)).await?.map(|survey| survey.readings))
+            CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+        Ok(Box::pin(self.read_coverage(caller, &input)).await?.map(|weighted| weighted.readings))
     }
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<Answer<StoredTypes>, StatusError> {
@@ -189,10 +189,10 @@ impl Querier {
             return Ok(twice);
         }
         for (side, selection) in both.into_iter().enumerate() {
-            let survey = self.survey_one(caller, of_services(selection, MatchOp::Matches, services)?).await?;
-            twice.set_aside = merge_set_aside(twice.set_aside, survey.set_aside);
-            for process in survey.value.processes() {
-                let (Some(first), Some(last)) = (process.stints.first(), process.stints.last()) else { continue };
+            let weighted = self.read_coverage_of(caller, of_services(selection, MatchOp::Matches, services)?).await?;
+            twice.excluded = merge_excluded(twice.excluded, weighted.excluded);
+            for process in weighted.value.processes() {
+                let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
                 let (first_ms, last_ms) = (first.first_ms, last.last_ms);
                 if side == 0 {
                     lives.insert(process.labels.clone(), (first_ms, last_ms));

@@ -8,17 +8,17 @@ use flamelake_api::querier::v1;
 use flamelake_api::types::v1 as types;
 use flamelake_model::coverage::Coverage;
 use flamelake_model::flamegraph::FlameGraph;
-use flamelake_model::forest::{Crown, Forest};
 use flamelake_model::function_index::FunctionIndex;
 use flamelake_model::function_series::FunctionSeries;
 use flamelake_model::heatmap::HeatmapDots;
 use flamelake_model::query::{PartialQuery, PartialResult, PartialTimeSeries, Selection, TimeSeriesQuery, TimeSpan};
 use flamelake_model::selector::Selector;
+use flamelake_model::top_k::{GlobalTopK, TreeSet};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
-use super::crowns::Side;
-use super::{Answer, Caller, Querier, merge_set_aside};
+use super::top_k::Side;
+use super::{Answer, Caller, Querier, merge_excluded};
 use crate::budget::{ChargedTree, in_budget};
 use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
 use crate::merge::off_reactor;
@@ -56,9 +56,9 @@ result_payloads! {
     Coverage(Coverage),
 }
 
-impl ResultPayload for Forest {
+impl ResultPayload for TreeSet {
     fn from_result(result: PartialResult) -> Option<Self> {
-        result.into_forest()
+        result.into_tree_set()
     }
 }
 
@@ -67,8 +67,8 @@ pub(super) async fn truncate_and_render<T: Send + 'static, U: Send + 'static>(
     merged: Answer<T>,
     render: impl FnOnce(T) -> Result<U, StatusError> + Send + 'static,
 ) -> Result<Answer<U>, StatusError> {
-    let Answer { value, set_aside } = merged;
-    Ok(Answer { value: off_reactor(move || render(value)).await??, set_aside })
+    let Answer { value, excluded } = merged;
+    Ok(Answer { value: off_reactor(move || render(value)).await??, excluded })
 }
 
 impl Querier {
@@ -138,7 +138,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<Answer<v1::FlameGraph>, StatusError> {
-        Ok(self.draw(caller, input, Crown::flame_graph, FlameGraph::new).await?.map(Into::into))
+        Ok(self.draw(caller, input, GlobalTopK::flame_graph, FlameGraph::new).await?.map(Into::into))
     }
 
     /// Like [`Self::flamegraph`], but returns the tree in its binary encoding.
@@ -147,7 +147,7 @@ impl Querier {
         caller: &Caller,
         input: &StacktracesInput,
     ) -> Result<Answer<Vec<u8>>, StatusError> {
-        self.draw(caller, input, |crown| crown.view().to_bytes(), |view| view.to_bytes()).await
+        self.draw(caller, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
     }
 
     /// Renders the nodes that survive the request's limit. Nodes that tie at the threshold are all kept.
@@ -155,13 +155,13 @@ impl Querier {
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        of_crown: fn(&Crown<1>) -> T,
+        of_top_k: fn(&GlobalTopK<1>) -> T,
         of_whole: fn(&TreeView<'_>) -> T,
     ) -> Result<Answer<T>, StatusError> {
         let checked = self.check(caller, |checker| checker.tree(input))?;
         let max_nodes = max_nodes(checked.as_ref());
         in_budget(|| async {
-            if let Some(drawn) = self.crown(caller, [side(&checked)], max_nodes, move |crown| of_crown(&crown)).await? {
+            if let Some(drawn) = self.top_k(caller, [side(&checked)], max_nodes, move |top_k| of_top_k(&top_k)).await? {
                 return Ok(drawn);
             }
             let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
@@ -183,16 +183,14 @@ impl Querier {
         })?;
         in_budget(|| async {
             if let Some(drawn) =
-                self.crown(caller, [side(&left), side(&right)], max_nodes, |crown| crown.diff()).await?
+                self.top_k(caller, [side(&left), side(&right)], max_nodes, |top_k| top_k.diff()).await?
             {
-                return Ok(Answer { value: drawn.value?.into(), set_aside: drawn.set_aside });
+                return Ok(Answer { value: drawn.value?.into(), excluded: drawn.excluded });
             }
             let whole = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
             let (left, right) = futures::try_join!(whole(&left), whole(&right))?;
-            let both = Answer {
-                value: (left.value, right.value),
-                set_aside: merge_set_aside(left.set_aside, right.set_aside),
-            };
+            let both =
+                Answer { value: (left.value, right.value), excluded: merge_excluded(left.excluded, right.excluded) };
             truncate_and_render(both, move |(left, right)| render::diff(&left.tree, &right.tree, max_nodes)).await
         })
         .await
@@ -206,13 +204,13 @@ impl Querier {
         max_nodes: Option<usize>,
         copies: usize,
     ) -> Result<Answer<ChargedTree>, StatusError> {
-        let Answer { value, set_aside } = match checked {
+        let Answer { value, excluded } = match checked {
             Some(CheckedTree { selection, filter, .. }) => {
                 self.execute(caller, PartialQuery::Tree { selection, filter }).await?
             }
             None => Answer::default(),
         };
-        Ok(Answer { value: ChargedTree::new(value, max_nodes, copies).await?, set_aside })
+        Ok(Answer { value: ChargedTree::new(value, max_nodes, copies).await?, excluded })
     }
 
     /// Returns the totals of profiles over time, in the form of the public API.

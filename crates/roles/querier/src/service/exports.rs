@@ -4,8 +4,8 @@ use std::convert::identity;
 use std::sync::Arc;
 
 use flamelake_api::google::v1 as pprof;
-use flamelake_model::forest::Treetop;
 use flamelake_model::query::PartialQuery;
+use flamelake_model::top_k::LocalTopK;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_pprof::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, ExpectedCut, PprofBuilder};
 use flamelake_runtime::query_memory::Charge;
@@ -69,10 +69,10 @@ impl Querier {
         reader: ProfileConsumer,
     ) -> Result<Answer<(PprofBuilder, Charge)>, StatusError> {
         let side = Some((checked.selection.clone(), checked.filter.clone()));
-        let crown = self.crown(caller, [side], checked.go_pgo.is_none().then_some(max_nodes), identity).await?;
-        let crown = crown.map(|crown| crown.value).filter(|crown| crown.node_count() >= max_nodes);
-        if let Some((list, crown)) = crown.and_then(|crown| Some((crown.to_list()?, crown))) {
-            let expected = ExpectedCut { total: crown.total(), least: crown.cut(), nodes: crown.node_count() };
+        let top_k = self.top_k(caller, [side], checked.go_pgo.is_none().then_some(max_nodes), identity).await?;
+        let top_k = top_k.map(|top_k| top_k.value).filter(|top_k| top_k.node_count() >= max_nodes);
+        if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_list()?, top_k))) {
+            let expected = ExpectedCut { total: top_k.total(), least: top_k.cut(), nodes: top_k.node_count() };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
             let finish = move |(merged, charge)| {
                 let mut builder = render::read(merged)?;
@@ -81,8 +81,8 @@ impl Querier {
                 }
                 Ok(builder.finish_cut(expected).then_some((builder, charge)))
             };
-            if let Answer { value: Some(value), set_aside } = truncate_and_render(merged, finish).await? {
-                return Ok(Answer { value, set_aside });
+            if let Answer { value: Some(value), excluded } = truncate_and_render(merged, finish).await? {
+                return Ok(Answer { value, excluded });
             }
             self.shared.metrics.whole_trees.inc();
         }
@@ -96,7 +96,7 @@ impl Querier {
         &self,
         caller: &Caller,
         checked: CheckedPprof,
-        shown: Option<Arc<Treetop>>,
+        shown: Option<Arc<LocalTopK>>,
     ) -> Result<Answer<(Vec<u8>, Charge)>, StatusError> {
         let CheckedPprof { selection, filter, go_pgo, .. } = checked;
         let query = PartialQuery::Pprof { selection, filter, go_pgo, shown };

@@ -11,8 +11,8 @@ use flamelake_model::recording_rule::RuleValue;
 use flamelake_model::{StatusError, TimeRange, TimestampMs};
 
 use crate::Querier;
-use crate::service::{Answer, Caller, merge_set_aside};
-use crate::survey::{Survey, SurveyInput, WeightClass};
+use crate::coverage::{CoverageInput, WeightedReadings, WeightedSelection};
+use crate::service::{Answer, Caller, merge_excluded};
 
 impl Querier {
     /// Returns the rounded average of each group that has profiles in the window.
@@ -27,11 +27,12 @@ impl Querier {
         let selection =
             Selection { profile_type: Some(query.profile_type.clone()), selector: query.selector.clone(), range };
         let group_by = query.group_by.clone();
-        let input = SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by, step_ms: None };
-        let Answer { value: Survey { readings, classes }, set_aside } = self.survey(caller, &input).await?;
+        let input = CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by, step_ms: None };
+        let Answer { value: WeightedReadings { readings, weight_groups }, excluded } =
+            self.read_coverage(caller, &input).await?;
         let total = readings.total();
         if total.profiles == 0 {
-            return Ok(Answer { value: Vec::new(), set_aside });
+            return Ok(Answer { value: Vec::new(), excluded });
         }
         // A recorded value cannot be corrected later, so the window waits instead of getting an estimate.
         if readings.processes().is_empty() {
@@ -44,7 +45,7 @@ impl Querier {
         }
         let groups = if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.groups() };
         let shares = match &query.function {
-            Some(function) => self.function_shares(caller, query, function, &classes).await?.map(Some),
+            Some(function) => self.function_shares(caller, query, function, &weight_groups).await?.map(Some),
             None => Answer::default(),
         };
         let average = |(group, reading): (Group, Reading)| {
@@ -53,7 +54,7 @@ impl Querier {
             GroupTotal { group, total: (whole * share).round() as i64 }
         };
         let value = groups.into_iter().map(average).collect();
-        Ok(Answer { value, set_aside: merge_set_aside(set_aside, shares.set_aside) })
+        Ok(Answer { value, excluded: merge_excluded(excluded, shares.excluded) })
     }
 
     /// Returns the part of each group's average that has the function on its stack.
@@ -62,10 +63,10 @@ impl Querier {
         caller: &Caller,
         query: &WindowQuery,
         function: &str,
-        classes: &[WeightClass],
+        weight_groups: &[WeightedSelection],
     ) -> Result<Answer<BTreeMap<Group, f64>>, StatusError> {
-        let (mut sums, mut set_aside) = (BTreeMap::<Group, (f64, f64)>::new(), Vec::new());
-        for WeightClass { selection, processes, factor } in classes {
+        let (mut sums, mut excluded) = (BTreeMap::<Group, (f64, f64)>::new(), Vec::new());
+        for WeightedSelection { selection, processes, factor } in weight_groups {
             // A grid of one point has a single bucket, which includes both of its ends.
             let (start, end) = (selection.range.start().0, selection.range.end().0);
             let range =
@@ -91,9 +92,9 @@ impl Querier {
                 let sum: f64 = series.points.iter().map(|point| point.total as f64).sum();
                 sums.entry(series.group).or_default().0 += sum * factor;
             }
-            set_aside = merge_set_aside(set_aside, merge_set_aside(totals.set_aside, own.set_aside));
+            excluded = merge_excluded(excluded, merge_excluded(totals.excluded, own.excluded));
         }
         let shares = sums.into_iter().filter(|(_, (_, total))| *total != 0.0);
-        Ok(Answer { value: shares.map(|(group, (own, total))| (group, own / total)).collect(), set_aside })
+        Ok(Answer { value: shares.map(|(group, (own, total))| (group, own / total)).collect(), excluded })
     }
 }

@@ -6,7 +6,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TimeRange, TimestampMs, TimestampNs};
 
 use crate::fan_out::FanOut;
-use crate::holders::Holders;
+use crate::marked::MarkedIngesters;
 use crate::members::AllIngesters;
 use crate::plan::Plan;
 
@@ -25,10 +25,10 @@ pub(super) async fn is_silent(fan_out: &FanOut, query: &SilenceQuery) -> Result<
     let span = PartialQuery::TimeSpan(Selection { profile_type: None, selector: Selector::default(), range });
     let plan = Plan::new(&query.tenant, &state, &span, false);
     // A cached state lacks the newest marks. Asking all ingesters costs less than a request to the bucket.
-    let holders = if query.is_confirmed { plan.holders } else { Holders::Unknown };
+    let marked = if query.is_confirmed { plan.marked } else { MarkedIngesters::Unknown };
     let ingesters = AllIngesters { members, marking, partial: false, failover: None };
-    let answer = ingesters.query(&plan.ingesters, &holders).await?;
+    let answer = ingesters.query(&plan.ingesters, &marked).await?;
     let PartialResult::TimeSpan(span) = answer.result else { return Ok(false) };
-    let is_complete = answer.stats.set_aside.is_empty() && answer.stats.ring_epoch <= epoch;
+    let is_complete = answer.stats.excluded.is_empty() && answer.stats.ring_epoch <= epoch;
     Ok(is_complete && span.is_none_or(|span| !range.overlaps(span.min, span.max)))
 }

@@ -62,7 +62,7 @@ impl IngesterQueryApi for Profiles {
             }
             other => panic!("unexpected {other:?}"),
         };
-        let stats = QueryStats { set_aside: vec!["block X: cut".to_owned()], ..QueryStats::default() };
+        let stats = QueryStats { excluded: vec!["block X: cut".to_owned()], ..QueryStats::default() };
         Ok(PartialAnswer { result, stats })
     }
 
@@ -102,7 +102,7 @@ async fn check(function: Option<&str>, group: &str, total: i64) {
     };
     let expected = GroupTotal { group: vec![Some(group.to_owned())], total };
     let answer = querier.window_totals(query).await.unwrap();
-    assert_eq!(answer, Answer { value: vec![expected], set_aside: vec!["block X: cut".to_owned()] });
+    assert_eq!(answer, Answer { value: vec![expected], excluded: vec!["block X: cut".to_owned()] });
 }
 
 #[tokio::test]

@@ -12,7 +12,7 @@ use super::store::LazyStore;
 use super::{Deps, log_url};
 use crate::contribution::Contribution;
 use crate::leftovers;
-use crate::single::{Takeover, Tenure};
+use crate::single::{Ownership, Takeover};
 
 /// The ingester of this process.
 pub(super) struct LocalIngester {
@@ -20,7 +20,7 @@ pub(super) struct LocalIngester {
     /// The interface through which the other roles of this process call it.
     pub(super) api: Arc<dyn IngesterApi>,
     /// The claim on the bucket, if this is a single server.
-    pub(super) tenure: Option<Arc<Tenure>>,
+    pub(super) ownership: Option<Arc<Ownership>>,
 }
 
 /// Builds and starts the ingester. Returns after older logs have been replayed.
@@ -28,20 +28,20 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<
     if !deps.roles.has(Role::Ingester) {
         return Ok((None, Contribution::default()));
     }
-    let (ingester, tenure) = start(deps, store).await?;
+    let (ingester, ownership) = start(deps, store).await?;
     let ingester = Arc::new(ingester);
     let api: Arc<dyn IngesterApi> = Arc::clone(&ingester) as _;
-    let api = deps.cluster.admit(tenure.as_ref().map_or(Arc::clone(&api), |tenure| tenure.guard(api)));
+    let api = deps.cluster.admit(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
     let service = ingester_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: App::new().grpc(service), ..Contribution::default() };
     let (running, cluster) = (Arc::clone(&ingester), Arc::clone(deps.cluster));
     Ok((
-        Some(LocalIngester { ingester, api, tenure }),
+        Some(LocalIngester { ingester, api, ownership }),
         contribution.on_start(move |life| life.ingester(&running, &cluster)),
     ))
 }
 
-async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, Option<Arc<Tenure>>)> {
+async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, Option<Arc<Ownership>>)> {
     let (settings, store) = (deps.settings, store.open(deps).await?);
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
     // After this, no other process holds the log. Without a ring, the same is true of the storage folder.
@@ -50,7 +50,7 @@ async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, 
         false => None,
     };
     let (logs, registrar) = match &takeover {
-        Some(takeover) => (Arc::clone(&takeover.logs), Arc::clone(&takeover.tenure) as _),
+        Some(takeover) => (Arc::clone(&takeover.logs), Arc::clone(&takeover.ownership) as _),
         None => {
             (open_log_store(&journal, &store.bucket, Arc::clone(deps.clock), deps.registry)?, deps.cluster.registrar())
         }
@@ -68,7 +68,7 @@ async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, 
     let name = deps.cluster.own_id().as_str();
     let ingester = Ingester::start(name, settings.ingester.clone(), journal, ingester_deps).await?;
     let Some(takeover) = takeover else { return Ok((ingester, None)) };
-    let tenure = Arc::clone(&takeover.tenure);
+    let ownership = Arc::clone(&takeover.ownership);
     takeover.complete(&ingester, name).await?;
-    Ok((ingester, Some(tenure)))
+    Ok((ingester, Some(ownership)))
 }

@@ -7,32 +7,35 @@ use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_scope};
 use crate::document::Change;
-use crate::reader::{Survey, compute};
+use crate::reader::{ProfiledFleet, compute};
 
 impl Inspection<'_> {
     pub(super) async fn give_advice(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
-        let Some(survey) = self.survey(Subject::Cpu, HOUR_MS).await? else { return Ok(()) };
-        let Some(span) = survey.fleet.span() else { return Ok(()) };
-        let hour = survey.fleet.part(span.last(HOUR_MS));
-        let (cores, _) = Subject::Cpu.to_rate(survey.fleet.usage(hour.span).together());
+        let Some(profiled) = self.read_subject(Subject::Cpu, HOUR_MS).await? else { return Ok(()) };
+        let Some(span) = profiled.fleet.span() else { return Ok(()) };
+        let hour = profiled.fleet.part(span.last(HOUR_MS));
+        let (cores, _) = Subject::Cpu.to_rate(profiled.fleet.usage(hour.span).together());
         let mut wastes = Vec::new();
         if cores >= CORES_MIN {
-            let cpu = self.reader.read_tree(&survey.profile_type, &hour).await?;
-            let allocations =
-                match self.reader.survey(&hour.selector, self.inventory, Subject::Allocations, hour.span).await? {
-                    Some(survey) => Some(self.reader.read_tree(&survey.profile_type, &hour).await?),
-                    None => None,
-                };
+            let cpu = self.reader.read_tree(&profiled.profile_type, &hour).await?;
+            let allocations = match self
+                .reader
+                .read_subject(&hour.selector, self.inventory, Subject::Allocations, hour.span)
+                .await?
+            {
+                Some(profiled) => Some(self.reader.read_tree(&profiled.profile_type, &hour).await?),
+                None => None,
+            };
             wastes = compute(move || find_waste(&cpu, cores, allocations.as_ref())).await?;
         }
-        let findings = wastes.into_iter().map(|waste| self.describe_waste(&survey, &hour, waste)).collect();
+        let findings = wastes.into_iter().map(|waste| self.describe_waste(&profiled, &hour, waste)).collect();
         self.replace(FindingKind::Advice, findings, span.until_ms, changes);
         Ok(())
     }
 
-    fn describe_waste(&self, survey: &Survey, hour: &Part, waste: Waste) -> Finding {
+    fn describe_waste(&self, profiled: &ProfiledFleet, hour: &Part, waste: Waste) -> Finding {
         Finding {
-            version: survey.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
+            version: profiled.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
             summary: waste.summary(),
             function: waste.leading_function().to_owned(),
             other_functions: waste.callers.iter().skip(1).map(|caller| caller.function.clone()).collect(),
@@ -45,7 +48,7 @@ impl Inspection<'_> {
             seen_ms: hour.span.until_ms,
             evidence: Evidence { candidate: to_scope(self.service, hour), ..Evidence::default() },
             waste: Some(waste.clone()),
-            ..self.new_finding(FindingKind::Advice, &waste.rule, survey)
+            ..self.new_finding(FindingKind::Advice, &waste.rule, profiled)
         }
     }
 }

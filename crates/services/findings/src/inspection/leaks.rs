@@ -6,7 +6,7 @@ use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_change, to_scope};
 use crate::document::Change;
-use crate::reader::{Survey, compute};
+use crate::reader::{ProfiledFleet, compute};
 
 /// A service gets at most this many new findings per profile type and check.
 const LEAKS_MAX: usize = 3;
@@ -15,44 +15,44 @@ impl Inspection<'_> {
     pub(super) async fn find_leaks(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
         let has_memory = self.inventory.types.contains_key(&Subject::Memory);
         for subject in [if has_memory { Subject::Memory } else { Subject::SampledMemory }, Subject::Goroutines] {
-            if let Some(survey) = self.survey(subject, LEAK_WINDOW_MS).await? {
-                Box::pin(self.find_rising(&survey, changes)).await?;
+            if let Some(profiled) = self.read_subject(subject, LEAK_WINDOW_MS).await? {
+                Box::pin(self.find_rising(&profiled, changes)).await?;
             }
         }
-        match self.survey(Subject::LeakedGoroutines, HOUR_MS).await? {
-            Some(survey) => self.find_blocked(&survey, changes).await,
+        match self.read_subject(Subject::LeakedGoroutines, HOUR_MS).await? {
+            Some(profiled) => self.find_blocked(&profiled, changes).await,
             None => Ok(()),
         }
     }
 
-    async fn read_sites(&self, survey: &Survey, part: &Part, pushes: u64) -> Result<Vec<Site>, StatusError> {
-        let tree = self.reader.read_tree(&survey.profile_type, part).await?;
+    async fn read_sites(&self, profiled: &ProfiledFleet, part: &Part, pushes: u64) -> Result<Vec<Site>, StatusError> {
+        let tree = self.reader.read_tree(&profiled.profile_type, part).await?;
         compute(move || find_sites(&tree, pushes)).await
     }
 
-    /// The unresolved leaks that a survey can confirm or resolve.
-    fn known_leaks(&self, survey: &Survey, until_ms: i64) -> Vec<&Finding> {
+    /// The unresolved leaks that these processes can confirm or resolve.
+    fn known_leaks(&self, profiled: &ProfiledFleet, until_ms: i64) -> Vec<&Finding> {
         let known = self.unresolved(FindingKind::Leak).map(|stored| &stored.finding);
-        known.filter(|it| Subject::of(&it.profile_type) == Some(survey.subject) && it.seen_ms <= until_ms).collect()
+        known.filter(|it| Subject::of(&it.profile_type) == Some(profiled.subject) && it.seen_ms <= until_ms).collect()
     }
 
-    async fn find_rising(&self, survey: &Survey, changes: &mut Vec<Change>) -> Result<(), StatusError> {
-        let (fleet, subject) = (survey.fleet.clone(), survey.subject);
+    async fn find_rising(&self, profiled: &ProfiledFleet, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let (fleet, subject) = (profiled.fleet.clone(), profiled.subject);
         let Some(plan) = compute(move || LeakPlan::new(&fleet, subject)).await? else { return Ok(()) };
         let mut probes = Vec::new();
         for snapshots in &plan.probes {
             let mut sites: [Vec<Site>; 3] = Default::default();
             for (own, (part, pushes)) in sites.iter_mut().zip(snapshots) {
-                *own = self.read_sites(survey, part, *pushes).await?;
+                *own = self.read_sites(profiled, part, *pushes).await?;
             }
             probes.push(sites);
         }
-        let (known, mut functions) = (self.known_leaks(survey, plan.window.until_ms), plan.choose_suspects(&probes));
+        let (known, mut functions) = (self.known_leaks(profiled, plan.window.until_ms), plan.choose_suspects(&probes));
         functions.retain(|function| known.iter().all(|old| old.function != *function));
         functions.splice(0..0, known.iter().map(|old| old.function.clone()));
         let mut sums = Vec::new();
         for part in plan.processes.iter().take(if functions.is_empty() { 0 } else { usize::MAX }) {
-            sums.push(self.reader.read_sums(&survey.profile_type, part, &functions).await?);
+            sums.push(self.reader.read_sums(&profiled.profile_type, part, &functions).await?);
         }
         let mut new = 0;
         for function in &functions {
@@ -60,7 +60,7 @@ impl Inspection<'_> {
             match (plan.judge(&own), known.iter().find(|old| old.function == *function)) {
                 (LeakVerdict::Leaks(leak), old) if old.is_some() || new < LEAKS_MAX => {
                     new += usize::from(old.is_none());
-                    changes.push(to_change(self.describe_leak(survey, &plan, function, *leak)));
+                    changes.push(to_change(self.describe_leak(profiled, &plan, function, *leak)));
                 }
                 (LeakVerdict::Unclear, Some(old)) => {
                     changes.push(to_change(Finding { seen_ms: plan.window.until_ms, ..(*old).clone() }))
@@ -72,15 +72,15 @@ impl Inspection<'_> {
         Ok(())
     }
 
-    fn new_leak(&self, survey: &Survey, function: &str) -> Finding {
-        let subject = format!("{} {function}", survey.profile_type.sample_type);
-        Finding { function: function.to_owned(), ..self.new_finding(FindingKind::Leak, &subject, survey) }
+    fn new_leak(&self, profiled: &ProfiledFleet, function: &str) -> Finding {
+        let subject = format!("{} {function}", profiled.profile_type.sample_type);
+        Finding { function: function.to_owned(), ..self.new_finding(FindingKind::Leak, &subject, profiled) }
     }
 
-    fn describe_leak(&self, survey: &Survey, plan: &LeakPlan, function: &str, leak: Leak) -> Finding {
-        let is_memory = survey.subject != Subject::Goroutines;
+    fn describe_leak(&self, profiled: &ProfiledFleet, plan: &LeakPlan, function: &str, leak: Leak) -> Finding {
+        let is_memory = profiled.subject != Subject::Goroutines;
         Finding {
-            summary: leak.describe(survey.subject, function),
+            summary: leak.describe(profiled.subject, function),
             version: leak.version,
             amount: leak.per_hour,
             unit: if is_memory { "bytes/h" } else { "goroutines/h" }.to_owned(),
@@ -90,26 +90,26 @@ impl Inspection<'_> {
             evidence: Evidence {
                 baseline: Some(to_scope("early", &leak.ends[0])),
                 candidate: to_scope("late", &leak.ends[1]),
-                timeline: Some(to_scope(self.service, &survey.fleet.part(plan.window))),
+                timeline: Some(to_scope(self.service, &profiled.fleet.part(plan.window))),
                 process_labels: plan.process_labels.clone(),
                 restarts: leak.restarts,
             },
-            ..self.new_leak(survey, function)
+            ..self.new_leak(profiled, function)
         }
     }
 
     /// Go's runtime has proved that the goroutines of this profile can never run again, so no trend is needed.
-    async fn find_blocked(&self, survey: &Survey, changes: &mut Vec<Change>) -> Result<(), StatusError> {
-        let Some(window) = survey.fleet.span() else { return Ok(()) };
-        let hour = survey.fleet.part(window.last(HOUR_MS));
-        let mut sites = self.read_sites(survey, &hour, survey.fleet.count_pushes(hour.span)).await?;
+    async fn find_blocked(&self, profiled: &ProfiledFleet, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let Some(window) = profiled.fleet.span() else { return Ok(()) };
+        let hour = profiled.fleet.part(window.last(HOUR_MS));
+        let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_pushes(hour.span)).await?;
         sites.truncate(LEAKS_MAX);
         let gone = self
-            .known_leaks(survey, window.until_ms)
+            .known_leaks(profiled, window.until_ms)
             .into_iter()
             .filter(|old| sites.iter().all(|it| it.function != old.function));
         changes.extend(gone.map(|old| Change::Gone(old.id.clone(), window.until_ms)));
-        let (processes, versions) = (survey.fleet.usage(hour.span).processes, survey.fleet.versions());
+        let (processes, versions) = (profiled.fleet.usage(hour.span).processes, profiled.fleet.versions());
         for site in sites {
             let count = (site.own * processes).round().max(1.0);
             let blocked =
@@ -123,11 +123,11 @@ impl Inspection<'_> {
                 seen_ms: window.until_ms,
                 evidence: Evidence {
                     candidate: to_scope("late", &hour),
-                    timeline: Some(to_scope(self.service, &survey.fleet.part(window.last(LEAK_WINDOW_MS)))),
-                    process_labels: survey.fleet.process_labels(),
+                    timeline: Some(to_scope(self.service, &profiled.fleet.part(window.last(LEAK_WINDOW_MS)))),
+                    process_labels: profiled.fleet.process_labels(),
                     ..Evidence::default()
                 },
-                ..self.new_leak(survey, &site.function)
+                ..self.new_leak(profiled, &site.function)
             }));
         }
         Ok(())

@@ -12,7 +12,7 @@ use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError};
 
 use super::{Inspection, Occasion, hold_trial, to_scope};
 use crate::document::{Change, StoredFinding, StoredRelease};
-use crate::reader::{Survey, compute, select_service};
+use crate::reader::{ProfiledFleet, compute, select_service};
 
 /// The history before a release, and the time in which its predecessor may have ended.
 const LOOK_BACK_MS: i64 = HISTORY_MS + 2 * HOUR_MS;
@@ -77,17 +77,17 @@ impl Inspection<'_> {
             true => self.inventory.clone(),
             false => self.reader.list_services(&selector, span).await?.remove(self.service).unwrap_or_default(),
         };
-        let mut surveys = Vec::new();
+        let mut fleets = Vec::new();
         for subject in Subject::COSTS {
-            if let Some(survey) = self.reader.survey(&selector, &inventory, subject, span).await? {
-                surveys.push((survey.fleet.versions(), Arc::new(survey)));
+            if let Some(profiled) = self.reader.read_subject(&selector, &inventory, subject, span).await? {
+                fleets.push((profiled.fleet.versions(), Arc::new(profiled)));
             }
         }
-        let runs_of = |name: &String| -> Vec<(Version, Arc<Survey>)> {
-            let find = |(versions, survey): &(Vec<Version>, _)| {
-                Some((versions.iter().find(|it| it.name == *name)?.clone(), Arc::clone(survey)))
+        let runs_of = |name: &String| -> Vec<(Version, Arc<ProfiledFleet>)> {
+            let find = |(versions, profiled): &(Vec<Version>, _)| {
+                Some((versions.iter().find(|it| it.name == *name)?.clone(), Arc::clone(profiled)))
             };
-            surveys.iter().filter_map(find).collect()
+            fleets.iter().filter_map(find).collect()
         };
         let mut cases: Vec<_> = due.iter().map(|name| (name, runs_of(name))).collect();
         cases.sort_by_key(|(_, runs)| std::cmp::Reverse(runs.first().map(|(version, _)| version.span())));
@@ -140,17 +140,17 @@ impl Inspection<'_> {
     async fn judge(
         &self,
         stored: &mut StoredRelease,
-        runs: Vec<(Version, Arc<Survey>)>,
+        runs: Vec<(Version, Arc<ProfiledFleet>)>,
         changes: &mut Vec<Change>,
     ) -> Result<(), StatusError> {
         let (now_ms, may_wait) = (self.span.until_ms, self.occasion != Occasion::Refresh);
         let (mut obstacles, mut passed) = (Vec::new(), Vec::new());
         let newest_ms =
             runs.iter().filter_map(|(version, _)| version.runs.last()).map(|run| run.from_ms).min().unwrap_or(now_ms);
-        for (version, survey) in runs {
-            let own = Arc::clone(&survey);
+        for (version, profiled) in runs {
+            let own = Arc::clone(&profiled);
             let plan = compute(move || ReleasePlan::new(own.subject, &own.fleet, &version, now_ms, may_wait)).await?;
-            let (plan, trial, judgement) = match Box::pin(self.try_plan(&survey, plan)).await? {
+            let (plan, trial, judgement) = match Box::pin(self.try_plan(&profiled, plan)).await? {
                 Ok(judged) => judged,
                 // CPU time comes first, and a verdict without it would be premature.
                 Err(Obstacle::TooYoung) if passed.is_empty() => {
@@ -163,24 +163,24 @@ impl Inspection<'_> {
                 }
             };
             let release = &mut stored.release;
-            let finding = self.to_finding(release, &survey, &plan, judgement);
+            let finding = self.to_finding(release, &profiled, &plan, judgement);
             if passed.is_empty() || finding.is_some() {
                 (release.previous_version, release.evidence) =
                     (plan.previous.clone(), Some(to_evidence(&plan, &release.version)));
             }
             release
                 .profile_types
-                .insert(if finding.is_some() { 0 } else { passed.len() }, survey.profile_type.to_string());
+                .insert(if finding.is_some() { 0 } else { passed.len() }, profiled.profile_type.to_string());
             if let Some(finding) = finding {
                 (release.verdict, release.reason) = (Verdict::Fail, format!("{}.", finding.summary));
                 let mut found = StoredFinding { finding, is_told: false, versions: [release.version.clone()].into() };
-                let fleet = survey.fleet.matching(&plan.environment);
+                let fleet = profiled.fleet.matching(&plan.environment);
                 let checks = self.plan_checks(&found, &fleet);
-                self.measure(&mut found, &survey, &trial, checks).await?;
+                self.measure(&mut found, &profiled, &trial, checks).await?;
                 changes.push(Change::Found(Box::new(found)));
                 return Ok(());
             }
-            passed.push(if survey.subject == Subject::Cpu { "CPU time" } else { "allocations" });
+            passed.push(if profiled.subject == Subject::Cpu { "CPU time" } else { "allocations" });
         }
         let obstacle = obstacles.first().filter(|_| passed.is_empty());
         (stored.release.verdict, stored.next_ms) = match obstacle {
@@ -201,39 +201,39 @@ impl Inspection<'_> {
 
     async fn try_plan(
         &self,
-        survey: &Survey,
+        profiled: &ProfiledFleet,
         plan: Result<ReleasePlan, Obstacle>,
     ) -> Result<Result<(ReleasePlan, Arc<Trial>, Judgement), Obstacle>, StatusError> {
         let plan = match plan {
             Ok(plan) => plan,
             Err(obstacle) => return Ok(Err(obstacle)),
         };
-        let trial = hold_trial(self.reader, survey, &plan).await?;
+        let trial = hold_trial(self.reader, profiled, &plan).await?;
         compute(move || trial.and_then(|trial| trial.judge().map(|judgement| (plan, Arc::new(trial), judgement)))).await
     }
 
     fn to_finding(
         &self,
         release: &Release,
-        survey: &Survey,
+        profiled: &ProfiledFleet,
         plan: &ReleasePlan,
         judgement: Judgement,
     ) -> Option<Finding> {
         let (lead, together) = (judgement.lead?, plan.usage[1].together());
-        let (amount, unit) = survey.subject.to_rate(lead.share * together);
+        let (amount, unit) = profiled.subject.to_rate(lead.share * together);
         Some(Finding {
             version: release.version.clone(),
             title: format!("{} {}", self.service, release.version),
-            summary: format!("{} {}", lead.function, lead.describe(survey.subject, together)),
+            summary: format!("{} {}", lead.function, lead.describe(profiled.subject, together)),
             function: lead.function,
             other_functions: judgement.others,
             amount,
             unit: unit.to_owned(),
-            cores: if survey.subject == Subject::Cpu { amount } else { 0.0 },
+            cores: if profiled.subject == Subject::Cpu { amount } else { 0.0 },
             since_ms: release.since_ms,
             seen_ms: plan.sides[1].span.until_ms,
             evidence: to_evidence(plan, &release.version),
-            ..self.new_finding(FindingKind::Regression, &release.version, survey)
+            ..self.new_finding(FindingKind::Regression, &release.version, profiled)
         })
     }
 
@@ -261,18 +261,18 @@ impl Inspection<'_> {
         let (selector, judged_ms) = (select_service(self.service), evidence.candidate.until_ms + 1);
         let Some(subject) = Subject::of(&profile_type) else { return Ok(false) };
         let since = Span::new(seen_ms.max(self.span.from_ms - HISTORY_MS) - 2 * HOUR_MS, self.span.until_ms);
-        let Some(later) = self.reader.survey(&selector, self.inventory, subject, since).await? else {
+        let Some(later) = self.reader.read_subject(&selector, self.inventory, subject, since).await? else {
             return Ok(false);
         };
         if self.plan_checks(stored, &later.fleet).is_empty() {
             return Ok(false);
         }
         let span = Span::new(since_ms - LOOK_BACK_MS, judged_ms);
-        let Some(survey) = self.reader.survey(&selector, self.inventory, subject, span).await? else {
+        let Some(profiled) = self.reader.read_subject(&selector, self.inventory, subject, span).await? else {
             return Ok(false);
         };
-        let own = survey.fleet.versions().into_iter().find(|own| own.name == version);
-        let Some(plan) = own.and_then(|own| ReleasePlan::new(subject, &survey.fleet, &own, judged_ms, false).ok())
+        let own = profiled.fleet.versions().into_iter().find(|own| own.name == version);
+        let Some(plan) = own.and_then(|own| ReleasePlan::new(subject, &profiled.fleet, &own, judged_ms, false).ok())
         else {
             return Ok(false);
         };
@@ -280,7 +280,7 @@ impl Inspection<'_> {
         if checks.is_empty() {
             return Ok(false);
         }
-        let Ok(trial) = hold_trial(self.reader, &survey, &plan).await? else { return Ok(false) };
+        let Ok(trial) = hold_trial(self.reader, &profiled, &plan).await? else { return Ok(false) };
         self.measure(stored, &later, &Arc::new(trial), checks).await.map(|()| true)
     }
 
@@ -297,23 +297,23 @@ impl Inspection<'_> {
     async fn measure(
         &self,
         stored: &mut StoredFinding,
-        survey: &Survey,
+        profiled: &ProfiledFleet,
         trial: &Arc<Trial>,
         checks: Vec<LaterCheck>,
     ) -> Result<(), StatusError> {
         let StoredFinding { finding, versions, .. } = stored;
         for LaterCheck { version, since_ms, part, usage } in checks {
-            let tree = self.reader.read_tree(&survey.profile_type, &part).await?;
+            let tree = self.reader.read_tree(&profiled.profile_type, &part).await?;
             let (trial, function) = (Arc::clone(trial), finding.function.clone());
             let Some(growth) = compute(move || trial.measure(&function, &tree)).await? else { continue };
             if growth.share == 0.0 {
                 (finding.state, finding.resolved_ms) = (FindingState::Resolved, Some(since_ms));
                 break;
             }
-            finding.summary = format!("{} {}", growth.function, growth.describe(survey.subject, usage.together()));
+            finding.summary = format!("{} {}", growth.function, growth.describe(profiled.subject, usage.together()));
             (finding.amount, finding.seen_ms) =
-                (survey.subject.to_rate(growth.share * usage.together()).0, part.span.until_ms);
-            finding.cores = if survey.subject == Subject::Cpu { finding.amount } else { 0.0 };
+                (profiled.subject.to_rate(growth.share * usage.together()).0, part.span.until_ms);
+            finding.cores = if profiled.subject == Subject::Cpu { finding.amount } else { 0.0 };
             versions.retain(|known| self.inventory.versions.contains(known));
             versions.insert(version);
         }

@@ -4,7 +4,7 @@ use flamelake_analysis::watch::{Obstacle, Part, ReleasePlan, Trial};
 use flamelake_model::StatusError;
 use flamelake_model::tree::Tree;
 
-use crate::reader::{Reader, Survey, compute};
+use crate::reader::{ProfiledFleet, Reader, compute};
 
 /// Adds a tree to a trial.
 type Adder = fn(&mut Trial, &Tree);
@@ -12,12 +12,12 @@ type Adder = fn(&mut Trial, &Tree);
 /// Returns the trial with all its evidence.
 pub(crate) async fn hold_trial(
     reader: &Reader,
-    survey: &Survey,
+    profiled: &ProfiledFleet,
     plan: &ReleasePlan,
 ) -> Result<Result<Trial, Obstacle>, StatusError> {
-    let before = reader.read_tree(&survey.profile_type, &plan.sides[0]).await?;
-    let after = reader.read_tree(&survey.profile_type, &plan.sides[1]).await?;
-    let (subject, usage) = (survey.subject, plan.usage);
+    let before = reader.read_tree(&profiled.profile_type, &plan.sides[0]).await?;
+    let after = reader.read_tree(&profiled.profile_type, &plan.sides[1]).await?;
+    let (subject, usage) = (profiled.subject, plan.usage);
     let mut trial = match compute(move || Trial::new(subject, [&before, &after], usage)).await? {
         Ok(trial) => trial,
         Err(obstacle) => return Ok(Err(obstacle)),
@@ -31,7 +31,7 @@ pub(crate) async fn hold_trial(
     parts.extend(plan.periods.iter().map(|part| (part, Trial::add_period as Adder)));
     parts.extend(plan.processes.iter().map(|part| (part, Trial::add_process as Adder)));
     for (part, add) in parts {
-        let tree = reader.read_tree(&survey.profile_type, part).await?;
+        let tree = reader.read_tree(&profiled.profile_type, part).await?;
         trial = compute(move || {
             add(&mut trial, &tree);
             trial

@@ -53,6 +53,6 @@ impl SeriesSource for MemorySource {
                 points: points.into_iter().collect(),
                 layout: Layout::Samples,
             });
-        Ok(Answer { value: series.collect(), set_aside: Vec::new() })
+        Ok(Answer { value: series.collect(), excluded: Vec::new() })
     }
 }

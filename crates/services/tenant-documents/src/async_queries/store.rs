@@ -77,7 +77,8 @@ struct OutcomeHeader {
     #[serde(default, skip_serializing_if = "String::is_empty")]
     error: String,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    set_aside: Vec<String>,
+    #[serde(rename = "set_aside")]
+    excluded: Vec<String>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -134,12 +135,12 @@ impl Store {
     pub(super) async fn end(&self, tenant: &TenantId, id: &Id, ended: Outcome) -> Result<(), StatusError> {
         let (head, body) = match ended {
             Outcome::Success(answer) => {
-                let Answer { value, set_aside } = *answer;
-                let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), set_aside };
+                let Answer { value, excluded } = *answer;
+                let head = OutcomeHeader { format: FORMAT, status: Status::Success, error: String::new(), excluded };
                 (head, flamelake_rpc::large_answers::run_blocking(move || value.encode_to_vec()).await?)
             }
             Outcome::Failure { error } => {
-                (OutcomeHeader { format: FORMAT, status: Status::Failure, error, set_aside: Vec::new() }, Vec::new())
+                (OutcomeHeader { format: FORMAT, status: Status::Failure, error, excluded: Vec::new() }, Vec::new())
             }
         };
         let mut bytes = json(&head)?;
@@ -206,7 +207,7 @@ fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
         return Ok(Outcome::Failure { error: head.error });
     }
     let value = v1::SelectMergeStacktracesResponse::decode(&bytes[at + 1..]).map_err(|error| damaged(key, &error))?;
-    Ok(Outcome::Success(Box::new(Answer { value, set_aside: head.set_aside })))
+    Ok(Outcome::Success(Box::new(Answer { value, excluded: head.excluded })))
 }
 
 /// Returns the id in an object name, and whether it is an `.end` object.

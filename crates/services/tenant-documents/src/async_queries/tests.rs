@@ -33,7 +33,7 @@ impl MergeStacktraces for GatedQuerier {
         let names = tenants.iter().map(ToString::to_string).chain([request.label_selector]).collect();
         let flamegraph = Some(v1::FlameGraph { names, total: 3, ..v1::FlameGraph::default() });
         let value = v1::SelectMergeStacktracesResponse { flamegraph, ..v1::SelectMergeStacktracesResponse::default() };
-        Ok(Answer { value, set_aside: vec!["block X: cut".to_owned()] })
+        Ok(Answer { value, excluded: vec!["block X: cut".to_owned()] })
     }
 }
 
@@ -147,7 +147,7 @@ async fn a_query_is_answered_later_as_it_would_be_now_and_to_its_tenant_alone() 
     world.release().await;
     let (status, answer) = world.poll("a", &id).await;
     assert_eq!(status, v1::AsyncQueryStatus::Success);
-    assert_eq!(answer.set_aside, ["block X: cut"]);
+    assert_eq!(answer.excluded, ["block X: cut"]);
 
     world.querier.0.add_permits(1);
     let now = world.queries.merge_stacktraces(&[TenantId::parse("a").unwrap()], request("{}")).await.unwrap();
@@ -291,7 +291,7 @@ async fn what_is_stored_is_read_for_ever() {
     put(".end", b"{\"format\":1,\"status\":\"success\",\"set_aside\":[\"block X: cut\"]}\n\x1a\x03dot").await;
     let (status, answer) = world.poll("a", id).await;
     assert_eq!((status, answer.value.dot.as_str()), (v1::AsyncQueryStatus::Success, "dot"));
-    assert_eq!(answer.set_aside, ["block X: cut"]);
+    assert_eq!(answer.excluded, ["block X: cut"]);
     put(".end", b"{\"format\":1,\"status\":\"failure\",\"error\":\"unavailable: no\"}\n").await;
     assert_eq!(world.error("a", id).await, "unavailable: no");
     for damaged in [

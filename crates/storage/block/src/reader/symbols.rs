@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
-use flamelake_model::forest::Outline;
+use flamelake_model::top_k::CallTrie;
 use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource};
 
 use super::ReadError;
@@ -16,7 +16,7 @@ use crate::table::mapping_flag;
 pub(super) struct Trees {
     stack_nodes: Vec<u32>,
     node_parents: Vec<u32>,
-    outline: Arc<Outline>,
+    trie: Arc<CallTrie>,
     /// For each function, the index of its name.
     function_names: Vec<u32>,
 }
@@ -140,9 +140,9 @@ impl Trees {
             return Err(stacks.damaged(format!("stack {bad} has an unknown function node")));
         }
         let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
-        let outline = Outline::in_preorder(&node_parents, node_names, names.text, name_ends);
-        let outline = Arc::new(outline.ok_or_else(|| nodes.damaged("nodes are not in preorder"))?);
-        Ok(Self { stack_nodes, node_parents, outline, function_names })
+        let trie = CallTrie::in_preorder(&node_parents, node_names, names.text, name_ends);
+        let trie = Arc::new(trie.ok_or_else(|| nodes.damaged("nodes are not in preorder"))?);
+        Ok(Self { stack_nodes, node_parents, trie, function_names })
     }
 
     pub(super) fn stack_count(&self) -> u32 {
@@ -151,7 +151,7 @@ impl Trees {
 
     pub(super) fn memory_bytes(&self) -> usize {
         let ids = [&self.stack_nodes, &self.node_parents, &self.function_names];
-        ids.iter().map(|ids| ids.capacity() * size_of::<u32>()).sum::<usize>() + self.outline.memory_bytes()
+        ids.iter().map(|ids| ids.capacity() * size_of::<u32>()).sum::<usize>() + self.trie.memory_bytes()
     }
 }
 
@@ -355,19 +355,19 @@ impl SymbolSource for BlockSymbols {
     }
 
     fn function_node_name(&self, node: u32) -> u32 {
-        self.trees.outline.name_of(node)
+        self.trees.trie.name_of(node)
     }
 
     fn name_count(&self) -> u32 {
-        self.trees.outline.name_count() as u32
+        self.trees.trie.name_count() as u32
     }
 
     fn name(&self, name: u32) -> &str {
-        self.trees.outline.text(name)
+        self.trees.trie.text(name)
     }
 
-    fn outline(&self) -> Option<Arc<Outline>> {
-        Some(Arc::clone(&self.trees.outline))
+    fn trie(&self) -> Option<Arc<CallTrie>> {
+        Some(Arc::clone(&self.trees.trie))
     }
 
     fn location(&self, location: u32) -> LocationView<'_> {
@@ -382,7 +382,7 @@ impl SymbolSource for BlockSymbols {
     fn function(&self, function: u32) -> FunctionView<'_> {
         let location_table = self.location_table();
         let row = &location_table.functions[function as usize];
-        let name = self.trees.outline.text(self.trees.function_names[function as usize]);
+        let name = self.trees.trie.text(self.trees.function_names[function as usize]);
         FunctionView {
             name,
             system_name: row.system_name.map_or(name, |id| location_table.texts.get(id)),

@@ -80,7 +80,7 @@ pub(super) fn preserve_damaged(root: &Path, log: &LogId, file: &Path) -> Result<
     match fs::hard_link(file, &kept) {
         Ok(()) => sync_folder(&folder)?,
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(JournalError::io("set aside", file, error)),
+        Err(error) => return Err(JournalError::io("move away", file, error)),
     }
     Ok(kept)
 }

@@ -191,9 +191,9 @@ fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, new
     shared.metrics.damaged_records.inc();
     // Make a copy first: a hard link would be truncated together with this file.
     let kept = path.with_extension("damaged");
-    fs::copy(path, &kept).map_err(|error| JournalError::io("set aside", path, error))?;
+    fs::copy(path, &kept).map_err(|error| JournalError::io("move away", path, error))?;
     let kept_as = folder::preserve_damaged(&shared.root, id, &kept)?;
-    fs::remove_file(&kept).map_err(|error| JournalError::io("set aside", path, error))?;
+    fs::remove_file(&kept).map_err(|error| JournalError::io("move away", path, error))?;
     tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "the end of a full file of the log is damaged");
     Ok(())
 }

@@ -41,7 +41,7 @@ fn describe(coverage: &Coverage) -> Vec<String> {
             .groups
             .iter()
             .map(|sums| format!(" {}={}", sums.group[0].as_deref().unwrap_or("-"), sums.sums[0].1));
-        format!("{} {}x{}", process.labels.value_or_empty("pod"), process.bursts[0].pushes, sums.collect::<String>())
+        format!("{} {}x{}", process.labels.value_or_empty("pod"), process.summaries[0].pushes, sums.collect::<String>())
     };
     coverage.processes.iter().map(line).collect()
 }

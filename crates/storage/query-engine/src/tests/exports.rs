@@ -1,6 +1,6 @@
 //! Tests that the short ways to an export give the same profile as merging everything first.
 
-use flamelake_model::forest::{Crown, Demand, Verdict};
+use flamelake_model::top_k::{Demand, GlobalTopK, Verdict};
 use flamelake_pprof::{ExpectedCut, PprofBuilder, PprofMeta, finish_encoded};
 
 use super::*;
@@ -39,8 +39,8 @@ fn sources(stacks: &[(String, i64, usize)]) -> Vec<Vec<TestProfile>> {
     (0..3).map(source).collect()
 }
 
-fn export(source: &[TestProfile], filter: &SampleFilter, crown: Option<&Crown<1>>) -> Vec<u8> {
-    let shown = crown.map(|crown| crown.to_list().unwrap().into());
+fn export(source: &[TestProfile], filter: &SampleFilter, top_k: Option<&GlobalTopK<1>>) -> Vec<u8> {
+    let shown = top_k.map(|top_k| top_k.to_list().unwrap().into());
     let query =
         PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter: filter.clone(), go_pgo: None, shown };
     match ask(source, &query).result {
@@ -55,20 +55,20 @@ fn sum(parts: impl Iterator<Item = Vec<u8>>) -> PprofBuilder {
     builder
 }
 
-fn crown(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> Crown<1> {
+fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) -> GlobalTopK<1> {
     let demand = Demand::first(max_nodes);
     let query =
-        PartialQuery::Forest { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
+        PartialQuery::TreeSet { selection: selection("{}", 0, 1000), filter: filter.clone(), demand: demand.clone() };
     let mut merger = Merger::new(&query, u64::MAX);
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
-    match Crown::find([merger.finish().unwrap().result.into_forest().unwrap()], max_nodes, &demand) {
-        Verdict::Exact(crown) => crown,
+    match GlobalTopK::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
+        Verdict::Exact(top_k) => top_k,
         other => panic!("whole trees decide at once: {other:?}"),
     }
 }
 
-fn expected(crown: &Crown<1>) -> ExpectedCut {
-    ExpectedCut { total: crown.total(), least: crown.cut(), nodes: crown.node_count() }
+fn expected(top_k: &GlobalTopK<1>) -> ExpectedCut {
+    ExpectedCut { total: top_k.total(), least: top_k.cut(), nodes: top_k.node_count() }
 }
 
 proptest! {
@@ -79,11 +79,11 @@ proptest! {
     ) {
         let call_site = if has_site { vec!["a".to_owned()] } else { Vec::new() };
         let (sources, filter) = (sources(&stacks), SampleFilter { call_site, ..SampleFilter::default() });
-        let crown = crown(&sources, &filter, max_nodes);
+        let top_k = top_k(&sources, &filter, max_nodes);
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
-        let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&crown).filter(|_| at >= old))));
-        prop_assert!(cut.finish_cut(expected(&crown)));
+        let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&top_k).filter(|_| at >= old))));
+        prop_assert!(cut.finish_cut(expected(&top_k)));
         prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
     }
 
@@ -93,8 +93,8 @@ proptest! {
         stacks.push(("c;c".to_owned(), if is_negative { -1 } else { 1 }, 0));
         let after = sources(&stacks);
         // A flame graph leaves a negative value out, and a positive one arrives between the rounds.
-        let crown = crown(if is_negative { &after } else { &before }, &filter, 3);
-        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&crown)))).finish_cut(expected(&crown)));
+        let top_k = top_k(if is_negative { &after } else { &before }, &filter, 3);
+        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).finish_cut(expected(&top_k)));
     }
 
     #[test]

@@ -29,9 +29,9 @@ impl Readings {
         }
         let interval_and_value = |process: &Process| {
             let (held_ms, pushes) =
-                process.stints.iter().fold((0, 0), |(ms, pushes), it| (ms + it.held_ms(), pushes + it.pushes));
+                process.periods.iter().fold((0, 0), |(ms, pushes), it| (ms + it.held_ms(), pushes + it.pushes));
             let value: f64 =
-                process.stints.iter().map(|stint| (stint.sum as f64 * self.weight(process, stint)).abs()).sum();
+                process.periods.iter().map(|period| (period.sum as f64 * self.weight(process, period)).abs()).sum();
             (if pushes > 1 { held_ms as f64 / pushes as f64 } else { 0.0 }, value)
         };
         let mut processes: Vec<(f64, f64)> = self.processes.iter().map(interval_and_value).collect();
@@ -72,8 +72,8 @@ impl Readings {
 
     fn sums_by_step(&self, tally: &GroupTally) -> Vec<Option<i64>> {
         let mut sums = vec![None; self.steps.count()];
-        for (_, stint, sum) in self.contributions(tally) {
-            let step = sums[self.steps.index(stint.first_ms)].get_or_insert(0_i64);
+        for (_, period, sum) in self.contributions(tally) {
+            let step = sums[self.steps.index(period.first_ms)].get_or_insert(0_i64);
             *step = step.wrapping_add(sum);
         }
         sums
@@ -85,16 +85,16 @@ impl Readings {
             return self.sums_by_step(tally).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect();
         }
         let mut values = vec![0.0; self.steps.count()];
-        for (_, stint, sum) in self.contributions(tally) {
-            let per_ms = match (measure, stint.held_ms()) {
-                (Measure::Average, _) => sum as f64 / stint.pushes as f64,
+        for (_, period, sum) in self.contributions(tally) {
+            let per_ms = match (measure, period.held_ms()) {
+                (Measure::Average, _) => sum as f64 / period.pushes as f64,
                 (_, 0) => {
-                    values[self.steps.index(stint.first_ms)] += sum as f64;
+                    values[self.steps.index(period.first_ms)] += sum as f64;
                     continue;
                 }
-                (_, held_ms) => sum as f64 * stint.weight / held_ms as f64,
+                (_, held_ms) => sum as f64 * period.weight / held_ms as f64,
             };
-            self.steps.spread(&mut values, (stint.from_ms, stint.until_ms), per_ms);
+            self.steps.spread(&mut values, (period.from_ms, period.until_ms), per_ms);
         }
         let mut process_ms = vec![0.0; values.len()];
         for cohort in &tally.cohorts {
@@ -119,8 +119,8 @@ impl Readings {
         let cohort = &self.cohorts[cohort];
         cohort.process_ms_by_step.get_or_init(|| {
             let mut process_ms = vec![0.0; self.steps.count()];
-            for stint in cohort.processes.iter().flat_map(|process| &self.processes[*process].stints) {
-                self.steps.spread(&mut process_ms, (stint.from_ms, stint.until_ms), 1.0);
+            for period in cohort.processes.iter().flat_map(|process| &self.processes[*process].periods) {
+                self.steps.spread(&mut process_ms, (period.from_ms, period.until_ms), 1.0);
             }
             process_ms
         })

@@ -3,7 +3,7 @@
 mod charts;
 mod money;
 
-use flamelake_model::coverage::{Burst, ProcessCoverage};
+use flamelake_model::coverage::{ProcessCoverage, PushSummary};
 use flamelake_model::process::fingerprint;
 use flamelake_model::{TimeRange, TimestampMs};
 use proptest::prelude::*;
@@ -47,12 +47,12 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
             let label = |name: &&str| {
                 Some(if *name == "pod" { push.pod } else { handler }.to_owned()).filter(|it| !it.is_empty())
             };
-            let mut burst = Burst::of_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
+            let mut summary = PushSummary::of_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
             if at > 0 {
-                (burst.pushes, burst.timed_pushes, burst.duration_ns) = (0, 0, 0);
+                (summary.pushes, summary.timed_pushes, summary.duration_ns) = (0, 0, 0);
             }
             let groups = vec![GroupSums { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
-            let processes = vec![ProcessCoverage { labels: process(push.pod), bursts: vec![burst], groups }];
+            let processes = vec![ProcessCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
             coverage.merge(Coverage { processes, ..Coverage::new(steps.cell_ms()) });
         }
     }
@@ -189,14 +189,14 @@ fn profiles_without_a_duration_show_their_sum() {
     let alone = read(CPU, std::slice::from_ref(&file), 3600, &[], None);
     assert_eq!((alone.total().measure, &*alone.total().text), (Measure::Sum, "7.00s"));
     assert_eq!(alone.series().into_iter().flatten().collect::<Vec<_>>(), [7e9]);
-    assert_eq!((kinds(&alone), alone.classes()[0].factor), (vec!["no_duration".to_owned()], 1.0));
+    assert_eq!((kinds(&alone), alone.weight_groups()[0].factor), (vec!["no_duration".to_owned()], 1.0));
     let mixed = read(CPU, &[agent("a", 1.0, 10, 10, 0..700), vec![file]].concat(), 700, &["pod"], None);
     let texts: Vec<String> = mixed.groups().into_iter().map(|(_, reading)| reading.text).collect();
     assert_eq!((&*mixed.total().text, texts), ("1.01 cores", vec!["1.00 cores".to_owned(), "7.00s".to_owned()]));
     assert_eq!(kinds(&mixed), ["no_duration"]);
     let nothing = read(CPU, &[], 60, &["pod"], None);
     assert_eq!(
-        (nothing.total().value, nothing.groups().len(), nothing.classes().len(), kinds(&nothing).len()),
+        (nothing.total().value, nothing.groups().len(), nothing.weight_groups().len(), kinds(&nothing).len()),
         (0.0, 0, 0, 0)
     );
 }
@@ -234,31 +234,34 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
     pushes.remove(100);
     let readings = read(CPU, &pushes, 3600, &[], None);
     assert_near(readings.total().value, 1.2, 1e-9);
-    assert_eq!(readings.classes().iter().map(|class| class.ranges.is_some()).collect::<Vec<_>>(), [false]);
+    assert_eq!(
+        readings.weight_groups().iter().map(|weight_group| weight_group.ranges.is_some()).collect::<Vec<_>>(),
+        [false]
+    );
 }
 
 /// The value of some pushes, computed as a table of functions does it.
-fn by_classes(readings: &Readings, pushes: &[Push]) -> f64 {
-    let of_class = |class: Class| {
+fn by_weight_groups(readings: &Readings, pushes: &[Push]) -> f64 {
+    let of_weight_group = |weight_group: WeightGroup| {
         let is_member = |push: &&Push| {
             let holds = |(from, to): &(i64, i64)| (*from..=*to).contains(&(START_MS + push.time_ms));
             let id = fingerprint(&process(push.pod));
-            class.ranges.as_ref().is_none_or(|all| all.get(&id).is_some_and(|ranges| ranges.iter().any(holds)))
+            weight_group.ranges.as_ref().is_none_or(|all| all.get(&id).is_some_and(|ranges| ranges.iter().any(holds)))
         };
-        pushes.iter().filter(is_member).map(|push| push.values[0].1 as f64).sum::<f64>() * class.factor
+        pushes.iter().filter(is_member).map(|push| push.values[0].1 as f64).sum::<f64>() * weight_group.factor
     };
-    readings.classes().into_iter().map(of_class).sum()
+    readings.weight_groups().into_iter().map(of_weight_group).sum()
 }
 
 #[test]
 fn a_function_has_the_weight_of_its_own_profiles() {
     let all = rhythms();
     let readings = read(CPU, &all.concat(), 3600, &[], None);
-    all.iter().for_each(|pushes| assert_near(by_classes(&readings, pushes), 1.0, 0.03));
+    all.iter().for_each(|pushes| assert_near(by_weight_groups(&readings, pushes), 1.0, 0.03));
     let few = read(CPU, &all[..4].concat(), 3600, &[], None);
-    all[..4].iter().for_each(|pushes| assert_near(by_classes(&few, pushes), 1.0, 0.0005));
+    all[..4].iter().for_each(|pushes| assert_near(by_weight_groups(&few, pushes), 1.0, 0.0005));
     // A function that runs only after the change of interval.
-    assert_near(by_classes(&readings, &all[6][180..]), 0.5, 0.03);
+    assert_near(by_weight_groups(&readings, &all[6][180..]), 0.5, 0.03);
 }
 
 #[test]
@@ -271,7 +274,7 @@ fn rates_have_the_unit_of_what_was_measured() {
 
 proptest! {
     #[test]
-    fn groups_and_classes_add_up_to_the_total(
+    fn groups_and_weight_groups_add_up_to_the_total(
         pushes in proptest::collection::vec((0_usize..3, 0_i64..3_000_000, 0_i64..4, any::<bool>(), 0_i64..1_000_000_000), 1..60),
         are_states in any::<bool>(),
         seconds in prop_oneof![Just(3000), Just(900_000)],
@@ -284,7 +287,7 @@ proptest! {
         let readings = read(if are_states { HEAP } else { CPU }, &pushes, seconds, &["handler"], None);
         let (total, groups) = (readings.total(), readings.groups());
         prop_assert_eq!(total.sum, pushes.iter().map(|push| push.values[0].1).sum::<i64>());
-        assert_near(by_classes(&readings, &pushes), total.value, 1e-9);
+        assert_near(by_weight_groups(&readings, &pushes), total.value, 1e-9);
         if groups.iter().all(|(_, group)| group.measure == total.measure) {
             assert_near(groups.iter().map(|(_, group)| group.value).sum(), total.value, 1e-9);
         }

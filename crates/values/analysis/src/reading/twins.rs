@@ -96,7 +96,7 @@ fn are_twins(one: &Process, other: &Process) -> bool {
 
 /// Whether one process runs for most of the other's life. When one profiler replaces another, they overlap only briefly.
 fn run_together(one: &Process, other: &Process) -> bool {
-    let life = |process: &Process| Some((process.stints.first()?.from_ms, process.stints.last()?.until_ms));
+    let life = |process: &Process| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
     let (Some(one), Some(other)) = (life(one), life(other)) else { return false };
     let overlap_ms = one.1.min(other.1) - one.0.max(other.0);
     overlap_ms > 0 && overlap_ms > (one.1 - one.0).min(other.1 - other.0) / 2

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, MINUTE_MS};
 
-use crate::reading::{Readings, Stint};
+use crate::reading::{ActivePeriod, Readings};
 
 /// A process has one point per cell of this length.
 pub const CELL_MS: i64 = 10 * MINUTE_MS;
@@ -187,7 +187,7 @@ impl Fleet {
         let processes = readings
             .processes()
             .iter()
-            .map(|process| Process { labels: process.labels.clone(), points: to_points(&process.stints, are_states) });
+            .map(|process| Process { labels: process.labels.clone(), points: to_points(&process.periods, are_states) });
         Self::new(selector, processes.collect(), version_labels)
     }
 
@@ -331,22 +331,24 @@ pub(super) fn join_spans(mut spans: Vec<Span>, pause_ms: i64) -> Vec<Span> {
     spans
 }
 
-fn to_points(stints: &[Stint], are_states: bool) -> Vec<Point> {
-    let point = |stints: &[Stint]| {
-        let (from_ms, pushes) = (stints[0].first_ms, stints.iter().map(|stint| stint.pushes).sum::<u64>());
-        let held_ms: i64 = stints.iter().map(Stint::held_ms).sum();
-        let until_ms = stints.iter().map(|stint| stint.until_ms).max().unwrap_or(from_ms);
+fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
+    let point = |periods: &[ActivePeriod]| {
+        let (from_ms, pushes) = (periods[0].first_ms, periods.iter().map(|period| period.pushes).sum::<u64>());
+        let held_ms: i64 = periods.iter().map(ActivePeriod::held_ms).sum();
+        let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
         // Amounts without a duration are spread over their cell.
         let (held_ms, until_ms) = if held_ms > 0 { (held_ms, until_ms) } else { (CELL_MS, from_ms + CELL_MS) };
-        let sum: f64 = stints.iter().map(|stint| stint.sum as f64).sum();
+        let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let value = match are_states {
             true => sum / pushes.max(1) as f64,
-            false => stints.iter().map(|stint| stint.sum as f64 * stint.weight).sum::<f64>() * 1000.0 / held_ms as f64,
+            false => {
+                periods.iter().map(|period| period.sum as f64 * period.weight).sum::<f64>() * 1000.0 / held_ms as f64
+            }
         };
         Point { span: Span::new(from_ms, until_ms), pushes, sum, value }
     };
-    let cell = |stint: &Stint| stint.first_ms.div_euclid(CELL_MS);
-    stints.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
+    let cell = |period: &ActivePeriod| period.first_ms.div_euclid(CELL_MS);
+    periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
 }
 
 /// Returns the value that `part` of the values do not exceed, or 0 without values.

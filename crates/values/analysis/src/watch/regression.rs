@@ -48,7 +48,8 @@ pub struct Growth {
 }
 
 impl Growth {
-    /// States the growth as the rest of a sentence that begins with the function. `together` is the stored amount per second of the whole release.
+    /// States the growth as the rest of a sentence that begins with the function. `together` is the stored amount per second of the whole
+    /// release.
     pub fn describe(&self, subject: Subject, together: f64) -> String {
         let (amount, unit) = subject.to_rate(self.share * together);
         let (amount, verb) =
@@ -242,7 +243,8 @@ impl Trial {
         load < factor.powf(-1.0 / 3.0) && self.skeleton.functions.iter().any(is_dominant)
     }
 
-    /// A library function is slow because of how it is used. So its nearest caller in the service's own code leads, if it is not much larger.
+    /// A library function is slow because of how it is used. So its nearest caller in the service's own code leads, if it is not much
+    /// larger.
     fn find_own_caller<'a>(
         &self,
         (function, suspect): (&Function, Suspect<'_>),

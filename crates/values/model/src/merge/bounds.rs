@@ -66,9 +66,10 @@ impl Bounds {
             // Other parts may have earlier names that displace these, so the count can still fall.
             PartialResult::Functions(_) => Ok(()),
             // These are no larger than the symbols that their sources already hold in memory.
-            PartialResult::Tree(_) | PartialResult::Forest(_) | PartialResult::Treetop(_) | PartialResult::Pprof(_) => {
-                Ok(())
-            }
+            PartialResult::Tree(_)
+            | PartialResult::TreeSet(_)
+            | PartialResult::LocalTopK(_)
+            | PartialResult::Pprof(_) => Ok(()),
             PartialResult::TimeSpan(_) => Ok(()),
         }
     }

@@ -8,8 +8,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom as _;
 
 use super::*;
-use crate::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
-use crate::forest::Demand;
+use crate::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
 use crate::function_index::{FunctionIndexQuery, FunctionOccurrence};
 use crate::function_series::{FunctionMatch, FunctionRegex, FunctionSeriesQuery, TotalPoint};
 use crate::heatmap::{Dot, DotKey, DotKind, HeatmapDots, HeatmapQuery};
@@ -18,6 +17,7 @@ use crate::query::{
     PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
 };
 use crate::selector::Selector;
+use crate::top_k::Demand;
 use crate::tree::Tree;
 use crate::{ErrorCode, Label, Labels, ProfileId, TimeRange, TimestampMs, TimestampNs};
 
@@ -109,7 +109,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
         PartialQuery::Series { .. } => {
             PartialResult::LabelSets([Labels::from_pairs([("name", name.to_string())])].into())
         }
-        PartialQuery::Tree { .. } | PartialQuery::Forest { .. } => {
+        PartialQuery::Tree { .. } | PartialQuery::TreeSet { .. } => {
             let mut tree = Tree::new();
             tree.add(["main", &format!("f{name}"), "leaf"].into_iter().take(usize::from(pod) + 1), value);
             PartialResult::Tree(tree)
@@ -144,9 +144,9 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
             PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![Dot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
-            let (bursts, groups) =
-                (vec![Burst::of_push(timestamp.0, value)], vec![GroupSums { group, sums: vec![(0, value)] }]);
-            let processes = vec![ProcessCoverage { labels, bursts, groups }];
+            let (summaries, groups) =
+                (vec![PushSummary::of_push(timestamp.0, value)], vec![GroupSums { group, sums: vec![(0, value)] }]);
+            let processes = vec![ProcessCoverage { labels, summaries, groups }];
             PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
         }
         PartialQuery::TimeSpan(_) => {
@@ -154,8 +154,8 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
             PartialResult::TimeSpan((pod > 0).then_some(TimeSpan { min: at, max: at }))
         }
     };
-    let set_aside = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };
-    PartialAnswer { result, stats: QueryStats { samples: 1, profiles: 2, set_aside, ring_epoch: u64::from(at) } }
+    let excluded = if id == 0 { vec![format!("block {name}")] } else { Vec::new() };
+    PartialAnswer { result, stats: QueryStats { samples: 1, profiles: 2, excluded, ring_epoch: u64::from(at) } }
 }
 
 fn merged(
@@ -293,8 +293,8 @@ fn what_is_no_part_of_the_answer_is_a_fault_of_ours() {
 #[test]
 fn gaps_are_named_once() {
     let mut merger = Merger::<Stacks>::new(&queries()[0], u64::MAX);
-    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.set_aside(note.to_owned()));
-    assert_eq!(merger.finish().unwrap().stats.set_aside, ["block a", "block b"]);
+    ["block b", "block a", "block b"].into_iter().for_each(|note| merger.exclude(note.to_owned()));
+    assert_eq!(merger.finish().unwrap().stats.excluded, ["block a", "block b"]);
 }
 
 #[test]
@@ -312,16 +312,17 @@ fn only_few_small_parts_are_quick_to_merge() {
 }
 
 #[test]
-fn forests_are_quick_to_merge_while_their_trees_stay_apart() {
+fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let mut tree = Tree::new();
     tree.add(["a", "b"], 1);
-    let (mut apart, mut merged) = (Forest::default(), Forest::default());
+    let (mut apart, mut merged) = (TreeSet::default(), TreeSet::default());
     apart.add((&tree).into());
     merged.add_merged(tree.clone());
     let answer = |result| PartialAnswer { result, stats: QueryStats::default() };
-    let [apart, merged] = [apart, merged].map(|forest| move || answer(PartialResult::Forest(Box::new(forest.clone()))));
+    let [apart, merged] =
+        [apart, merged].map(|tree_set| move || answer(PartialResult::TreeSet(Box::new(tree_set.clone()))));
     let query =
-        PartialQuery::Forest { selection: selection(), filter: SampleFilter::default(), demand: Demand::default() };
+        PartialQuery::TreeSet { selection: selection(), filter: SampleFilter::default(), demand: Demand::default() };
     let mut merger = Merger::<Stacks>::new(&query, u64::MAX);
     assert!(merger.is_quick(&[apart(), apart()]));
     assert!(!merger.is_quick(&[apart(), merged()]) && !merger.is_quick(&[apart(), answer(PartialResult::Tree(tree))]));

@@ -23,30 +23,31 @@ impl ProfileSource<'_> {
         range: TimeRange,
     ) -> Result<Answer<Natures>, StatusError> {
         let selection = selection_of(selected, range);
-        let Answer { value: ids, mut set_aside } = match selection.profile_type.as_ref().map(ToString::to_string) {
+        let Answer { value: ids, mut excluded } = match selection.profile_type.as_ref().map(ToString::to_string) {
             Some(id) => {
                 let ids = selection.selector.admits(label_name::PROFILE_TYPE, &id).then_some(id);
-                Answer { value: ids.into_iter().collect(), set_aside: Vec::new() }
+                Answer { value: ids.into_iter().collect(), excluded: Vec::new() }
             }
             None => self.type_ids(selection.clone()).await?,
         };
         let by_name = |id: &str| if is_state(id) { Nature::State } else { Nature::Amount };
         let mut natures: Natures = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
         if natures.values().all(|nature| *nature == Nature::State) {
-            return Ok(Answer { value: natures, set_aside });
+            return Ok(Answer { value: natures, excluded });
         }
-        // Few clients declare states. Label queries find their types, and only the survey can tell which of them are meant.
+        // Few clients declare states. Label queries find their types, and only the coverage query can tell which of them are meant.
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
-        set_aside.extend(declaring.set_aside);
+        excluded.extend(declaring.excluded);
         for (id, nature) in &mut natures {
             if let (Nature::Amount, true, Ok(kind)) = (*nature, declaring.value.contains(id), ProfileType::parse(id))
-                && self.survey(selected, &kind, range, None).await?.value.readings.total().measure == Measure::Average
+                && self.read_coverage(selected, &kind, range, None).await?.value.readings.total().measure
+                    == Measure::Average
             {
                 *nature = Nature::State;
             }
         }
-        Ok(Answer { value: natures, set_aside })
+        Ok(Answer { value: natures, excluded })
     }
 
     async fn type_ids(&self, selection: Selection) -> Result<Answer<BTreeSet<String>>, StatusError> {

@@ -9,9 +9,9 @@ use flamelake_model::selector::Selector;
 use flamelake_model::{Labels, LabelsBuilder, ProfileType, StatusError, TimeRange, label_name};
 
 use super::ProfileSource;
+use crate::coverage::{CoverageInput, WeightedReadings};
 use crate::prometheus_api::metrics::SelectedMetric;
 use crate::service::Answer;
-use crate::survey::{Survey, SurveyInput};
 
 /// The pushes of all processes that a selector matches, including those in which the selected series are absent.
 #[derive(Clone, Debug)]
@@ -24,7 +24,7 @@ pub(super) struct Pushes {
 }
 
 impl ProfileSource<'_> {
-    /// Reads the pushes in a range. No stint crosses a multiple of `step_ms`.
+    /// Reads the pushes in a range. No active period crosses a multiple of `step_ms`.
     pub(super) async fn pushes(
         &self,
         selected: &SelectedMetric,
@@ -32,28 +32,29 @@ impl ProfileSource<'_> {
         range: TimeRange,
         step_ms: Option<i64>,
     ) -> Result<Answer<Pushes>, StatusError> {
-        let survey = self.survey(selected, profile_type, range, step_ms).await?;
-        Ok(survey.map(|survey| Pushes {
+        let weighted = self.read_coverage(selected, profile_type, range, step_ms).await?;
+        Ok(weighted.map(|weighted| Pushes {
             selected: selected.clone(),
             profile_type: profile_type.to_string(),
-            processes: survey.readings.processes().to_vec(),
-            sample_labels: survey.readings.sample_labels().clone(),
+            processes: weighted.readings.processes().to_vec(),
+            sample_labels: weighted.readings.sample_labels().clone(),
         }))
     }
 
-    /// Surveys the profiles of one type that the selector matches.
-    pub(super) async fn survey(
+    /// Reads the coverage of the profiles of one type that the selector matches.
+    pub(super) async fn read_coverage(
         &self,
         selected: &SelectedMetric,
         profile_type: &ProfileType,
         range: TimeRange,
         step_ms: Option<i64>,
-    ) -> Result<Answer<Survey>, StatusError> {
+    ) -> Result<Answer<WeightedReadings>, StatusError> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
         let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
-        let input = SurveyInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms };
-        Box::pin(self.querier.survey(self.caller, &input)).await
+        let input =
+            CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms };
+        Box::pin(self.querier.read_coverage(self.caller, &input)).await
     }
 }
 
@@ -72,7 +73,7 @@ impl Pushes {
 
     /// Returns the exposed labels of the series of a process that has no sample labels, or `None` if the selector excludes that series.
     pub(super) fn plain_series(&self, process: &Labels) -> Option<Labels> {
-        // The survey has applied the matchers on the server's own labels, which a process does not keep.
+        // The coverage query has applied the matchers on the server's own labels, which a process does not keep.
         let mut matchers = self.selected.selector.matchers().iter().filter(|matcher| !matcher.name().starts_with("__"));
         matchers
             .all(|matcher| matcher.matches_value(process.value_or_empty(matcher.name())))

@@ -8,7 +8,7 @@ mod windows;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{Process, Stint};
+use flamelake_analysis::reading::{ActivePeriod, Process};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
@@ -19,7 +19,7 @@ use super::pushes::Pushes;
 use super::{ProfileSource, selection_of};
 use crate::merge::off_reactor;
 use crate::prometheus_api::metrics::SelectedMetric;
-use crate::service::{Answer, merge_set_aside};
+use crate::service::{Answer, merge_excluded};
 
 /// Up to this length of the range, every push is read by itself.
 const SINGLE_PUSHES_MS: i64 = 3 * HOUR_MS;
@@ -111,9 +111,9 @@ impl ProfileSource<'_> {
         let Some(range) = self.visible_range(load.after.max(load.until - HOUR_MS), load.until) else { return Ok(()) };
         let pushes = self.pushes(selected, profile_type, range, None).await?.value;
         let timed =
-            || pushes.processes.iter().flat_map(|process| &process.stints).filter(|stint| stint.duration_ns > 0);
-        let measured_ms: f64 = timed().map(|stint| stint.duration_ns as f64 / 1e6).sum();
-        let held_ms: f64 = timed().map(|stint| stint.held_ms() as f64).sum();
+            || pushes.processes.iter().flat_map(|process| &process.periods).filter(|period| period.duration_ns > 0);
+        let measured_ms: f64 = timed().map(|period| period.duration_ns as f64 / 1e6).sum();
+        let held_ms: f64 = timed().map(|period| period.held_ms() as f64).sum();
         if measured_ms < held_ms * MEASURED_MIN {
             self.warn(format!(
                 "increase() adds up what the profiles measured, and they cover only {:.0} % of the time: multiply rate() by the \
@@ -138,8 +138,8 @@ impl ProfileSource<'_> {
         let whole =
             |range: TimeRange| TimeRange::new(TimestampMs(cell_end(range.start().0 - 1, cell_ms) + 1), range.end());
         let Some(range) = visible.and_then(|range| whole(range).ok()) else { return Ok(None) };
-        let Answer { value: pushes, set_aside } = self.pushes(selected, profile_type, range, Some(cell_ms)).await?;
-        if pushes.processes.iter().flat_map(|process| &process.stints).all(|stint| stint.duration_ns <= 0) {
+        let Answer { value: pushes, excluded } = self.pushes(selected, profile_type, range, Some(cell_ms)).await?;
+        if pushes.processes.iter().flat_map(|process| &process.periods).all(|period| period.duration_ns <= 0) {
             return Ok(None);
         }
         let (now, ends, window_ms) = (self.querier.now().0.0, load.ends, load.window_ms());
@@ -150,7 +150,7 @@ impl ProfileSource<'_> {
         })
         .await?;
         let Some((first_ms, last_ms)) = spans.pushes_within(&windows) else {
-            return Ok(Some(Answer { value: Vec::new(), set_aside }));
+            return Ok(Some(Answer { value: Vec::new(), excluded }));
         };
 
         let (after, until) = (cell_end(first_ms, cell_ms) - cell_ms, cell_end(last_ms, cell_ms));
@@ -158,9 +158,9 @@ impl ProfileSource<'_> {
         let (metric, selection) = (selected.metric, selection_of(selected, range));
         let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
         let mut names = self.group_by(metric, load, &selection, known).await?;
-        let mut set_aside = merge_set_aside(set_aside, std::mem::take(&mut names.set_aside));
+        let mut excluded = merge_excluded(excluded, std::mem::take(&mut names.excluded));
         let sample_labels = pushes.sample_labels.names();
-        // The survey has the total of each process, which spares a second pass over the profiles.
+        // The coverage query has the total of each process, which spares a second pass over the profiles.
         let has_totals =
             !metric.has_function() && names.value.iter().all(|(stored, _)| !sample_labels.contains(stored.as_str()));
         let keys = cohort_names(&pushes, &names.value, resolution.by_process || has_totals);
@@ -169,7 +169,7 @@ impl ProfileSource<'_> {
             let group_by: BTreeSet<_> = names.value.iter().chain(&keys).cloned().collect();
             let cells = LoadRequest { bucket_ms: cell_ms, ..load.clone() };
             let answer = self.read(selected, &cells, selection, &Vec::from_iter(group_by)).await?;
-            (values, set_aside) = (answer.value, merge_set_aside(set_aside, answer.set_aside));
+            (values, excluded) = (answer.value, merge_excluded(excluded, answer.excluded));
         }
 
         let unwanted = keys.iter().filter(|key| !names.value.contains(key)).map(|(_, shown)| shown.clone()).collect();
@@ -182,7 +182,7 @@ impl ProfileSource<'_> {
             samples_max: self.querier.promql_samples_max(),
         };
         let value = off_reactor(move || weighing.series(&pushes, &spans, &windows, values)).await??;
-        Ok(Some(Answer { value, set_aside }))
+        Ok(Some(Answer { value, excluded }))
     }
 }
 
@@ -213,7 +213,7 @@ struct Weighing {
     wanted: Vec<String>,
     /// The exposed names of the labels that were read only to find the cohort.
     unwanted: Vec<String>,
-    /// Whether the sums of the stints are the values.
+    /// Whether the sums of the active periods are the values.
     has_totals: bool,
     cell_ms: i64,
     samples_max: usize,
@@ -238,7 +238,7 @@ impl Weighing {
             members.into_iter().map(|(key, members)| (key, spans.cohort(&members, self.cell_ms))).collect();
         let mut contributions: BTreeMap<Labels, Vec<Contribution<'_>>> = BTreeMap::new();
         for series in values {
-            // A process without a cohort began to push after the survey.
+            // A process without a cohort began to push after the coverage query.
             if let Some(cohort) = cohorts.get(&pushes.process_of(&series.labels).only(&self.keys)) {
                 contributions.entry(series.labels.without(&self.unwanted)).or_default().push((cohort, series.points));
             }
@@ -268,9 +268,9 @@ impl Weighing {
     /// Returns the totals of a process that were not read as values. Those of empty profiles give an idle process the rate 0.
     fn totals(&self, pushes: &Pushes, process: &Process) -> Arc<[Point]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
-        let is_needed = |stint: &&Stint| if stint.sum == 0 { keeps_zeros } else { self.has_totals };
-        let stints = process.stints.iter().filter(is_needed);
-        stints.map(|stint| (cell_end(stint.first_ms, self.cell_ms), stint.sum as f64)).collect()
+        let is_needed = |period: &&ActivePeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };
+        let periods = process.periods.iter().filter(is_needed);
+        periods.map(|period| (cell_end(period.first_ms, self.cell_ms), period.sum as f64)).collect()
     }
 }
 

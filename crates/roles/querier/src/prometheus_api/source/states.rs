@@ -1,7 +1,7 @@
 //! Loads states, such as memory in use. A series that is absent from a push of its process gets the value 0 at the time of that push.
 //!
-//! Which series exist is decided for each window from its own content, so that instant and range queries agree. A series exists if it occurs
-//! in the window. A process without any such series has one of zeros, if the selector determines its labels.
+//! Which series exist is decided for each window from its own content, so that instant and range queries agree. A series exists if it
+//! occurs in the window. A process without any such series has one of zeros, if the selector determines its labels.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use super::ProfileSource;
 use super::pushes::Pushes;
 use crate::merge::off_reactor;
 use crate::prometheus_api::metrics::{FUNCTION, SelectedMetric};
-use crate::service::{Answer, merge_set_aside};
+use crate::service::{Answer, merge_excluded};
 
 impl ProfileSource<'_> {
     /// Loads the series of one type of states.
@@ -43,12 +43,12 @@ impl ProfileSource<'_> {
         let Some(selection) = self.selection(selected, load) else { return Ok(Answer::default()) };
         // The pushes are read first. Otherwise a push that arrives in between would get zeros.
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
-        let Answer { value: series, set_aside } = self.load_metric(selected, load).await?;
+        let Answer { value: series, excluded } = self.load_metric(selected, load).await?;
         // A value that could not be read is not a zero.
-        let is_complete = set_aside.iter().all(|gap| pushes.set_aside.contains(gap));
-        let set_aside = merge_set_aside(set_aside, pushes.set_aside);
+        let is_complete = excluded.iter().all(|gap| pushes.excluded.contains(gap));
+        let excluded = merge_excluded(excluded, pushes.excluded);
         if !is_complete {
-            return Ok(Answer { value: series, set_aside });
+            return Ok(Answer { value: series, excluded });
         }
         let filling = Filling {
             after: selection.range.start().0,
@@ -57,7 +57,7 @@ impl ProfileSource<'_> {
             samples_max: self.querier.promql_samples_max(),
         };
         let value = off_reactor(move || filling.fill(&pushes.value, series)).await??;
-        Ok(Answer { value, set_aside })
+        Ok(Answer { value, excluded })
     }
 }
 
@@ -110,7 +110,7 @@ impl Filling {
         let mut senders: BTreeMap<Labels, Sender> = BTreeMap::new();
         for process in &pushes.processes {
             let sender = senders.entry(pushes.exposed(&process.labels)).or_default();
-            sender.times.extend(process.stints.iter().map(|stint| stint.first_ms).filter(|at| *at > self.after));
+            sender.times.extend(process.periods.iter().map(|period| period.first_ms).filter(|at| *at > self.after));
             sender.default_series = default_series(pushes, &process.labels);
         }
         for sender in senders.values_mut() {

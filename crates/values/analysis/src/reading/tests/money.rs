@@ -1,6 +1,6 @@
 //! What would make a cost wrong: profiles that sampling rules drop, and processes that two profilers measure.
 
-use flamelake_model::coverage::join_bursts;
+use flamelake_model::coverage::join_summaries;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
@@ -15,14 +15,14 @@ fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> Readings {
 
 /// One core, in profiles of `duration` seconds that begin at these seconds.
 fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, share: Option<f64>) -> ProcessCoverage {
-    let mut bursts: Vec<Burst> =
-        seconds.map(|at| Burst::of_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
-    join_bursts(&mut bursts, 60_000);
-    let sums = (0..).zip(bursts.iter().map(|burst| burst.duration_ns)).collect();
+    let mut summaries: Vec<PushSummary> =
+        seconds.map(|at| PushSummary::of_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
+    join_summaries(&mut summaries, 60_000);
+    let sums = (0..).zip(summaries.iter().map(|summary| summary.duration_ns)).collect();
     let annotation =
         share.map(|share| format!(r#"{{"body":{{"source":{{"probability":{share},"usageGroup":"a"}}}}}}"#));
     let labels = Labels::from_pairs(labels.split(' ').filter_map(|pair| pair.split_once('=')));
-    ProcessCoverage { labels, bursts, groups: vec![GroupSums { group: vec![annotation], sums }] }
+    ProcessCoverage { labels, summaries, groups: vec![GroupSums { group: vec![annotation], sums }] }
 }
 
 #[test]

@@ -4,7 +4,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use flamelake_analysis::reading::{Process, Stint};
+use flamelake_analysis::reading::{ActivePeriod, Process};
 use flamelake_model::label_name;
 use flamelake_promql::{Point, Steps};
 
@@ -14,12 +14,12 @@ const DELIVERY_MS: i64 = 15_000;
 const HANDOVER_MS: i64 = 1000;
 /// Pushes fill a window even if they fall short of it by one part in this many, because intervals vary a little.
 const JITTER_PARTS: i64 = 50;
-/// If a cohort has more stints in one cell, they are replaced by their average. This bounds the work per value.
+/// If a cohort has more active periods in one cell, they are replaced by their average. This bounds the work per value.
 const PORTIONS_MAX: usize = 16;
 /// Amounts are added as integers in units of 2^-40. The amount of a window then does not depend on where other windows cut it.
 const FIXED_ONE: f64 = (1_u64 << 40) as f64;
 
-/// A stint, and the time `(from, until]` over which its value is spread.
+/// An active period, and the time `(from, until]` over which its value is spread.
 #[derive(Clone, Copy, Debug)]
 struct Span {
     first_ms: i64,
@@ -34,13 +34,13 @@ struct Span {
 }
 
 impl Span {
-    fn of(stint: &Stint) -> Self {
-        let Stint { first_ms, last_ms, sum, .. } = *stint;
+    fn of(period: &ActivePeriod) -> Self {
+        let ActivePeriod { first_ms, last_ms, sum, .. } = *period;
         // Profiles without a duration count in full at their own times.
-        let is_timed = stint.held_ms() > 0;
-        let (from, until) = if is_timed { (stint.from_ms, stint.until_ms) } else { (first_ms - 1, last_ms) };
+        let is_timed = period.held_ms() > 0;
+        let (from, until) = if is_timed { (period.from_ms, period.until_ms) } else { (first_ms - 1, last_ms) };
         // Durations are whole nanoseconds. Rounding to them removes the error of the weight, so that round rates stay round.
-        let measured_ms = ((until - from) as f64 * 1e6 / stint.weight).round().max(1.0) / 1e6;
+        let measured_ms = ((until - from) as f64 * 1e6 / period.weight).round().max(1.0) / 1e6;
         Self { first_ms, last_ms, from, until, known_until: until, measured_ms, sum }
     }
 
@@ -82,14 +82,14 @@ impl Spans {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
             let newest = newest_starts.entry(service_of(process)).or_insert(i64::MIN);
-            *newest = process.stints.first().map_or(*newest, |stint| stint.first_ms.max(*newest));
+            *newest = process.periods.first().map_or(*newest, |period| period.first_ms.max(*newest));
         }
         let spans = |process: &Process| {
-            let mut spans: Vec<Span> = process.stints.iter().map(Span::of).collect();
-            if let (Some(span), Some(stint)) = (spans.last_mut(), process.stints.last()) {
-                let duration_ms = stint.duration_ns / 1_000_000 / stint.pushes.max(1) as i64;
+            let mut spans: Vec<Span> = process.periods.iter().map(Span::of).collect();
+            if let (Some(span), Some(period)) = (spans.last_mut(), process.periods.last()) {
+                let duration_ms = period.duration_ns / 1_000_000 / period.pushes.max(1) as i64;
                 let overdue = span.until.saturating_add(duration_ms + DELIVERY_MS);
-                let is_periodic = stint.duration_ns > 0 && (stint.pushes > 1 || process.stints.len() > 1);
+                let is_periodic = period.duration_ns > 0 && (period.pushes > 1 || process.periods.len() > 1);
                 let is_replaced = newest_starts[service_of(process)] >= span.until - HANDOVER_MS;
                 if is_periodic && !is_replaced && now_ms < overdue {
                     span.until = overdue;
@@ -262,7 +262,7 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 #[cfg(test)]
 mod tests {
     use flamelake_analysis::reading::{self, Readings, Scope};
-    use flamelake_model::coverage::{Burst, Coverage, GroupSums, ProcessCoverage};
+    use flamelake_model::coverage::{Coverage, GroupSums, ProcessCoverage, PushSummary};
     use flamelake_model::process::SampleLabels;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
 
@@ -273,14 +273,14 @@ mod tests {
 
     /// A process that uses one unit per millisecond, and profiles `duration` seconds of every `interval`.
     fn process(start: i64, end: i64, interval: i64, duration: i64) -> ProcessCoverage {
-        let bursts =
-            (start..end).step_by(interval as usize).map(|at| Burst::of_push(at * 1000, duration * 1_000_000_000));
-        let bursts: Vec<Burst> = bursts.collect();
-        let sums = (0..bursts.len() as u32).map(|at| (at, duration * 1000)).collect();
-        ProcessCoverage { labels: Labels::default(), bursts, groups: vec![GroupSums { group: Vec::new(), sums }] }
+        let summaries =
+            (start..end).step_by(interval as usize).map(|at| PushSummary::of_push(at * 1000, duration * 1_000_000_000));
+        let summaries: Vec<PushSummary> = summaries.collect();
+        let sums = (0..summaries.len() as u32).map(|at| (at, duration * 1000)).collect();
+        ProcessCoverage { labels: Labels::default(), summaries, groups: vec![GroupSums { group: Vec::new(), sums }] }
     }
 
-    fn survey(processes: &[ProcessCoverage]) -> Readings {
+    fn read_coverage(processes: &[ProcessCoverage]) -> Readings {
         let scope = Scope {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: reading::Steps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
@@ -292,14 +292,14 @@ mod tests {
 
     /// The units per millisecond of all processes together. They form one cohort if cells are longer than a millisecond.
     fn rates(processes: &[ProcessCoverage], ends: Steps, window: i64, now: i64, cell_ms: i64) -> Vec<f64> {
-        let readings = survey(processes);
+        let readings = read_coverage(processes);
         let processes = readings.processes();
         let spans = Spans::new(processes, now * 1000);
         let all: Vec<usize> = (0..processes.len()).collect();
         let cohorts: Vec<Cohort> =
             all.iter().map(|at| spans.cohort(if cell_ms == 1 { &all[*at..=*at] } else { &all[..] }, cell_ms)).collect();
         let values = processes.iter().zip(&cohorts).flat_map(|(process, cohort)| {
-            process.stints.iter().map(move |stint| (cohort, (stint.first_ms, stint.sum as f64)))
+            process.periods.iter().map(move |period| (cohort, (period.first_ms, period.sum as f64)))
         });
         let amounts = Windows::new(ends, window * 1000, &spans).amounts(values);
         amounts.into_iter().map(|(_, amount)| amount / (window * 1000) as f64).collect()
@@ -347,7 +347,7 @@ mod tests {
     #[test]
     fn a_profile_without_a_duration_counts_at_its_own_time() {
         let mut mixed = process(0, 120, 60, 60);
-        mixed.bursts[1] = Burst::of_push(60_000, 0);
+        mixed.summaries[1] = PushSummary::of_push(60_000, 0);
         let mixed = [mixed];
         assert_eq!([59, 60, 70].map(|end| rate(&mixed, end, 10, LATER)), [Some(1.0), Some(7.0), None]);
     }

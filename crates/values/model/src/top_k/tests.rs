@@ -1,4 +1,4 @@
-//! Tests that a forest gives the same flame graphs as one merged tree, however its stacks are spread over sources and processes.
+//! Tests that a tree set gives the same flame graphs as one merged tree, however its stacks are spread over sources and processes.
 
 use proptest::prelude::*;
 use rand::Rng as _;
@@ -28,16 +28,16 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
     tree
 }
 
-/// Puts each value in two parts on an outline with more paths. With `is_sparse`, it has all paths of five names.
-fn on_shared_outline(source: &Tree, is_sparse: bool) -> SourceTree {
+/// Puts each value in two parts on a call trie with more paths. With `is_sparse`, it has all paths of five names.
+fn on_shared_trie(source: &Tree, is_sparse: bool) -> SourceTree {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
     let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
-    let outline = Outline::of_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name(name));
+    let trie = CallTrie::of_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name(name));
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
-    SourceTree::on(std::sync::Arc::new(outline), halves.collect())
+    SourceTree::on(std::sync::Arc::new(trie), halves.collect())
 }
 
 /// Numbers the names in their order, as a block does.
@@ -45,7 +45,7 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
     let mut names = NAMES;
     names.sort_unstable();
     let own = SourceTree::from(source);
-    let name = |id: u32| names.binary_search(&own.outline().text(id)).unwrap() as u32;
+    let name = |id: u32| names.binary_search(&own.trie().text(id)).unwrap() as u32;
     let (mut parents, mut node_names, mut values) = (vec![0], vec![0], Vec::new());
     for (id, parent, their_name, value) in own.walk() {
         parents.push(parent);
@@ -54,46 +54,46 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
     }
     let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
     SourceTree::on(
-        std::sync::Arc::new(Outline::in_preorder(&parents, node_names, names.concat(), ends).unwrap()),
+        std::sync::Arc::new(CallTrie::in_preorder(&parents, node_names, names.concat(), ends).unwrap()),
         values,
     )
 }
 
-fn crown_of(source: SourceTree, max_nodes: usize) -> Option<Crown<1>> {
-    let mut forest = Forest::default();
-    forest.add(source);
-    match Crown::find([forest], max_nodes, &Demand::first(max_nodes)) {
-        Verdict::Exact(crown) => Some(crown),
+fn top_k_of(source: SourceTree, max_nodes: usize) -> Option<GlobalTopK<1>> {
+    let mut tree_set = TreeSet::default();
+    tree_set.add(source);
+    match GlobalTopK::find([tree_set], max_nodes, &Demand::first(max_nodes)) {
+        Verdict::Exact(top_k) => Some(top_k),
         Verdict::NeedsWholeTrees => None,
         Verdict::Open(_) => panic!("a whole tree leaves nothing open"),
     }
 }
 
-/// Asks every process, each of which has two sources. Returns the forest of the querier, and the number of nodes that were sent.
-fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (Forest, usize) {
-    let (mut all, mut sent) = (Forest::default(), 0);
+/// Asks every process, each of which has two sources. Returns the tree set of the querier, and the number of nodes that were sent.
+fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
+    let (mut all, mut sent) = (TreeSet::default(), 0);
     for (process, link) in links.iter().enumerate() {
-        let mut forest = Forest::new(demand.clone());
+        let mut tree_set = TreeSet::new(demand.clone());
         let sources =
             [0, 1].map(|half| tree(stacks.iter().filter(|stack| stack.2 % (2 * links.len()) == 2 * process + half)));
-        // One source is like a head, and the other like a block, whose outline also has the paths of other queries.
-        forest.add((&sources[0]).into());
-        forest.add(on_shared_outline(&sources[1], matches!(link, Link::Detached)));
+        // One source is like a head, and the other like a block, whose call trie also has the paths of other queries.
+        tree_set.add((&sources[0]).into());
+        tree_set.add(on_shared_trie(&sources[1], matches!(link, Link::Detached)));
         match link {
-            Link::InMemory => all.append(forest, usize::MAX),
+            Link::InMemory => all.append(tree_set, usize::MAX),
             Link::Detached => {
-                forest.trees.iter_mut().for_each(SourceTree::detach);
-                forest.bytes = forest.trees.iter().map(SourceTree::memory_bytes).sum();
-                all.append(forest, usize::MAX);
+                tree_set.trees.iter_mut().for_each(SourceTree::detach);
+                tree_set.bytes = tree_set.trees.iter().map(SourceTree::memory_bytes).sum();
+                all.append(tree_set, usize::MAX);
             }
             Link::Shrunk => {
-                forest.shrink();
-                all.append(forest, usize::MAX);
+                tree_set.shrink();
+                all.append(tree_set, usize::MAX);
             }
-            Link::Remote => match forest.prune() {
+            Link::Remote => match tree_set.prune() {
                 Pruned::Top(top) => {
                     sent += top.nodes().len();
-                    let checked = Treetop::new(top.names().to_vec(), top.nodes().to_vec(), top.bound()).unwrap();
+                    let checked = LocalTopK::new(top.names().to_vec(), top.nodes().to_vec(), top.bound()).unwrap();
                     all.add((&checked).into());
                 }
                 Pruned::Whole(whole) => all.add_merged(whole),
@@ -109,11 +109,11 @@ fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
     max_nodes: usize,
-) -> (Option<Crown<SIDES>>, usize) {
+) -> (Option<GlobalTopK<SIDES>>, usize) {
     let mut demand = Demand::first(max_nodes);
     for round in 0..8 {
-        match Crown::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
-            Verdict::Exact(crown) => return (Some(crown), round),
+        match GlobalTopK::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
+            Verdict::Exact(top_k) => return (Some(top_k), round),
             Verdict::Open(next) => demand = next,
             Verdict::NeedsWholeTrees => return (None, round),
         }
@@ -144,12 +144,12 @@ proptest! {
 
     #[test]
     fn a_flame_graph_is_that_of_the_merged_tree(stacks in stacks(), links in links(), max_nodes in 1..14_usize) {
-        let (crown, last_round) = settle(|_| [stacks.clone()], &links, max_nodes);
+        let (top_k, last_round) = settle(|_| [stacks.clone()], &links, max_nodes);
         prop_assert!(last_round < 3);
-        let (crown, whole) = (crown.unwrap(), tree(&stacks));
-        prop_assert_eq!(crown.view().to_bytes(), whole.view(Some(max_nodes)).to_bytes());
-        prop_assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&whole.view(Some(max_nodes))));
-        prop_assert_eq!(crown.flame_graph(), FlameGraph::new(&whole.view(Some(max_nodes))));
+        let (top_k, whole) = (top_k.unwrap(), tree(&stacks));
+        prop_assert_eq!(top_k.view().to_bytes(), whole.view(Some(max_nodes)).to_bytes());
+        prop_assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&whole.view(Some(max_nodes))));
+        prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(max_nodes))));
     }
 
     #[test]
@@ -158,24 +158,24 @@ proptest! {
         let source = match layout {
             0 => SourceTree::from(&whole),
             1 => on_sorted_names(&whole),
-            _ => on_shared_outline(&whole, layout == 2),
+            _ => on_shared_trie(&whole, layout == 2),
         };
-        let (crown, view) = (crown_of(source, max_nodes).unwrap(), whole.view(Some(max_nodes)));
-        prop_assert_eq!(crown.view().to_bytes(), view.to_bytes());
-        prop_assert_eq!(crown.flame_graph(), FlameGraph::new(&view));
-        prop_assert_eq!((crown.node_count(), crown.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
+        let (top_k, view) = (top_k_of(source, max_nodes).unwrap(), whole.view(Some(max_nodes)));
+        prop_assert_eq!(top_k.view().to_bytes(), view.to_bytes());
+        prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&view));
+        prop_assert_eq!((top_k.node_count(), top_k.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
         let sent = settle(|_| [stacks.iter().map(|(path, value, _)| (path.clone(), *value, 0)).collect()], &[Link::Remote], max_nodes);
         prop_assert_eq!(sent.0.unwrap().flame_graph(), FlameGraph::new(&view));
-        // The list for an export has the same paths as that of a descent over two trees.
+        // The list for an export has the same paths as that of a lazy merge over two trees.
         let halves = settle(|_| [stacks.clone()], &[Link::InMemory], max_nodes).0.unwrap();
-        prop_assert_eq!((crown.to_list(), crown.cut()), (halves.to_list(), halves.cut()));
+        prop_assert_eq!((top_k.to_list(), top_k.cut()), (halves.to_list(), halves.cut()));
     }
 
     #[test]
     fn a_diff_is_that_of_the_merged_trees(left in stacks(), right in stacks(), links in links(), max_nodes in 1..14_usize) {
-        let (crown, last_round) = settle(|_| [left.clone(), right.clone()], &links, max_nodes);
+        let (top_k, last_round) = settle(|_| [left.clone(), right.clone()], &links, max_nodes);
         prop_assert!(last_round < 3);
-        prop_assert_eq!(crown.unwrap().diff(), FlameGraphDiff::new(&tree(&left), &tree(&right), Some(max_nodes)));
+        prop_assert_eq!(top_k.unwrap().diff(), FlameGraphDiff::new(&tree(&left), &tree(&right), Some(max_nodes)));
     }
 
     /// Stacks come and go between the rounds, also by moving to another process.
@@ -183,9 +183,9 @@ proptest! {
     fn the_answer_is_exact_for_the_stacks_of_the_last_round(
         rounds in [stacks(), stacks(), stacks()], links in links(), max_nodes in 1..14_usize,
     ) {
-        let (crown, last_round) = settle(|round| [rounds[round.min(2)].clone()], &links, max_nodes);
+        let (top_k, last_round) = settle(|round| [rounds[round.min(2)].clone()], &links, max_nodes);
         let whole = tree(&rounds[last_round.min(2)]);
-        prop_assert_eq!(FlameGraph::new(&crown.unwrap().view()), FlameGraph::new(&whole.view(Some(max_nodes))));
+        prop_assert_eq!(FlameGraph::new(&top_k.unwrap().view()), FlameGraph::new(&whole.view(Some(max_nodes))));
     }
 }
 
@@ -202,22 +202,22 @@ fn sums_that_overflow_need_whole_trees() {
 #[test]
 fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let source = |parents: &[u32], values: Vec<(u32, i64)>| {
-        let outline = Outline::in_preorder(parents, vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
-        SourceTree::on(std::sync::Arc::new(outline), values)
+        let trie = CallTrie::in_preorder(parents, vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
+        SourceTree::on(std::sync::Arc::new(trie), values)
     };
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
-    assert_eq!(crown_of(run(200_000), 5).map(|crown| crown.node_count()), Some(200_000));
-    assert!(crown_of(run(300_000), 5).is_none());
-    assert_eq!(crown_of(source(&[0, 0, 1], vec![(2, 0)]), 5).map(|crown| crown.node_count()), Some(0));
-    assert!(crown_of(source(&[0, 0, 0], vec![(1, 1), (2, 1)]), 5).is_none());
+    assert_eq!(top_k_of(run(200_000), 5).map(|top_k| top_k.node_count()), Some(200_000));
+    assert!(top_k_of(run(300_000), 5).is_none());
+    assert_eq!(top_k_of(source(&[0, 0, 1], vec![(2, 0)]), 5).map(|top_k| top_k.node_count()), Some(0));
+    assert!(top_k_of(source(&[0, 0, 0], vec![(1, 1), (2, 1)]), 5).is_none());
 }
 
 #[test]
 fn the_values_of_a_source_add_up_by_node_in_any_order() {
-    let outline = Outline::in_preorder(&[0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
+    let trie = CallTrie::in_preorder(&[0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
     let mut merged = Tree::new();
-    SourceTree::on(std::sync::Arc::new(outline), values).merge_into(&mut merged);
+    SourceTree::on(std::sync::Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
     assert_eq!(merged.stacks(), sums.into());
 }
@@ -245,32 +245,33 @@ fn parts_that_are_too_large_to_send_whole_give_the_flame_graph_in_later_rounds()
         };
         let stacks: Vec<Stack> = (0..3000).map(|_| stack()).collect();
         let max_nodes = rng.random_range(10..60);
-        let (crown, last_round) = settle(|_| [stacks.clone()], &[Link::Remote; 4], max_nodes);
-        assert_eq!(crown.unwrap().flame_graph(), FlameGraph::new(&tree(&stacks).view(Some(max_nodes))));
+        let (top_k, last_round) = settle(|_| [stacks.clone()], &[Link::Remote; 4], max_nodes);
+        assert_eq!(top_k.unwrap().flame_graph(), FlameGraph::new(&tree(&stacks).view(Some(max_nodes))));
         later_rounds += last_round;
     }
     assert!(later_rounds >= 20, "{later_rounds} later rounds");
 }
 
 #[test]
-fn a_malformed_treetop_is_refused() {
-    let node = |parent, name, value, rest| TreetopNode { parent, name, value, rest };
-    let check = |child: TreetopNode| Treetop::new(vec!["a".to_owned()], vec![TreetopNode::default(), child], 1).is_ok();
-    assert!(check(node(0, 0, 1, 1)) && Treetop::new(Vec::new(), Vec::new(), 0).is_err());
+fn a_malformed_local_top_k_is_refused() {
+    let node = |parent, name, value, rest| LocalTopKNode { parent, name, value, rest };
+    let check =
+        |child: LocalTopKNode| LocalTopK::new(vec!["a".to_owned()], vec![LocalTopKNode::default(), child], 1).is_ok();
+    assert!(check(node(0, 0, 1, 1)) && LocalTopK::new(Vec::new(), Vec::new(), 0).is_err());
     assert!(![node(1, 0, 1, 1), node(0, 1, 1, 1), node(0, 0, -1, 1), node(0, 0, i64::MAX, 1)].into_iter().any(check));
 }
 
 #[test]
-fn an_outline_must_be_in_preorder() {
+fn a_trie_must_be_in_preorder() {
     let forks = |parents: &[u32]| {
-        let outline = Outline::in_preorder(parents, vec![0; parents.len()], "a".to_owned(), vec![1])?;
-        let (mut forks, mut open) = (vec![Vec::new(); parents.len()], vec![outline.root()]);
+        let trie = CallTrie::in_preorder(parents, vec![0; parents.len()], "a".to_owned(), vec![1])?;
+        let (mut forks, mut open) = (vec![Vec::new(); parents.len()], vec![trie.root()]);
         while let Some(place) = open.pop() {
-            let children = outline.fork_children(place);
+            let children = trie.fork_children(place);
             forks[place.node as usize] = children.iter().skip(1).map(|child| child.node).collect();
             open.extend(children);
             if children.is_empty() && parents.get(place.node as usize + 1) == Some(&place.node) {
-                open.push(outline.skip(place, 1));
+                open.push(trie.skip(place, 1));
             }
         }
         Some(forks)
@@ -285,28 +286,28 @@ fn an_outline_must_be_in_preorder() {
 fn a_large_source_gives_the_flame_graph_of_its_tree() {
     let path = |number: usize| (0..number % 9 + 1).map(|digit| number / 5_usize.pow(digit as u32) % 5).collect();
     let stacks: Vec<Stack> = (0..20_000).map(|at| (path(at * 7919), at as i64 % 13 + 1, at % 2)).collect();
-    let crown = settle(|_| [stacks.clone()], &[Link::InMemory], 3000).0.unwrap();
-    assert_eq!(FlameGraph::new(&crown.view()), FlameGraph::new(&tree(&stacks).view(Some(3000))));
+    let top_k = settle(|_| [stacks.clone()], &[Link::InMemory], 3000).0.unwrap();
+    assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&tree(&stacks).view(Some(3000))));
 }
 
 #[test]
-fn a_full_forest_gives_up_shared_outlines_before_it_merges() {
+fn a_full_tree_set_gives_up_shared_tries_before_it_merges() {
     let source = tree(&[(vec![0, 1, 2], 5, 0)]);
-    let mut forest = Forest::default();
-    (0..3).for_each(|_| forest.add(on_shared_outline(&source, true)));
-    forest.fit(10_000);
-    assert!(forest.memory_bytes() < 1000 && forest.trees.len() == 3);
-    forest.fit(100);
-    assert_eq!((forest.trees.len(), forest.merged.total()), (0, 15));
+    let mut tree_set = TreeSet::default();
+    (0..3).for_each(|_| tree_set.add(on_shared_trie(&source, true)));
+    tree_set.fit(10_000);
+    assert!(tree_set.memory_bytes() < 1000 && tree_set.trees.len() == 3);
+    tree_set.fit(100);
+    assert_eq!((tree_set.trees.len(), tree_set.merged.total()), (0, 15));
 }
 
 #[test]
-fn a_small_part_of_a_large_outline_is_sent_whole() {
+fn a_small_part_of_a_large_trie_is_sent_whole() {
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
     let bound = |max_nodes: usize| {
-        let mut forest = Forest::new(Demand::first(max_nodes));
-        forest.add(on_shared_outline(&source, true));
-        let Pruned::Top(top) = forest.prune() else { panic!("the values are positive") };
+        let mut tree_set = TreeSet::new(Demand::first(max_nodes));
+        tree_set.add(on_shared_trie(&source, true));
+        let Pruned::Top(top) = tree_set.prune() else { panic!("the values are positive") };
         top.bound()
     };
     assert_eq!((bound(1), bound(2)), (4, 0));
@@ -317,9 +318,9 @@ fn a_part_that_ties_make_nearly_whole_is_sent_whole() {
     let sent = |light: usize| {
         let heavy = (0..5).map(|name| (vec![0, name], 9, 0));
         let source = tree(&heavy.chain([(vec![1; light], 1, 0)]).collect::<Vec<_>>());
-        let mut forest = Forest::new(Demand::first(1));
-        forest.add((&source).into());
-        let Pruned::Top(top) = forest.prune() else { panic!("the values are positive") };
+        let mut tree_set = TreeSet::new(Demand::first(1));
+        tree_set.add((&source).into());
+        let Pruned::Top(top) = tree_set.prune() else { panic!("the values are positive") };
         (top.nodes().len(), top.bound())
     };
     assert_eq!((sent(15), sent(16)), ((22, 0), (7, 1)));

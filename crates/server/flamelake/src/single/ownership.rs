@@ -29,7 +29,7 @@ const REPLACED: &str = "another server without ring.etcd.endpoints has taken ove
 
 /// This server's claim on its bucket.
 #[derive(Debug)]
-pub(crate) struct Tenure {
+pub(crate) struct Ownership {
     bucket: Bucket,
     clock: SharedClock,
     /// The number of the newest record that this server has written or continued from.
@@ -39,7 +39,7 @@ pub(crate) struct Tenure {
     replaced: CancellationToken,
 }
 
-impl Tenure {
+impl Ownership {
     pub(super) fn new(bucket: Bucket, clock: SharedClock, number: u64, can_be_replaced: bool) -> Self {
         Self { bucket, clock, number: AtomicU64::new(number), can_be_replaced, replaced: CancellationToken::new() }
     }
@@ -97,15 +97,15 @@ impl Tenure {
         error!("{REPLACED}");
     }
 
-    /// Wraps the ingester so that it refuses every call once the tenure has ended.
+    /// Wraps the ingester so that it refuses every call once the ownership has ended.
     pub(crate) fn guard(self: &Arc<Self>, ingester: Arc<dyn IngesterApi>) -> Arc<dyn IngesterApi> {
-        if self.can_be_replaced { Arc::new(TenureGuard { tenure: Arc::clone(self), ingester }) } else { ingester }
+        if self.can_be_replaced { Arc::new(OwnershipGuard { ownership: Arc::clone(self), ingester }) } else { ingester }
     }
 }
 
 /// The successor seals this server's log. This blocks the ingester from accepting pushes into a new log, which no server would ever read.
 #[async_trait]
-impl Registrar for Tenure {
+impl Registrar for Ownership {
     async fn register_again(&self) {
         while self.confirm().await.is_err() {
             self.clock.sleep(Duration::from_secs(1)).await;
@@ -113,41 +113,41 @@ impl Registrar for Tenure {
     }
 }
 
-struct TenureGuard {
-    tenure: Arc<Tenure>,
+struct OwnershipGuard {
+    ownership: Arc<Ownership>,
     ingester: Arc<dyn IngesterApi>,
 }
 
 #[async_trait]
-impl IngesterAppendApi for TenureGuard {
+impl IngesterAppendApi for OwnershipGuard {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        self.tenure.check()?;
+        self.ownership.check()?;
         self.ingester.append(request).await
     }
 }
 
 #[async_trait]
-impl IngesterQueryApi for TenureGuard {
+impl IngesterQueryApi for OwnershipGuard {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        let (confirmed, answer) = tokio::join!(self.tenure.confirm(), self.ingester.query(request));
+        let (confirmed, answer) = tokio::join!(self.ownership.confirm(), self.ingester.query(request));
         confirmed.and(answer)
     }
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
-        let (confirmed, answer) = tokio::join!(self.tenure.confirm(), self.ingester.query_for(missing, request));
+        let (confirmed, answer) = tokio::join!(self.ownership.confirm(), self.ingester.query_for(missing, request));
         confirmed.and(answer)
     }
 }
 
 #[async_trait]
-impl IngesterAdminApi for TenureGuard {
+impl IngesterAdminApi for OwnershipGuard {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
-        self.tenure.confirm().await?;
+        self.ownership.confirm().await?;
         self.ingester.flush(tenant).await
     }
 
     async fn purge_log(&self) -> Result<(), StatusError> {
-        self.tenure.confirm().await?;
+        self.ownership.confirm().await?;
         self.ingester.purge_log().await
     }
 }

@@ -1,4 +1,4 @@
-//! Promise P8 between processes: a flame graph from the treetops of several members is the one that whole trees give.
+//! Promise P8 between processes: a flame graph from the local top-k lists of several members is the one that whole trees give.
 
 use anyhow::ensure;
 use flamelake_integration_tests::answers::{CPU, Range};
@@ -31,10 +31,11 @@ async fn a_function_that_is_light_in_every_part_is_shown() -> anyhow::Result<()>
     let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 3});
     let ask = async || client.json("querier.v1.QuerierService/SelectMergeStacktraces", &request).await;
 
-    let (status, from_treetops) = ask().await?;
+    let (status, from_local_lists) = ask().await?;
     ensure!(
-        status == 200 && from_treetops["flamegraph"]["names"] == json!(["total", "main", "other", "shared", "own11"]),
-        "{from_treetops}"
+        status == 200
+            && from_local_lists["flamegraph"]["names"] == json!(["total", "main", "other", "shared", "own11"]),
+        "{from_local_lists}"
     );
     let front = cluster.server("front");
     ensure!(front.metric("flamelake_querier_tree_rounds_total").await? > 0.0);
@@ -42,6 +43,6 @@ async fn a_function_that_is_light_in_every_part_is_shown() -> anyhow::Result<()>
 
     // The store-gateway is in the querier's process, so the blocks arrive whole.
     cluster.flush(&["i0", "i1"]).await?;
-    ensure!(ask().await? == (200, from_treetops));
+    ensure!(ask().await? == (200, from_local_lists));
     Ok(())
 }

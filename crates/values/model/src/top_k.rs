@@ -1,29 +1,41 @@
-//! The trees of many sources, kept apart until it is known which nodes are shown (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
+//! Finds the k heaviest nodes of a sum of trees without merging the trees (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
+//! The result is the same as that of [`Tree::view`]. Between processes, this is the threshold algorithm for distributed top-k (TPUT).
 //!
-//! Merging whole trees by name costs a lookup for every node, and a flame graph then drops nearly all of them. A forest is merged from the
-//! root down instead, the heaviest nodes first, and only as far as the cut. The result is the same as that of [`Tree::view`].
+//! An example with k = 2, in which two members have these totals below the root, and first send two nodes each:
+//!
+//! ```text
+//! members have      A: a 50, b 30, c 9, d 2       B: a 40, c 25, b 8, d 1
+//! 1. local top-k    A: a 50, b 30, others <= 9    B: a 40, c 25, others <= 8    TreeSet::prune
+//! 2. lower bounds   a 90, b 30, c 25, so the cut is at least 30                 Search::take_heaviest
+//! 3. upper bounds   b <= 38 and c <= 34 can reach it; all others <= 17 cannot   Search::take_candidates
+//! 4. certain?       no: b and c are each known from one member only             Search::is_exact
+//! 5. next round     the demand lists a, b and c                                 Search::next_demand
+//! 1. to 4. again    a 90, b 38, c 34 are exact, so a and b are shown            Search::copy_shown
+//! ```
+//!
+//! A child is never heavier than its parent. So each step merges from the root down, and looks only at the children of the nodes it takes.
 
 mod name_list;
-mod outline;
+mod call_trie;
 mod node_set;
 mod source_tree;
 mod queue;
-mod descent;
-mod treetop;
-mod crown_nodes;
-mod solo;
-mod crown;
+mod lazy_merge;
+mod local;
+mod shown_nodes;
+mod single_tree;
+mod global;
 
 use crate::tree::Tree;
 
-pub use self::crown::{Crown, Verdict};
-pub use self::outline::Outline;
+pub use self::call_trie::CallTrie;
+pub use self::global::{GlobalTopK, Verdict};
+pub use self::local::{Demand, LocalTopK, LocalTopKNode, Pruned};
 pub use self::source_tree::SourceTree;
-pub use self::treetop::{Demand, Pruned, Treetop, TreetopNode};
 
 /// An exact sum of trees that has not been merged yet.
 #[derive(Clone, Debug, Default)]
-pub struct Forest {
+pub struct TreeSet {
     trees: Vec<SourceTree>,
     /// The memory of `trees`.
     bytes: usize,
@@ -33,8 +45,8 @@ pub struct Forest {
     demand: Demand,
 }
 
-impl Forest {
-    /// Creates an empty forest for a query with this demand.
+impl TreeSet {
+    /// Creates an empty tree set for a query with this demand.
     pub fn new(demand: Demand) -> Self {
         Self { demand, ..Self::default() }
     }
@@ -59,7 +71,7 @@ impl Forest {
         }
         self.trees.iter_mut().for_each(SourceTree::detach);
         self.bytes = self.trees.iter().map(SourceTree::memory_bytes).sum();
-        // Without much room, the next tree would bring the forest here again.
+        // Without much room, the next tree would bring the tree set here again.
         if self.bytes > bytes_max / 4 * 3 {
             self.shrink();
         }
@@ -76,7 +88,7 @@ impl Forest {
         }
     }
 
-    /// Adds all trees of another forest, within `bytes_max`.
+    /// Adds all trees of another tree set, within `bytes_max`.
     pub fn append(&mut self, other: Self, bytes_max: usize) {
         self.add_merged(other.merged);
         for tree in other.trees {
@@ -85,13 +97,14 @@ impl Forest {
         }
     }
 
-    /// Whether appending these forests to each other only moves their trees, so that nothing is merged by name or copied.
-    pub(crate) fn append_quickly(forests: &[&Self], bytes_max: usize) -> bool {
-        forests.iter().all(|forest| forest.merged.is_empty())
-            && forests.iter().map(|forest| forest.bytes).sum::<usize>() <= bytes_max
+    /// Whether appending these tree sets to each other only moves their trees, so that nothing is merged by name or copied.
+    pub(crate) fn append_quickly(tree_sets: &[&Self], bytes_max: usize) -> bool {
+        tree_sets.iter().all(|tree_set| tree_set.merged.is_empty())
+            && tree_sets.iter().map(|tree_set| tree_set.bytes).sum::<usize>() <= bytes_max
     }
 
-    /// Merges the whole trees by name, which is slow but needs the least memory. Treetops stay apart, because each has its own bound.
+    /// Merges the whole trees by name, which is slow but needs the least memory. Local top-k lists stay apart, because each has its own
+    /// bound.
     pub fn shrink(&mut self) {
         for tree in self.trees.extract_if(.., |tree| tree.bound() == 0) {
             self.bytes -= tree.memory_bytes();
@@ -100,10 +113,10 @@ impl Forest {
     }
 
     /// Estimates the memory that merging it from the root down needs at most, beyond its own.
-    pub fn descent_bytes(&self, max_nodes: usize) -> usize {
+    pub fn merge_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
         // The merged part is copied into a source tree, with scratch arrays.
-        2 * self.merged.memory_bytes() + nodes.min(descent::nodes_max(max_nodes)) * descent::NODE_BYTES
+        2 * self.merged.memory_bytes() + nodes.min(lazy_merge::nodes_max(max_nodes)) * lazy_merge::NODE_BYTES
     }
 
     fn into_trees(mut self) -> Vec<SourceTree> {

@@ -1,17 +1,17 @@
-//! Sorts profiles into a few classes of equal weight.
+//! Sorts profiles into a few groups of equal weight.
 //!
 //! Samples are summed as exact integers, and often ahead of time in rollups, so a profile's weight cannot be applied to each of them.
-//! Instead each class is summed by itself and then multiplied. Agents that profile all the time differ only at the edges of a range.
+//! Instead each weight group is summed by itself and then multiplied. Agents that profile all the time differ only at the edges of a range.
 
 use std::collections::BTreeMap;
 
 use flamelake_model::process::{PushRanges, fingerprint};
 
-use super::{Measure, Process, Readings, Stint};
+use super::{ActivePeriod, Measure, Process, Readings};
 
-/// Each class costs a query. If there would be more, their weights may differ more.
-const CLASSES_MAX: usize = 8;
-/// The weights of amounts in one class differ by at most this part.
+/// Each weight group costs a query. If there would be more, their weights may differ more.
+const WEIGHT_GROUPS_MAX: usize = 8;
+/// The weights of amounts in one weight group differ by at most this part.
 const RATE_TOLERANCE: f64 = 0.02;
 /// With up to [`FEW_PROCESSES`], they differ by at most this part, which is below the digits that are shown. Among more processes, the
 /// differences cancel out.
@@ -24,7 +24,7 @@ const INTERVAL_MIN_MS: f64 = 1000.0;
 
 /// Profiles of one type whose sums are multiplied by the same factor.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Class {
+pub struct WeightGroup {
     /// The index of the profile type among those that were read.
     pub part: usize,
     /// The pushes by the fingerprint of their process. `None` means all of the type.
@@ -45,9 +45,9 @@ struct Run {
 }
 
 impl Run {
-    fn new(stint: &Stint, weight: f64) -> Self {
-        let (pushes, sum) = (stint.pushes as f64, stint.sum as f64);
-        Self { first_ms: stint.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
+    fn new(period: &ActivePeriod, weight: f64) -> Self {
+        let (pushes, sum) = (period.pushes as f64, period.sum as f64);
+        Self { first_ms: period.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
     }
 
     /// The part by which the larger mean weight exceeds the smaller.
@@ -68,12 +68,13 @@ impl Run {
 }
 
 impl Readings {
-    /// Returns the classes of all profiles that have a value. Their sums times their factors add up to the value of [`total`](Self::total).
-    pub fn classes(&self) -> Vec<Class> {
-        (0..self.parts).flat_map(|part| self.classes_of(part)).collect()
+    /// Returns the weight groups of all profiles that have a value. Their sums times their factors add up to the value of
+    /// [`total`](Self::total).
+    pub fn weight_groups(&self) -> Vec<WeightGroup> {
+        (0..self.parts).flat_map(|part| self.weight_groups_of(part)).collect()
     }
 
-    fn classes_of(&self, part: usize) -> Vec<Class> {
+    fn weight_groups_of(&self, part: usize) -> Vec<WeightGroup> {
         let mut members = Vec::new();
         for process in self.processes.iter().filter(|process| process.part == part) {
             let (id, runs) = (fingerprint(&process.labels), self.split_into_runs(process));
@@ -87,9 +88,9 @@ impl Readings {
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance = if is_few { FINE_TOLERANCE } else { RATE_TOLERANCE };
         let floors = cluster(members.iter().map(|(_, _, run)| weight(run)).collect(), tolerance);
-        let mut classes = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
+        let mut weight_groups = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
-            let (ranges, sum, weighted_sum) = &mut classes[find_cluster(&floors, weight(&run))];
+            let (ranges, sum, weighted_sum) = &mut weight_groups[find_cluster(&floors, weight(&run))];
             (*sum, *weighted_sum) = (*sum + run.sum, *weighted_sum + run.weighted_sum);
             let ranges = ranges.entry(id).or_default();
             match ranges.last_mut() {
@@ -97,18 +98,19 @@ impl Readings {
                 _ => ranges.push((from_ms, to_ms)),
             }
         }
-        let class = |(ranges, sum, weighted_sum): (_, f64, f64)| Class {
+        let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| WeightGroup {
             part,
             ranges: (floors.len() > 1).then_some(ranges),
             factor: self.scale() * if sum == 0.0 { 1.0 } else { weighted_sum / sum },
         };
-        classes.into_iter().map(class).collect()
+        weight_groups.into_iter().map(weight_group).collect()
     }
 
-    /// Splits a process where its rhythm changes. A single late push is not worth a class of its own.
+    /// Splits a process where its rhythm changes. A single late push is not worth a weight group of its own.
     fn split_into_runs(&self, process: &Process) -> Vec<Run> {
-        let weight = |stint: &Stint| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, stint) };
-        let mut runs: Vec<Run> = process.stints.iter().map(|stint| Run::new(stint, weight(stint))).collect();
+        let weight =
+            |period: &ActivePeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
+        let mut runs: Vec<Run> = process.periods.iter().map(|period| Run::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
         let error_max = runs.iter().map(|run| run.pushes).sum::<f64>() * RATE_TOLERANCE;
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) * run.pushes.min(next.pushes) <= error_max));
@@ -120,8 +122,8 @@ impl Readings {
 /// about the same interval get exactly the same weight, and the smallest weight is 1.
 pub(super) fn weigh_snapshots(processes: &mut [Process]) {
     let interval = |process: &Process| {
-        let pushes: u64 = process.stints.iter().map(|stint| stint.pushes).sum();
-        let interval_ms = process.stints.iter().map(Stint::held_ms).sum::<i64>() as f64 / pushes as f64;
+        let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
+        let interval_ms = process.periods.iter().map(ActivePeriod::held_ms).sum::<i64>() as f64 / pushes as f64;
         (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)
     };
     let mut known: Vec<f64> = processes.iter().filter_map(interval).collect();
@@ -144,7 +146,7 @@ fn cluster(mut values: Vec<f64>, mut tolerance: f64) -> Vec<f64> {
     loop {
         let mut floors = values.clone();
         floors.dedup_by(|next, floor| *next - *floor <= floor.abs().max(f64::EPSILON) * tolerance);
-        if floors.len() <= CLASSES_MAX || tolerance.is_infinite() {
+        if floors.len() <= WEIGHT_GROUPS_MAX || tolerance.is_infinite() {
             return floors;
         }
         tolerance *= 1.5;

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::Range;
 
-/// The names that the nodes of an outline or a crown refer to.
+/// The names that the nodes of a call trie or a global top-k refer to.
 #[derive(Debug)]
 pub(super) struct NameList {
     text: String,

@@ -3,7 +3,7 @@
 //! It is a bitmap with running counts, small enough for the CPU's cache. A member's count is its place in an array, so nothing is sorted
 //! or searched, and no array has a place for every node.
 
-/// Some of the nodes of an outline.
+/// Some of the nodes of a call trie.
 #[derive(Clone, Debug)]
 pub(super) struct NodeSet {
     words: Vec<Word>,

@@ -12,7 +12,7 @@ const NAMES_EXPECTED: usize = 7000;
 /// The memory of one merged node with its name and its place in the queue. The trees account for its origins.
 pub(super) const NODE_BYTES: usize = 96;
 
-/// The number of merged nodes at which a descent gives up, because so many are tied or are siblings that it saves nothing.
+/// The number of merged nodes at which a lazy merge gives up, because so many are tied or are siblings that it saves nothing.
 pub(super) fn nodes_max(max_nodes: usize) -> usize {
     max_nodes.saturating_mul(8).max(1 << 18)
 }
@@ -26,9 +26,9 @@ pub(super) struct Node<const SIDES: usize> {
     pub(super) totals: [i64; SIDES],
     /// The self values. They are known once the node is expanded.
     pub(super) values: [i64; SIDES],
-    /// By how much the true totals can be larger, because treetops may have left the node out.
+    /// By how much the true totals can be larger, because local top-k lists may have left the node out.
     doubts: [i64; SIDES],
-    /// Whether the node is in the list of a demand, so that no treetop has left it out.
+    /// Whether the node is in the list of a demand, so that no local top-k has left it out.
     pub(super) is_listed: bool,
     first_origin: u32,
     /// The range of its children among the nodes. It is known once the node is expanded.
@@ -73,9 +73,9 @@ struct Origin {
 }
 
 /// The merged nodes so far. Node 0 is the root, and is expanded from the start.
-pub(super) struct Descent<'a, const SIDES: usize> {
+pub(super) struct LazyMerge<'a, const SIDES: usize> {
     sources: Vec<Source<'a>>,
-    /// The sum of the bounds of each side's treetops. No path that is in none of them has a larger total.
+    /// The sum of the bounds of each side's local top-k lists. No path that is in none of them has a larger total.
     pub(super) bounds: [i64; SIDES],
     pub(super) nodes: Vec<Node<SIDES>>,
     pub(super) names: Vec<&'a str>,
@@ -88,7 +88,7 @@ pub(super) struct Descent<'a, const SIDES: usize> {
     origins: Vec<Origin>,
 }
 
-impl<'a, const SIDES: usize> Descent<'a, SIDES> {
+impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     /// Returns `None` if a child can be heavier than its parent, because the heaviest nodes are then not found from the root down.
     /// About `wanted` nodes will be expanded.
     pub(super) fn new(
@@ -123,21 +123,21 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
         };
         let (names, newest, queue) = (Vec::new(), Vec::new(), Queue::new());
         // Growing the table would hash every name again.
-        let name_count: usize = sources.iter().map(|source| source.tree.outline().name_count()).sum();
+        let name_count: usize = sources.iter().map(|source| source.tree.trie().name_count()).sum();
         let hashed = if sources.len() > 1 { name_count.min(NAMES_EXPECTED) } else { 0 };
         let name_ids = HashMap::with_capacity_and_hasher(hashed, Default::default());
-        let mut descent = Self { sources, bounds, nodes: vec![root], names, queue, name_ids, newest, origins };
+        let mut merge = Self { sources, bounds, nodes: vec![root], names, queue, name_ids, newest, origins };
         // Room that is never written costs nothing, and growing would copy everything.
-        let room = wanted.saturating_mul(4).min(descent.sources.iter().map(|source| source.tree.len()).sum());
-        descent.nodes.reserve(room);
-        descent.origins.reserve(room);
-        descent.expand(0);
-        Some(descent)
+        let room = wanted.saturating_mul(4).min(merge.sources.iter().map(|source| source.tree.len()).sum());
+        merge.nodes.reserve(room);
+        merge.origins.reserve(room);
+        merge.expand(0);
+        Some(merge)
     }
 
     /// Takes the heaviest node that is not expanded, with its weight, if that is at least `weight_min`.
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
-        // Nodes of one weight lie far apart in an outline. If they are loaded together, the CPU waits for many at once.
+        // Nodes of one weight lie far apart in a call trie. If they are loaded together, the CPU waits for many at once.
         self.queue.pop(weight_min, |at| {
             let mut next = self.nodes[at as usize].first_origin;
             while let Some(origin) = self.origins.get(next as usize) {
@@ -209,12 +209,12 @@ impl<'a, const SIDES: usize> Descent<'a, SIDES> {
         let is_alone = self.sources.len() == 1;
         let Source { tree, names, .. } = &mut self.sources[source as usize];
         if names.is_empty() {
-            names.resize(tree.outline().name_count(), NONE);
+            names.resize(tree.trie().name_count(), NONE);
         }
         let name = branch.name();
         let id = &mut names[name as usize];
         if *id == NONE {
-            let (text, new) = (tree.outline().text(name), self.names.len() as u32);
+            let (text, new) = (tree.trie().text(name), self.names.len() as u32);
             *id = if is_alone { new } else { *self.name_ids.entry(text).or_insert(new) };
             if *id == new {
                 self.names.push(text);

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use flamelake_analysis::reading::{Readings, Scope, Steps};
-use flamelake_model::coverage::{Burst, Coverage, CoverageQuery, GroupSums, ProcessCoverage};
+use flamelake_model::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{
     ExemplarKind, PartialPoint, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
@@ -13,7 +13,7 @@ use flamelake_model::{ErrorCode, Labels, ProfileId, StatusError, TimeRange, Time
 
 use crate::Querier;
 use crate::merge::off_reactor;
-use crate::service::{Answer, Caller, merge_set_aside};
+use crate::service::{Answer, Caller, merge_excluded};
 
 /// Each round can reveal further sample labels only through those of the round before, so two or three are the rule.
 const ROUNDS_MAX: usize = 8;
@@ -22,7 +22,7 @@ const COARSER: i64 = 8;
 
 /// A validated request for readings.
 #[derive(Clone, Debug)]
-pub(crate) struct SurveyInput {
+pub(crate) struct CoverageInput {
     /// One for each stored type, all with the same range. Not empty.
     pub(crate) selections: Vec<Selection>,
     pub(crate) profile_ids: Vec<ProfileId>,
@@ -33,15 +33,15 @@ pub(crate) struct SurveyInput {
 
 /// The readings of a selection, and the weights for queries of its samples.
 #[derive(Debug)]
-pub(crate) struct Survey {
+pub(crate) struct WeightedReadings {
     pub(crate) readings: Readings,
     /// Empty if no profile has a value.
-    pub(crate) classes: Vec<WeightClass>,
+    pub(crate) weight_groups: Vec<WeightedSelection>,
 }
 
-/// Profiles that weigh alike. A function's value is the sum over all classes of its sum times the factor.
+/// Profiles that weigh alike. A function's value is the sum over all weight groups of its sum times the factor.
 #[derive(Clone, Debug)]
-pub(crate) struct WeightClass {
+pub(crate) struct WeightedSelection {
     pub(crate) selection: Selection,
     /// The value for [`SampleFilter::processes`].
     pub(crate) processes: Option<Arc<ProcessFilter>>,
@@ -50,7 +50,11 @@ pub(crate) struct WeightClass {
 
 impl Querier {
     /// Computes the readings of a selection. It reads the rows of profiles, but no samples.
-    pub(crate) async fn survey(&self, caller: &Caller, input: &SurveyInput) -> Result<Answer<Survey>, StatusError> {
+    pub(crate) async fn read_coverage(
+        &self,
+        caller: &Caller,
+        input: &CoverageInput,
+    ) -> Result<Answer<WeightedReadings>, StatusError> {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type"))?;
@@ -75,28 +79,28 @@ impl Querier {
             }
         };
         let scope = Scope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
-        let (Answer { value: parts, set_aside }, selections) = (parts, input.selections.clone());
+        let (Answer { value: parts, excluded }, selections) = (parts, input.selections.clone());
         let value = off_reactor(move || {
             let readings = if knows_processes { Readings::new(parts, scope) } else { Readings::of_sums(parts, scope) };
-            let classes = readings.classes().into_iter().map(|class| WeightClass {
-                selection: selections[class.part].clone(),
-                processes: class
+            let weight_groups = readings.weight_groups().into_iter().map(|weight_group| WeightedSelection {
+                selection: selections[weight_group.part].clone(),
+                processes: weight_group
                     .ranges
                     .map(|ranges| Arc::new(ProcessFilter { sample_labels: readings.sample_labels().clone(), ranges })),
-                factor: class.factor,
+                factor: weight_group.factor,
             });
-            let classes = classes.collect();
-            Survey { readings, classes }
+            let weight_groups = weight_groups.collect();
+            WeightedReadings { readings, weight_groups }
         })
         .await?;
-        Ok(Answer { value, set_aside })
+        Ok(Answer { value, excluded })
     }
 
     /// Queries the pushes of each type. Sample labels that come to light are added to `sample_labels`, and the queries are repeated.
     pub(crate) async fn fetch_coverage(
         &self,
         caller: &Caller,
-        input: &SurveyInput,
+        input: &CoverageInput,
         cell_ms: i64,
         sample_labels: &mut SampleLabels,
     ) -> Result<Answer<Vec<Coverage>>, StatusError> {
@@ -114,7 +118,7 @@ impl Querier {
                 let mut answer: Answer<Coverage> = self.execute(caller, PartialQuery::Coverage(query)).await?;
                 new_labels.merge(std::mem::take(&mut answer.value.new_sample_labels));
                 all.value.push(answer.value);
-                all.set_aside = merge_set_aside(all.set_aside, answer.set_aside);
+                all.excluded = merge_excluded(all.excluded, answer.excluded);
             }
             if new_labels.is_empty() {
                 return Ok(all);
@@ -128,7 +132,7 @@ impl Querier {
     async fn fetch_sums(
         &self,
         caller: &Caller,
-        input: &SurveyInput,
+        input: &CoverageInput,
         steps: Steps,
     ) -> Result<Answer<Vec<Coverage>>, StatusError> {
         let (start, end) = (steps.range().start().0, steps.range().end().0);
@@ -153,7 +157,7 @@ impl Querier {
             let processes =
                 answer.value.into_iter().map(|series| as_process(series, &input.group_by, step_ms)).collect();
             all.value.push(Coverage { processes, ..Coverage::new(step_ms) });
-            all.set_aside = merge_set_aside(all.set_aside, answer.set_aside);
+            all.excluded = merge_excluded(all.excluded, answer.excluded);
         }
         Ok(all)
     }
@@ -165,10 +169,10 @@ fn as_process(series: PartialTimeSeries, group_by: &[String], step_ms: i64) -> P
     let labels = Labels::from_pairs(
         group_by.iter().zip(&group).map(|(name, value)| (name, value.as_deref().unwrap_or_default())),
     );
-    let burst = |point: &PartialPoint| Burst {
+    let summary = |point: &PartialPoint| PushSummary {
         pushes: point.profiles.max(1),
-        ..Burst::of_push(point.timestamp.0 - step_ms / 2, 0)
+        ..PushSummary::of_push(point.timestamp.0 - step_ms / 2, 0)
     };
     let sums = (0..).zip(points.iter().map(|point| point.sum)).collect();
-    ProcessCoverage { labels, bursts: points.iter().map(burst).collect(), groups: vec![GroupSums { group, sums }] }
+    ProcessCoverage { labels, summaries: points.iter().map(summary).collect(), groups: vec![GroupSums { group, sums }] }
 }

@@ -1,19 +1,19 @@
-//! Converts treetops and the demands for them to and from `flamelake.query.v1`.
+//! Converts local top-k lists and the demands for them to and from `flamelake.query.v1`.
 
 use std::sync::Arc;
 
-use flamelake_model::forest::{Demand, Treetop, TreetopNode};
+use flamelake_model::top_k::{Demand, LocalTopK, LocalTopKNode};
 use flamelake_model::{StatusError, common_divisor};
 
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
 
-impl From<&Treetop> for v1::Treetop {
-    fn from(top: &Treetop) -> Self {
+impl From<&LocalTopK> for v1::Treetop {
+    fn from(top: &LocalTopK) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
         // A whole tree has no rests, and a list has no values either.
-        let column = |number: fn(&TreetopNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
+        let column = |number: fn(&LocalTopKNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),
         };
@@ -29,21 +29,21 @@ impl From<&Treetop> for v1::Treetop {
     }
 }
 
-impl TryFrom<v1::Treetop> for Treetop {
+impl TryFrom<v1::Treetop> for LocalTopK {
     type Error = StatusError;
 
     fn try_from(top: v1::Treetop) -> Result<Self, StatusError> {
         let number =
             |column: &[i64], at: usize| if column.is_empty() { Some(0) } else { column.get(at)?.checked_mul(top.unit) };
         let node = |at: usize| {
-            Some(TreetopNode {
+            Some(LocalTopKNode {
                 parent: u32::try_from(at).ok()?.checked_sub(*top.parent_distances.get(at)?)?,
                 name: *top.name_indexes.get(at)?,
                 value: number(&top.values, at)?,
                 rest: number(&top.rests, at)?,
             })
         };
-        // Without any node, the treetop is refused as malformed.
+        // Without any node, the local top-k is refused as malformed.
         let nodes = (0..top.parent_distances.len()).map(node).collect::<Option<Vec<_>>>().unwrap_or_default();
         Self::new(top.names, nodes, top.bound)
     }
@@ -59,7 +59,7 @@ impl TryFrom<kind::Demand> for Demand {
     type Error = StatusError;
 
     fn try_from(demand: kind::Demand) -> Result<Self, StatusError> {
-        let listed = demand.listed.map(Treetop::try_from).transpose()?.map(Arc::new);
+        let listed = demand.listed.map(LocalTopK::try_from).transpose()?.map(Arc::new);
         Ok(Self { heaviest: usize::try_from(demand.heaviest).unwrap_or(usize::MAX), floor: demand.floor, listed })
     }
 }
@@ -71,12 +71,12 @@ mod tests {
     #[test]
     fn a_column_of_zeros_is_left_out_and_a_short_one_is_refused() {
         for (value, rest) in [(0, 0), (6, 0), (0, 9), (6, 9)] {
-            let nodes = vec![TreetopNode::default(), TreetopNode { parent: 0, name: 0, value, rest }];
-            let top = Treetop::new(vec!["a".to_owned()], nodes, 0).unwrap();
+            let nodes = vec![LocalTopKNode::default(), LocalTopKNode { parent: 0, name: 0, value, rest }];
+            let top = LocalTopK::new(vec!["a".to_owned()], nodes, 0).unwrap();
             let sent = v1::Treetop::from(&top);
             assert_eq!((sent.values.is_empty(), sent.rests.is_empty()), (value == 0, rest == 0));
-            assert!(Treetop::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
-            assert_eq!(Treetop::try_from(sent), Ok(top));
+            assert!(LocalTopK::try_from(v1::Treetop { rests: vec![0], ..sent.clone() }).is_err());
+            assert_eq!(LocalTopK::try_from(sent), Ok(top));
         }
     }
 }

@@ -1,9 +1,10 @@
 //! Decides how much time each profile stands for.
 //!
 //! A profile holds until the next one of its process, unless a pause lies between them. At both ends of the time that has profiles, a
-//! process that was running all along counts up to the edge. Otherwise two pods that push at different moments would add up to less than two.
+//! process that was running all along counts up to the edge. Otherwise two pods that push at different moments would add up to less than
+//! two.
 
-use flamelake_model::coverage::{Burst, SILENCE_MAX_MS};
+use flamelake_model::coverage::{PushSummary, SILENCE_MAX_MS};
 
 /// A longer time between two pushes is a pause, however regular it is. This allows for a scrape every hour.
 const HOLD_MAX_MS: i64 = 75 * 60_000;
@@ -24,7 +25,7 @@ const USUAL_INTERVAL_MS: f64 = 15_000.0;
 
 /// Consecutive pushes of a process within one step, and the time that they stand for.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Stint {
+pub struct ActivePeriod {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
@@ -43,13 +44,13 @@ pub struct Stint {
     pub weight: f64,
     /// The latest end of a profile.
     end_ms: i64,
-    /// The interval of the process, if this is its first stint since a pause; otherwise 0.
+    /// The interval of the process, if this is its first active period since a pause; otherwise 0.
     opening_ms: i64,
-    /// Likewise for the last stint before a pause.
+    /// Likewise for the last active period before a pause.
     closing_ms: i64,
 }
 
-impl Stint {
+impl ActivePeriod {
     /// The length of the time that the profiles stand for.
     pub fn held_ms(&self) -> i64 {
         self.until_ms - self.from_ms
@@ -68,7 +69,7 @@ impl Stint {
 }
 
 /// The gaps between the pushes of one process.
-struct Rhythm<'a>(&'a [Burst], Option<Sampled>);
+struct Rhythm<'a>(&'a [PushSummary], Option<Sampled>);
 
 /// The gaps that a sampling rule leaves. They are random, so neighbouring gaps say nothing about each other.
 #[derive(Clone, Copy)]
@@ -79,10 +80,10 @@ struct Sampled {
 }
 
 impl Sampled {
-    fn new(bursts: &[Burst], kept_share: f64) -> Option<Self> {
-        let (first, last) = (bursts.first().filter(|_| kept_share < 1.0)?, bursts.last()?);
-        let pushes = bursts.iter().map(|burst| burst.pushes).sum::<u64>() as f64;
-        let own_ms = bursts.iter().map(|burst| burst.duration_ns as f64 / 1e6).sum::<f64>() / pushes;
+    fn new(summaries: &[PushSummary], kept_share: f64) -> Option<Self> {
+        let (first, last) = (summaries.first().filter(|_| kept_share < 1.0)?, summaries.last()?);
+        let pushes = summaries.iter().map(|summary| summary.pushes).sum::<u64>() as f64;
+        let own_ms = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum::<f64>() / pushes;
         // A scraped process is profiled for only a part of its interval, which then shows in the gaps.
         let seen_ms = (last.last_ms - first.first_ms) as f64 / (pushes - 1.0).max(1.0);
         let mean_ms = (if own_ms > 0.0 { own_ms } else { USUAL_INTERVAL_MS } / kept_share).max(seen_ms);
@@ -93,18 +94,18 @@ impl Sampled {
 }
 
 impl Rhythm<'_> {
-    /// The mean gap inside a burst.
+    /// The mean gap inside a push summary.
     fn within(&self, at: usize) -> Option<i64> {
-        let burst = self.0.get(at).filter(|burst| burst.pushes > 1)?;
-        Some((burst.last_ms - burst.first_ms) / (burst.pushes - 1) as i64)
+        let summary = self.0.get(at).filter(|summary| summary.pushes > 1)?;
+        Some((summary.last_ms - summary.first_ms) / (summary.pushes - 1) as i64)
     }
 
-    /// The gap between a burst and the next.
+    /// The gap between a push summary and the next.
     fn after(&self, at: usize) -> Option<i64> {
         Some(self.0.get(at + 1)?.first_ms - self.0[at].last_ms)
     }
 
-    /// Whether the next burst follows without a pause.
+    /// Whether the next push summary follows without a pause.
     fn continues(&self, at: usize) -> bool {
         let Some(gap) = self.after(at) else { return false };
         let before = self.within(at).or_else(|| self.after(at.checked_sub(1)?));
@@ -115,34 +116,39 @@ impl Rhythm<'_> {
             || (gap <= HOLD_MAX_MS && before.into_iter().chain(later).any(is_alike))
     }
 
-    /// The interval at the start of a burst.
+    /// The interval at the start of a push summary.
     fn opening(&self, at: usize) -> Option<i64> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// The interval at the end of a burst. Of two earlier gaps the shorter counts, because the longer may be a restart.
+    /// The interval at the end of a push summary. Of two earlier gaps the shorter counts, because the longer may be a restart.
     fn closing(&self, at: usize) -> Option<i64> {
         let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
         self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
     }
 }
 
-/// Returns one stint for each burst, with a sum of 0. No stint holds for long after `range_end_ms`.
+/// Returns one active period for each push summary, with a sum of 0. No active period holds for long after `range_end_ms`.
 ///
 /// If a sampling rule has kept only `kept_share` of the profiles, each of them also holds for the dropped ones that followed it.
-pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, kept_share: f64, range_end_ms: i64) -> Vec<Stint> {
-    let sampled = Sampled::new(bursts, kept_share);
-    let rhythm = Rhythm(bursts, sampled);
-    let measured_ms = length(&unite(bursts.iter().map(|burst| (burst.first_ms, burst.end_ms))));
-    let recorded_ms: f64 = bursts.iter().map(|burst| burst.duration_ns as f64 / 1e6).sum();
+pub(super) fn hold_summaries(
+    summaries: &[PushSummary],
+    are_states: bool,
+    kept_share: f64,
+    range_end_ms: i64,
+) -> Vec<ActivePeriod> {
+    let sampled = Sampled::new(summaries, kept_share);
+    let rhythm = Rhythm(summaries, sampled);
+    let measured_ms = length(&unite(summaries.iter().map(|summary| (summary.first_ms, summary.end_ms))));
+    let recorded_ms: f64 = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum();
     let is_alone = recorded_ms <= measured_ms as f64 * OVERLAP_FACTOR;
-    let stint = |(at, burst): (usize, &Burst)| {
-        let Burst { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *burst;
-        // A push without a duration is taken to be as long as the others of its burst.
+    let period = |(at, summary): (usize, &PushSummary)| {
+        let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = *summary;
+        // A push without a duration is taken to be as long as the others of its push summary.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
         let duration_ns = if are_states { 0 } else { duration_ns };
         let (from_ms, until_ms, opening_ms, closing_ms) = (first_ms, first_ms, 0, 0);
-        let mut stint = Stint {
+        let mut period = ActivePeriod {
             first_ms,
             last_ms,
             from_ms,
@@ -156,58 +162,58 @@ pub(super) fn hold_bursts(bursts: &[Burst], are_states: bool, kept_share: f64, r
             closing_ms,
         };
         if duration_ns == 0 && !are_states {
-            return stint;
+            return period;
         }
         let duration_ms = duration_ns as f64 / 1e6;
         let fits = |until_ms: i64| is_alone && (until_ms - first_ms) as f64 >= duration_ms * EARLY_PART;
         let own_ms = duration_ns / 1_000_000 / pushes as i64;
-        stint.until_ms = if rhythm.continues(at) {
-            let next_ms = bursts[at + 1].first_ms;
+        period.until_ms = if rhythm.continues(at) {
+            let next_ms = summaries[at + 1].first_ms;
             if are_states || fits(next_ms) { next_ms } else { next_ms.max(end_ms) }
         } else {
             let interval_ms = sampled.map(|it| it.mean_ms).or_else(|| rhythm.closing(at)).unwrap_or(own_ms);
-            stint.closing_ms = sampled.map_or(interval_ms, |it| it.silence_ms);
+            period.closing_ms = sampled.map_or(interval_ms, |it| it.silence_ms);
             end_ms.max(last_ms + interval_ms).max(first_ms + 1)
         };
         if at == 0 || !rhythm.continues(at - 1) {
-            stint.opening_ms = sampled.map(|it| it.silence_ms).or_else(|| rhythm.opening(at)).unwrap_or(own_ms);
+            period.opening_ms = sampled.map(|it| it.silence_ms).or_else(|| rhythm.opening(at)).unwrap_or(own_ms);
         }
         if !are_states {
-            let weight = stint.held_ms() as f64 / duration_ms;
+            let weight = period.held_ms() as f64 / duration_ms;
             // Profiles that overlap ran side by side, so each counts in full.
-            stint.weight = if fits(stint.until_ms) { weight } else { weight.max(1.0) };
+            period.weight = if fits(period.until_ms) { weight } else { weight.max(1.0) };
         }
-        stint.hold(first_ms, stint.until_ms.min(range_end_ms.max(last_ms).saturating_add(SILENCE_MAX_MS)));
-        stint
+        period.hold(first_ms, period.until_ms.min(range_end_ms.max(last_ms).saturating_add(SILENCE_MAX_MS)));
+        period
     };
-    bursts.iter().enumerate().map(stint).collect()
+    summaries.iter().enumerate().map(period).collect()
 }
 
 /// Extends the processes that were running at the edges of the time with profiles, and returns the spans of that time.
-pub(super) fn extend_to_edges(stints: &mut [&mut Stint], range_end_ms: i64) -> Vec<(i64, i64)> {
-    let spans = unite(stints.iter().map(|stint| (stint.from_ms, stint.until_ms)));
-    let span_of = |stint: &Stint| spans.partition_point(|(from_ms, _)| *from_ms <= stint.from_ms) - 1;
+pub(super) fn extend_to_edges(periods: &mut [&mut ActivePeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
+    let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
+    let span_of = |period: &ActivePeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
     // The last scrape holds for longer than it was measured, and a long profile reaches beyond the range. Neither means that the other
     // processes have stopped.
     let mut measured_ends = vec![i64::MIN; spans.len()];
-    for stint in stints.iter().filter(|stint| stint.held_ms() > 0) {
-        let end_ms = &mut measured_ends[span_of(stint)];
-        *end_ms = stint.end_ms.min(range_end_ms).max(*end_ms);
+    for period in periods.iter().filter(|period| period.held_ms() > 0) {
+        let end_ms = &mut measured_ends[span_of(period)];
+        *end_ms = period.end_ms.min(range_end_ms).max(*end_ms);
     }
     let is_near =
         |missing_ms: i64, interval_ms: i64| interval_ms > 0 && (missing_ms as f64) < interval_ms as f64 * EDGE_PART;
-    for stint in stints.iter_mut().filter(|stint| stint.held_ms() > 0) {
-        let at = span_of(stint);
+    for period in periods.iter_mut().filter(|period| period.held_ms() > 0) {
+        let at = span_of(period);
         let (from_ms, until_ms) = spans[at];
         // A process that ran all along would have pushed again, so this is a single uploaded profile.
-        let is_single = stint.pushes == 1 && stint.opening_ms > 0 && stint.closing_ms > 0;
-        if is_single && measured_ends[at] - from_ms > stint.closing_ms.saturating_mul(SINGLE_INTERVALS_MAX) {
+        let is_single = period.pushes == 1 && period.opening_ms > 0 && period.closing_ms > 0;
+        if is_single && measured_ends[at] - from_ms > period.closing_ms.saturating_mul(SINGLE_INTERVALS_MAX) {
             continue;
         }
-        let from_ms = if is_near(stint.from_ms - from_ms, stint.opening_ms) { from_ms } else { stint.from_ms };
-        let is_running = is_near(measured_ends[at] - stint.until_ms, stint.closing_ms);
-        let until_ms = if is_running { until_ms } else { stint.until_ms };
-        stint.hold(from_ms, until_ms);
+        let from_ms = if is_near(period.from_ms - from_ms, period.opening_ms) { from_ms } else { period.from_ms };
+        let is_running = is_near(measured_ends[at] - period.until_ms, period.closing_ms);
+        let until_ms = if is_running { until_ms } else { period.until_ms };
+        period.hold(from_ms, until_ms);
     }
     spans
 }

@@ -1,29 +1,29 @@
-//! The values of one source on an outline. A subtree is a range of ids, so its total is the difference of two running sums, and nothing
+//! The values of one source on a call trie. A subtree is a range of ids, so its total is the difference of two running sums, and nothing
 //! is computed for the nodes that a query does not visit.
 
 use std::sync::Arc;
 
-use super::Outline;
+use super::CallTrie;
+use super::call_trie::Place;
 use super::node_set::NodeSet;
-use super::outline::Place;
 use crate::tree::Tree;
 
-/// What a node can need beyond its outline: its origin in a descent, or its place in a tree that is merged by name.
+/// What a node can need beyond its call trie: its origin in a lazy merge, or its place in a tree that is merged by name.
 const NODE_RESERVE_BYTES: usize = 24;
-/// If fewer than one in this many nodes have a self value, the paths to them are likely a small part of the outline.
+/// If fewer than one in this many nodes have a self value, the paths to them are likely a small part of the call trie.
 const SPARSE_SHARE: usize = 32;
 
 /// A tree that can be walked from its root down.
 #[derive(Clone, Debug)]
 pub struct SourceTree {
-    outline: Arc<Outline>,
-    /// Whether the outline also has paths without a value.
+    trie: Arc<CallTrie>,
+    /// Whether the call trie also has paths without a value.
     is_shared: bool,
     /// The nodes that have a self value. They can have children.
     leaves: NodeSet,
     /// The sum of the values before each leaf, followed by the sum of all.
     sums: Vec<i64>,
-    /// For each leaf of a treetop, the part of its value that belongs to children that were left out. Empty for a whole tree.
+    /// For each leaf of a local top-k, the part of its value that belongs to children that were left out. Empty for a whole tree.
     rests: Vec<i64>,
     /// No node that was left out has a larger total. 0 for a whole tree.
     bound: i64,
@@ -40,7 +40,7 @@ pub(super) struct Branch {
 }
 
 impl Branch {
-    /// The id of its name in the outline.
+    /// The id of its name in the call trie.
     #[inline]
     pub(super) fn name(self) -> u32 {
         self.place.name
@@ -48,9 +48,9 @@ impl Branch {
 }
 
 impl SourceTree {
-    /// Puts self values on the nodes of an outline. They can come in any order, and several for one node.
-    pub fn on(outline: Arc<Outline>, values: Vec<(u32, i64)>) -> Self {
-        let leaves = NodeSet::of(values.iter().map(|(node, _)| *node), outline.node_count());
+    /// Puts self values on the nodes of a call trie. They can come in any order, and several for one node.
+    pub fn on(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
+        let leaves = NodeSet::of(values.iter().map(|(node, _)| *node), trie.node_count());
         let mut sums = vec![0_i64; leaves.len() + 1];
         for (node, value) in values {
             let sum = &mut sums[leaves.count_before(node) as usize + 1];
@@ -62,10 +62,10 @@ impl SourceTree {
             is_ordered &= (before | *sum) >= 0;
             *sum = before;
         }
-        Self { outline, is_shared: true, leaves, sums, rests: Vec::new(), bound: 0, is_ordered }
+        Self { trie, is_shared: true, leaves, sums, rests: Vec::new(), bound: 0, is_ordered }
     }
 
-    /// Like [`on`](Self::on), for a source without an outline. It has `count` nodes, of which the root is 0 and parents come first.
+    /// Like [`on`](Self::on), for a source without a call trie. It has `count` nodes, of which the root is 0 and parents come first.
     /// `describe` returns a node's parent and the id of its name.
     pub fn new<'a>(
         mut values: Vec<(u32, i64)>,
@@ -73,21 +73,21 @@ impl SourceTree {
         describe: impl Fn(u32) -> (u32, u32),
         text: impl Fn(u32) -> &'a str,
     ) -> Self {
-        let outline = Outline::of_paths(&mut values, count, describe, text);
-        Self { is_shared: false, ..Self::on(Arc::new(outline), values) }
+        let trie = CallTrie::of_paths(&mut values, count, describe, text);
+        Self { is_shared: false, ..Self::on(Arc::new(trie), values) }
     }
 
-    /// Builds the tree of a treetop from the self value and the rest of each node that has one of them.
-    pub(super) fn with_bound(outline: Outline, mut values: Vec<(u32, [i64; 2])>, bound: i64) -> Self {
+    /// Builds the tree of a local top-k from the self value and the rest of each node that has one of them.
+    pub(super) fn with_bound(trie: CallTrie, mut values: Vec<(u32, [i64; 2])>, bound: i64) -> Self {
         values.sort_unstable_by_key(|(node, _)| *node);
         let rests = values.iter().map(|(_, [_, rest])| *rest).collect();
         let sums = values.into_iter().map(|(node, [value, rest])| (node, value + rest)).collect();
-        Self { is_shared: false, rests, bound, ..Self::on(Arc::new(outline), sums) }
+        Self { is_shared: false, rests, bound, ..Self::on(Arc::new(trie), sums) }
     }
 
-    /// Number of nodes without the root. Those of a shared outline count even if they have no value.
+    /// Number of nodes without the root. Those of a shared call trie count even if they have no value.
     pub(super) fn len(&self) -> usize {
-        self.outline.node_count() - 1
+        self.trie.node_count() - 1
     }
 
     /// Whether the trees together have at most `limit` nodes with a value at or below them.
@@ -114,10 +114,10 @@ impl SourceTree {
         self.leaves.len() == 0 && self.bound == 0
     }
 
-    /// The memory that it uses or can need. A shared outline counts too, because its cache can drop it at any time.
+    /// The memory that it uses or can need. A shared call trie counts too, because its cache can drop it at any time.
     pub(super) fn memory_bytes(&self) -> usize {
         let values = self.leaves.memory_bytes() + size_of_val(&self.sums[..]) + size_of_val(&self.rests[..]);
-        self.outline.memory_bytes() + self.len() * NODE_RESERVE_BYTES + values
+        self.trie.memory_bytes() + self.len() * NODE_RESERVE_BYTES + values
     }
 
     pub(super) fn bound(&self) -> i64 {
@@ -128,24 +128,24 @@ impl SourceTree {
         self.is_ordered
     }
 
-    pub(super) fn outline(&self) -> &Outline {
-        &self.outline
+    pub(super) fn trie(&self) -> &CallTrie {
+        &self.trie
     }
 
     pub(super) fn root(&self) -> Branch {
-        Branch { place: self.outline.root(), first: 0, end: self.leaves.len() as u32 }
+        Branch { place: self.trie.root(), first: 0, end: self.leaves.len() as u32 }
     }
 
-    /// Loads what the outline says about a node into the CPU's cache.
+    /// Loads what the call trie says about a node into the CPU's cache.
     #[inline]
     pub(super) fn touch(&self, branch: Branch) {
-        std::hint::black_box(self.outline.next_fork(branch.place));
+        std::hint::black_box(self.trie.next_fork(branch.place));
     }
 
     /// The same for the rest of its run and for the list of the children below. This is quick only after [`touch`](Self::touch).
     #[inline]
     pub(super) fn touch_run(&self, branch: Branch) {
-        self.outline.touch_run(branch.place);
+        self.trie.touch_run(branch.place);
     }
 
     #[inline]
@@ -171,25 +171,25 @@ impl SourceTree {
     /// Counts the nodes from this one down to the first that is a fork or has a self value. They all have the same total.
     #[inline]
     pub(super) fn run_len(&self, branch: Branch) -> u32 {
-        let last = if branch.first < branch.end { self.outline.next_fork(branch.place) } else { branch.place.node };
+        let last = if branch.first < branch.end { self.trie.next_fork(branch.place) } else { branch.place.node };
         self.leaves.next_or(branch.place.node, last) - branch.place.node + 1
     }
 
     /// The node that is `steps` below this one in its run.
     #[inline]
     pub(super) fn skip(&self, branch: Branch, steps: u32) -> Branch {
-        Branch { place: self.outline.skip(branch.place, steps), ..branch }
+        Branch { place: self.trie.skip(branch.place, steps), ..branch }
     }
 
     /// The children that have a value at or below them.
     #[inline]
     pub(super) fn children(&self, parent: Branch) -> impl Iterator<Item = Branch> + '_ {
         let mut first = parent.first + u32::from(self.is_leaf(parent));
-        let mut places = self.outline.fork_children(parent.place);
+        let mut places = self.trie.fork_children(parent.place);
         std::iter::from_fn(move || {
             while first < parent.end {
                 let (place, end) = match places {
-                    [] => (self.outline.skip(parent.place, 1), parent.end),
+                    [] => (self.trie.skip(parent.place, 1), parent.end),
                     [last] => (*last, parent.end),
                     [place, sibling, ..] => (*place, self.leaves.count_before(sibling.node)),
                 };
@@ -212,7 +212,7 @@ impl SourceTree {
         })
     }
 
-    /// Replaces a shared outline of which it uses little by a copy of its own paths.
+    /// Replaces a shared call trie of which it uses little by a copy of its own paths.
     pub(super) fn detach(&mut self) {
         if !self.is_shared || self.leaves.len() * SPARSE_SHARE > self.len() {
             return;
@@ -222,12 +222,12 @@ impl SourceTree {
             links.push((parent, name));
             values.extend((value != 0).then_some((id, value)));
         }
-        *self = Self::new(values, links.len(), |node| links[node as usize], |name| self.outline.text(name));
+        *self = Self::new(values, links.len(), |node| links[node as usize], |name| self.trie.text(name));
     }
 
     /// Adds all nodes to a tree by name.
     pub(super) fn merge_into(&self, tree: &mut Tree) {
-        tree.merge_named(self.walk(), |name| self.outline.text(name));
+        tree.merge_named(self.walk(), |name| self.trie.text(name));
     }
 }
 

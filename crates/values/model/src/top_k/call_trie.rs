@@ -6,12 +6,12 @@ use super::name_list::NameList;
 
 const NONE: u32 = u32::MAX;
 
-/// Paths of function names. Node 0 is the root, and siblings have different names. All queries of a block's partition share one outline.
+/// Paths of function names. Node 0 is the root, and siblings have different names. All queries of a block's partition share one call trie.
 #[derive(Clone, Debug)]
-pub struct Outline {
+pub struct CallTrie {
     node_names: Vec<u32>,
-    /// The *forks*, which are the nodes with several children. Each has a heading, followed by its children. The heading has the fork's id as
-    /// its `node`, and the number of children as its `fork`. The last heading has no node. Everything about the children is stored here,
+    /// The *forks*, which are the nodes with several children. Each has a heading, followed by its children. The heading has the fork's id
+    /// as its `node`, and the number of children as its `fork`. The last heading has no node. Everything about the children is stored here,
     /// because a walk from sibling to sibling would miss the CPU's cache at each step.
     forks: Vec<Place>,
     names: Arc<NameList>,
@@ -26,7 +26,7 @@ pub(super) struct Place {
     fork: u32,
 }
 
-impl Outline {
+impl CallTrie {
     /// Takes the parent and the name id of each node, and all names in one string. Parents must have smaller ids than their children.
     /// Returns `None` if the nodes are not in preorder.
     pub fn in_preorder(parents: &[u32], node_names: Vec<u32>, names: String, name_ends: Vec<usize>) -> Option<Self> {
@@ -73,8 +73,8 @@ impl Outline {
         Self { node_names, forks, names: Arc::new(names) }
     }
 
-    /// Builds the outline of the paths to `leaves`, and replaces their ids by the new ones. The old ids are below `count`, with the root as
-    /// 0 and parents first. `describe` returns a node's parent and the id of its name.
+    /// Builds the call trie of the paths to `leaves`, and replaces their ids by the new ones. The old ids are below `count`, with the root
+    /// as 0 and parents first. `describe` returns a node's parent and the id of its name.
     pub(super) fn of_paths<'a, T>(
         leaves: &mut [(u32, T)],
         count: usize,

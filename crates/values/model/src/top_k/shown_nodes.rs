@@ -8,14 +8,14 @@ use crate::tree::{Drawable, Label, ROOT, Tree};
 
 /// Node 0 is the root. Siblings are stored together after their parent, in the order of their names.
 #[derive(Clone, Debug)]
-pub(super) struct CrownNodes<const SIDES: usize> {
-    nodes: Vec<CrownNode<SIDES>>,
+pub(super) struct ShownNodes<const SIDES: usize> {
+    nodes: Vec<ShownNode<SIDES>>,
     names: Arc<NameList>,
 }
 
 /// A node with its exact values on each side of a comparison.
 #[derive(Clone, Debug)]
-pub(super) struct CrownNode<const SIDES: usize> {
+pub(super) struct ShownNode<const SIDES: usize> {
     /// The root has none, whatever this says.
     name: u32,
     pub(super) children: Range<u32>,
@@ -23,19 +23,19 @@ pub(super) struct CrownNode<const SIDES: usize> {
     pub(super) totals: [i64; SIDES],
 }
 
-impl<const SIDES: usize> CrownNode<SIDES> {
+impl<const SIDES: usize> ShownNode<SIDES> {
     /// A node without children.
     pub(super) fn new(name: u32, values: [i64; SIDES], totals: [i64; SIDES]) -> Self {
         Self { name, children: 0..0, values, totals }
     }
 }
 
-impl<const SIDES: usize> CrownNodes<SIDES> {
-    pub(super) fn new(nodes: Vec<CrownNode<SIDES>>, names: Arc<NameList>) -> Self {
+impl<const SIDES: usize> ShownNodes<SIDES> {
+    pub(super) fn new(nodes: Vec<ShownNode<SIDES>>, names: Arc<NameList>) -> Self {
         Self { nodes, names }
     }
 
-    pub(super) fn nodes(&self) -> &[CrownNode<SIDES>] {
+    pub(super) fn nodes(&self) -> &[ShownNode<SIDES>] {
         &self.nodes
     }
 
@@ -49,7 +49,7 @@ impl<const SIDES: usize> CrownNodes<SIDES> {
     }
 }
 
-impl<'a> Drawable<'a> for &'a CrownNodes<1> {
+impl<'a> Drawable<'a> for &'a ShownNodes<1> {
     fn label_id(&self, node: u32) -> u32 {
         self.nodes[node as usize].name + Label::FIRST_NAME
     }

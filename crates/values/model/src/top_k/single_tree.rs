@@ -1,4 +1,4 @@
-//! Finds the crown of a forest that has a single whole tree, as that of one service in one block has.
+//! Finds the global top-k of a tree set that has a single whole tree, as that of one service in one block has.
 //!
 //! Nothing must be merged by name here. So a *run* of single children with one total is taken in one step, and runs are not sorted by their
 //! totals, but only put into narrow *bands*. The last band that is taken decides the cut.
@@ -6,8 +6,8 @@
 use std::sync::Arc;
 
 use super::SourceTree;
-use super::crown_nodes::{CrownNode, CrownNodes};
-use super::descent::nodes_max;
+use super::lazy_merge::nodes_max;
+use super::shown_nodes::{ShownNode, ShownNodes};
 use super::source_tree::Branch;
 
 /// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
@@ -15,7 +15,7 @@ const BAND_BITS: u32 = 4;
 /// The first room of a band. There are hundreds of bands, so growing each from nothing is slow.
 const BAND_ROOM: usize = 64;
 
-/// Consecutive nodes of the outline, of which each but the last has one child and no self value.
+/// Consecutive nodes of the call trie, of which each but the last has one child and no self value.
 #[derive(Clone, Copy)]
 struct Run {
     top: Branch,
@@ -32,8 +32,9 @@ impl Run {
     }
 }
 
-/// Returns the nodes that survive the cut, with the tree's values on every side. Returns `None` in the cases in which a descent gives up.
-pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<CrownNodes<SIDES>> {
+/// Returns the nodes that survive the cut, with the tree's values on every side. Returns `None` in the cases in which a lazy merge gives
+/// up.
+pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<ShownNodes<SIDES>> {
     if !tree.is_ordered() {
         return None;
     }
@@ -56,7 +57,7 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
         while !bands[band].is_empty() {
             wave.clear();
             std::mem::swap(&mut wave, &mut bands[band]);
-            // The runs lie far apart in the outline. If they are loaded together, the CPU waits for many at once.
+            // The runs lie far apart in the call trie. If they are loaded together, the CPU waits for many at once.
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
             wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
             for &at in &wave {
@@ -108,9 +109,9 @@ fn copy_shown<const SIDES: usize>(
     runs: &[Run],
     cut: i64,
     count: usize,
-) -> Option<CrownNodes<SIDES>> {
-    let names = tree.outline().names();
-    let node = |branch: Branch, total: i64| CrownNode::new(branch.name(), [0; SIDES], [total; SIDES]);
+) -> Option<ShownNodes<SIDES>> {
+    let names = tree.trie().names();
+    let node = |branch: Branch, total: i64| ShownNode::new(branch.name(), [0; SIDES], [total; SIDES]);
     let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(count), vec![(0, &runs[0])], Vec::new());
     nodes.push(node(runs[0].top, runs[0].total));
     while let Some((mut at, run)) = open.pop() {
@@ -135,7 +136,7 @@ fn copy_shown<const SIDES: usize>(
             nodes.push(node(child.top, child.total));
         }
     }
-    Some(CrownNodes::new(nodes, Arc::clone(names)))
+    Some(ShownNodes::new(nodes, Arc::clone(names)))
 }
 
 #[cfg(test)]

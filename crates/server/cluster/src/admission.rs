@@ -1,4 +1,4 @@
-//! The gate in front of this process's ingester. It lets pushes pass only while the ingester is registered, and adds the epoch of the ring
+//! Admits pushes only while this process's ingester is registered, and adds the epoch of the ring
 //! to query results.
 
 use std::sync::Arc;
@@ -14,7 +14,7 @@ use flamelake_ring::RingHandle;
 
 /// Whether pushes may pass. The registration sets this state, and the request path reads it.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Gate(Arc<State>);
+pub(crate) struct Admission(Arc<State>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -23,7 +23,7 @@ struct State {
     read_only_since_ms: AtomicI64,
 }
 
-impl Gate {
+impl Admission {
     /// Lets pushes pass. Call it only once every new query includes this ingester.
     pub(crate) fn open(&self) {
         self.0.registered.store(true, Ordering::Release);
@@ -54,17 +54,17 @@ impl Gate {
     }
 }
 
-/// The gated ingester of a single server. No other ingester can accept a refused push, so it returns `unavailable` to make clients retry.
+/// The ingester of a single server. No other ingester can accept a refused push, so it returns `unavailable` to make clients retry.
 /// It checks only read-only mode, because its ports open and close instead of a registration.
-pub(crate) struct GatedSingleIngester {
+pub(crate) struct AdmittingSingleIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
-    pub(crate) gate: Gate,
+    pub(crate) admission: Admission,
 }
 
 #[async_trait]
-impl IngesterAppendApi for GatedSingleIngester {
+impl IngesterAppendApi for AdmittingSingleIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
-        match self.gate.read_only_since_ms() {
+        match self.admission.read_only_since_ms() {
             Some(_) => {
                 Err(StatusError::unavailable("this server is read-only: an operator wants no new profiles here"))
             }
@@ -74,7 +74,7 @@ impl IngesterAppendApi for GatedSingleIngester {
 }
 
 #[async_trait]
-impl IngesterQueryApi for GatedSingleIngester {
+impl IngesterQueryApi for AdmittingSingleIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         self.inner.query(request).await
     }
@@ -85,7 +85,7 @@ impl IngesterQueryApi for GatedSingleIngester {
 }
 
 #[async_trait]
-impl IngesterAdminApi for GatedSingleIngester {
+impl IngesterAdminApi for AdmittingSingleIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.inner.flush(tenant).await
     }
@@ -95,24 +95,24 @@ impl IngesterAdminApi for GatedSingleIngester {
     }
 }
 
-/// The gated ingester of a cluster member.
-pub(crate) struct GatedIngester {
+/// The ingester of a cluster member.
+pub(crate) struct AdmittingIngester {
     pub(crate) inner: Arc<dyn IngesterApi>,
-    pub(crate) gate: Gate,
+    pub(crate) admission: Admission,
     pub(crate) ring: RingHandle,
 }
 
 #[async_trait]
-impl IngesterAppendApi for GatedIngester {
+impl IngesterAppendApi for AdmittingIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         // A refusal guarantees that the frames were not stored, so the distributor may try another ingester.
-        self.gate.check()?;
+        self.admission.check()?;
         self.inner.append(request).await
     }
 }
 
 #[async_trait]
-impl IngesterQueryApi for GatedIngester {
+impl IngesterQueryApi for AdmittingIngester {
     async fn query(&self, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.inner.query(request).await?;
         answer.stats.ring_epoch = answer.stats.ring_epoch.max(self.ring.epoch());
@@ -127,7 +127,7 @@ impl IngesterQueryApi for GatedIngester {
 }
 
 #[async_trait]
-impl IngesterAdminApi for GatedIngester {
+impl IngesterAdminApi for AdmittingIngester {
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError> {
         self.inner.flush(tenant).await
     }
@@ -181,35 +181,36 @@ mod tests {
 
     #[tokio::test]
     async fn a_process_without_a_ring_can_be_read_only_too() {
-        let gate = Gate::default();
-        let gated = GatedSingleIngester { inner: Arc::new(AcceptingIngester), gate: gate.clone() };
+        let admission = Admission::default();
+        let admitting = AdmittingSingleIngester { inner: Arc::new(AcceptingIngester), admission: admission.clone() };
         let append = || {
             let frames = vec![bytes::Bytes::new()];
-            gated.append(AppendRequest::new(TenantId::anonymous(), frames))
+            admitting.append(AppendRequest::new(TenantId::anonymous(), frames))
         };
         assert_eq!(append().await.unwrap().len(), 1);
-        gate.set_read_only(Some(1));
+        admission.set_read_only(Some(1));
         assert_eq!(append().await.unwrap_err().code, ErrorCode::Unavailable);
-        gate.set_read_only(None);
+        admission.set_read_only(None);
         assert_eq!(append().await.unwrap().len(), 1);
     }
 
     #[tokio::test]
-    async fn pushes_pass_only_through_an_open_gate_and_answers_tell_the_epoch() {
+    async fn pushes_pass_only_while_admitted_and_answers_tell_the_epoch() {
         let deps = RingDeps { clock: SystemClock::shared(), registry: Registry::new() };
         let ring = Ring::with_store(Arc::new(MemoryStore::new()), RingConfig::default(), deps);
         let ring = ring.await.unwrap();
-        let gate = Gate::default();
-        let gated = GatedIngester { inner: Arc::new(AcceptingIngester), gate: gate.clone(), ring: ring.handle() };
-        let append = || gated.append(AppendRequest::new(TenantId::anonymous(), vec![bytes::Bytes::new()]));
+        let admission = Admission::default();
+        let admitting =
+            AdmittingIngester { inner: Arc::new(AcceptingIngester), admission: admission.clone(), ring: ring.handle() };
+        let append = || admitting.append(AppendRequest::new(TenantId::anonymous(), vec![bytes::Bytes::new()]));
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
-        gate.open();
+        admission.open();
         assert_eq!(append().await.unwrap().len(), 1);
-        gate.set_read_only(Some(1));
+        admission.set_read_only(Some(1));
         assert_eq!(append().await.unwrap_err().message, "this ingester is read-only");
-        gate.set_read_only(None);
+        admission.set_read_only(None);
         assert_eq!(append().await.unwrap().len(), 1);
-        gate.close();
+        admission.close();
         assert_eq!(append().await.unwrap_err().code, ErrorCode::FailedPrecondition);
         let selection = Selection {
             profile_type: None,
@@ -222,6 +223,6 @@ mod tests {
             watermarks: Vec::new(),
             query: PartialQuery::LabelNames(selection),
         };
-        assert_eq!(gated.query(request).await.unwrap().stats.ring_epoch, ring.handle().epoch());
+        assert_eq!(admitting.query(request).await.unwrap().stats.ring_epoch, ring.handle().epoch());
     }
 }

@@ -8,15 +8,15 @@ use flamelake_catalog::CatalogState;
 
 /// The ingesters that one version of a tenant's catalog names in its open marks.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Holders {
+pub(crate) enum MarkedIngesters {
     /// Any ingester may hold rows.
     Unknown,
-    Marked(BTreeSet<String>),
+    Known(BTreeSet<String>),
 }
 
-impl Holders {
+impl MarkedIngesters {
     pub(crate) fn of(state: &CatalogState) -> Self {
-        let owned = |names: BTreeSet<&str>| Self::Marked(names.into_iter().map(str::to_owned).collect());
+        let owned = |names: BTreeSet<&str>| Self::Known(names.into_iter().map(str::to_owned).collect());
         state.marked_ingesters().map_or(Self::Unknown, owned)
     }
 
@@ -28,8 +28,8 @@ impl Holders {
     ) -> impl Fn(&str) -> bool + use<'a> {
         let marked = match self {
             // An unknown name may be a member that this process has missed. The answers of the others then name a newer ring.
-            Self::Marked(marked) if marked.iter().all(|name| members.contains(name.as_str())) => Some(marked),
-            Self::Marked(_) | Self::Unknown => None,
+            Self::Known(marked) if marked.iter().all(|name| members.contains(name.as_str())) => Some(marked),
+            Self::Known(_) | Self::Unknown => None,
         };
         move |name| marked.is_none_or(|marked| marked.contains(name) || !marking.contains(name))
     }

@@ -1,4 +1,4 @@
-//! Rosters, which are the partitions of a block in a compact form, and their cache. A service that is in many blocks is stored once.
+//! The partitions of a block in a compact form, and their cache. A service that is in many blocks is stored once.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -10,20 +10,20 @@ use flamelake_model::TenantId;
 use crate::CatalogConfig;
 use crate::footprint::text_bytes;
 
-/// Rosters may use `1 / CACHE_SHARE` of `catalog.cache-bytes-max`.
+/// Partition lists may use `1 / CACHE_SHARE` of `catalog.cache-bytes-max`.
 const CACHE_SHARE: usize = 4;
-/// What a map and an allocation add to a roster or a service.
+/// What a map and an allocation add to a partition list or a service.
 const OVERHEAD_BYTES: usize = 128;
-/// A full cache is emptied at most this often. Evicting single rosters would leave none for a query that needs more than fit.
+/// A full cache is emptied at most this often. Evicting single partition lists would leave none for a query that needs more than fit.
 const FULL_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The partitions of a block.
-pub type Roster = Arc<[RosterEntry]>;
+pub type PartitionList = Arc<[ListedPartition]>;
 
 /// What planning needs to know of one partition.
 #[derive(Clone, Debug)]
-pub struct RosterEntry {
-    /// Equal services of cached rosters share one allocation.
+pub struct ListedPartition {
+    /// Equal services of cached partition lists share one allocation.
     pub service: Arc<Service>,
     /// Time of the earliest profile, in nanoseconds.
     pub min_time_ns: i64,
@@ -45,28 +45,41 @@ pub struct Service {
 }
 
 #[derive(Debug)]
-pub(crate) struct RosterCache {
-    rosters: HashMap<(TenantId, Ulid), Roster>,
+pub(crate) struct PartitionListCache {
+    partition_lists: HashMap<(TenantId, Ulid), PartitionList>,
     services: HashSet<Arc<Service>>,
     bytes: usize,
     bytes_max: usize,
     emptied_at: Duration,
 }
 
-impl RosterCache {
+impl PartitionListCache {
     pub(crate) fn new(config: &CatalogConfig) -> Self {
         let bytes_max = config.cache_bytes_max.as_usize() / CACHE_SHARE;
-        Self { rosters: HashMap::new(), services: HashSet::new(), bytes: 0, bytes_max, emptied_at: Duration::ZERO }
+        Self {
+            partition_lists: HashMap::new(),
+            services: HashSet::new(),
+            bytes: 0,
+            bytes_max,
+            emptied_at: Duration::ZERO,
+        }
     }
 
-    pub(crate) fn get(&self, tenant: &TenantId, block: Ulid) -> Option<Roster> {
-        self.rosters.get(&(tenant.clone(), block)).cloned()
+    pub(crate) fn get(&self, tenant: &TenantId, block: Ulid) -> Option<PartitionList> {
+        self.partition_lists.get(&(tenant.clone(), block)).cloned()
     }
 
-    /// Returns the roster of these partitions, and keeps it if there is room. `now` is a time on the monotonic clock.
-    pub(crate) fn add(&mut self, tenant: &TenantId, block: Ulid, parts: Vec<PartitionMeta>, now: Duration) -> Roster {
+    /// Returns the partition list of these partitions, and keeps it if there is room. `now` is a time on the monotonic clock.
+    pub(crate) fn add(
+        &mut self,
+        tenant: &TenantId,
+        block: Ulid,
+        parts: Vec<PartitionMeta>,
+        now: Duration,
+    ) -> PartitionList {
         if self.bytes >= self.bytes_max && now.saturating_sub(self.emptied_at) >= FULL_FOR {
-            (self.rosters, self.services, self.bytes, self.emptied_at) = (HashMap::new(), HashSet::new(), 0, now);
+            (self.partition_lists, self.services, self.bytes, self.emptied_at) =
+                (HashMap::new(), HashSet::new(), 0, now);
         }
         let has_room = self.bytes < self.bytes_max;
         let entry = |part: PartitionMeta| {
@@ -74,13 +87,13 @@ impl RosterCache {
                 service_name: name, profile_types, min_time_ns, max_time_ns, profiles, samples, ..
             } = part;
             let service = self.share(Service { name, profile_types }, has_room);
-            RosterEntry { service, min_time_ns, max_time_ns, profiles, samples }
+            ListedPartition { service, min_time_ns, max_time_ns, profiles, samples }
         };
-        let roster: Roster = parts.into_iter().map(entry).collect();
-        if has_room && self.rosters.insert((tenant.clone(), block), Arc::clone(&roster)).is_none() {
-            self.bytes += OVERHEAD_BYTES + size_of_val(&*roster);
+        let partition_list: PartitionList = parts.into_iter().map(entry).collect();
+        if has_room && self.partition_lists.insert((tenant.clone(), block), Arc::clone(&partition_list)).is_none() {
+            self.bytes += OVERHEAD_BYTES + size_of_val(&*partition_list);
         }
-        roster
+        partition_list
     }
 
     fn share(&mut self, service: Service, has_room: bool) -> Arc<Service> {

@@ -1,18 +1,19 @@
-//! What a process sends of its forest: the heaviest nodes with exact values, and a bound for all others.
+//! What a process sends of its tree set: the heaviest nodes with exact values, and a bound for all others.
 
 use std::sync::Arc;
 
-use super::descent::{Descent, nodes_max};
-use super::{Forest, Outline, SourceTree};
+use super::lazy_merge::{LazyMerge, nodes_max};
+use super::{CallTrie, SourceTree, TreeSet};
 use crate::StatusError;
 use crate::tree::Tree;
 
-/// Trees with at most this many times the demanded nodes are sent whole. Several similar parts need two rounds and a list, which cost as much.
+/// Trees with at most this many times the demanded nodes are sent whole. Several similar parts need two rounds and a list, which cost as
+/// much.
 const WHOLE_FACTOR: usize = 6;
-/// The same for the nodes that a treetop would really have, which ties and a low floor can make many more.
+/// The same for the nodes that a local top-k would really have, which ties and a low floor can make many more.
 const WHOLE_FACTOR_OF_TAKEN: usize = 3;
 
-/// Which nodes a treetop must have. It can have more.
+/// Which nodes a local top-k must have. It can have more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Demand {
     /// This many of the heaviest nodes, and those that tie with the last.
@@ -20,7 +21,7 @@ pub struct Demand {
     /// All nodes with a larger total.
     pub floor: i64,
     /// The paths of these nodes, unless their total is 0. Their values in the list mean nothing.
-    pub listed: Option<Arc<Treetop>>,
+    pub listed: Option<Arc<LocalTopK>>,
 }
 
 impl Default for Demand {
@@ -43,15 +44,15 @@ impl Demand {
 
 /// The upper part of a tree. Node 0 is the root, and parents come before their children.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Treetop {
+pub struct LocalTopK {
     names: Vec<String>,
-    nodes: Vec<TreetopNode>,
+    nodes: Vec<LocalTopKNode>,
     bound: i64,
 }
 
-/// A node of a [`Treetop`].
+/// A node of a [`LocalTopK`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct TreetopNode {
+pub struct LocalTopKNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
     /// The index of the name. The root has none, whatever this says.
@@ -62,10 +63,10 @@ pub struct TreetopNode {
     pub rest: i64,
 }
 
-impl Treetop {
-    /// Checks a treetop from another process. No node that it leaves out may have a total above `bound`.
-    pub fn new(names: Vec<String>, nodes: Vec<TreetopNode>, bound: i64) -> Result<Self, StatusError> {
-        let is_valid = |(at, node): (usize, &TreetopNode)| {
+impl LocalTopK {
+    /// Checks a local top-k from another process. No node that it leaves out may have a total above `bound`.
+    pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, bound: i64) -> Result<Self, StatusError> {
+        let is_valid = |(at, node): (usize, &LocalTopKNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
@@ -81,7 +82,7 @@ impl Treetop {
     }
 
     /// All nodes, the root first.
-    pub fn nodes(&self) -> &[TreetopNode] {
+    pub fn nodes(&self) -> &[LocalTopKNode] {
         &self.nodes
     }
 
@@ -95,40 +96,37 @@ impl Treetop {
         size_of_val(&self.nodes[..]) + self.names.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
     }
 
-    /// Takes the root and some expanded nodes of a descent, with the values of its first side. Their parents must be among them. They are
-    /// stored depth first, so that the distance to a parent mostly needs one byte.
-    pub(super) fn of<const SIDES: usize>(descent: &Descent<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
+    /// Takes the root and some expanded nodes of a lazy merge, with the values of its first side. Their parents must be among them. They
+    /// are stored depth first, so that the distance to a parent mostly needs one byte.
+    pub(super) fn of<const SIDES: usize>(merge: &LazyMerge<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
         let mut top = Self { names: Vec::new(), nodes: Vec::with_capacity(taken.len() + 1), bound };
-        let (mut is_taken, mut own_names) = (vec![false; descent.nodes.len()], vec![None; descent.names.len()]);
+        let (mut is_taken, mut own_names) = (vec![false; merge.nodes.len()], vec![None; merge.names.len()]);
         taken.iter().for_each(|at| is_taken[*at as usize] = true);
         let below = |at: u32, own: u32| {
-            descent.nodes[at as usize]
-                .children()
-                .filter(|child| is_taken[*child as usize])
-                .map(move |child| (child, own))
+            merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
         };
-        top.nodes.push(TreetopNode { rest: descent.nodes[0].totals[0], ..TreetopNode::default() });
+        top.nodes.push(LocalTopKNode { rest: merge.nodes[0].totals[0], ..LocalTopKNode::default() });
         let mut open: Vec<_> = below(0, 0).collect();
         while let Some((at, parent)) = open.pop() {
-            let node = &descent.nodes[at as usize];
+            let node = &merge.nodes[at as usize];
             let name =
-                *own_names[node.name as usize].get_or_insert_with(|| top.add_name(descent.names[node.name as usize]));
+                *own_names[node.name as usize].get_or_insert_with(|| top.add_name(merge.names[node.name as usize]));
             let (total, value) = (node.totals[0], node.values[0]);
             open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
-            top.nodes.push(TreetopNode { parent, name, value, rest: total - value });
+            top.nodes.push(LocalTopKNode { parent, name, value, rest: total - value });
         }
         top
     }
 
     /// Takes all nodes of a tree whose values are not negative.
     fn whole(tree: &SourceTree) -> Self {
-        let root = TreetopNode { rest: tree.value(tree.root()), ..TreetopNode::default() };
+        let root = LocalTopKNode { rest: tree.value(tree.root()), ..LocalTopKNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
-        let mut own_names = vec![None; tree.outline().name_count()];
+        let mut own_names = vec![None; tree.trie().name_count()];
         for (_, parent, name, value) in tree.walk() {
-            let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.outline().text(name)));
-            top.nodes.push(TreetopNode { parent, name, value, rest: 0 });
+            let name = *own_names[name as usize].get_or_insert_with(|| top.add_name(tree.trie().text(name)));
+            top.nodes.push(LocalTopKNode { parent, name, value, rest: 0 });
         }
         top
     }
@@ -148,39 +146,40 @@ impl Treetop {
     pub(super) fn list(tree: &Tree) -> Self {
         let node = |at: u32| {
             let (parent, name) = tree.parent_and_name(at);
-            TreetopNode { parent, name, ..TreetopNode::default() }
+            LocalTopKNode { parent, name, ..LocalTopKNode::default() }
         };
-        let nodes: Vec<_> = std::iter::once(TreetopNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
+        let nodes: Vec<_> =
+            std::iter::once(LocalTopKNode::default()).chain((1..=tree.len() as u32).map(node)).collect();
         let name_count = nodes[1..].iter().map(|node| node.name + 1).max().unwrap_or(0);
         Self { names: (0..name_count).map(|name| tree.name(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
     /// `values` returns the self value and the rest of a node.
-    fn with_values(&self, values: impl Fn(&TreetopNode) -> [i64; 2], bound: i64) -> SourceTree {
+    fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> SourceTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
-        let outline = Outline::of_paths(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
-        SourceTree::with_bound(outline, values, bound)
+        let trie = CallTrie::of_paths(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
+        SourceTree::with_bound(trie, values, bound)
     }
 }
 
-impl From<&Treetop> for SourceTree {
-    fn from(top: &Treetop) -> Self {
+impl From<&LocalTopK> for SourceTree {
+    fn from(top: &LocalTopK) -> Self {
         top.with_values(|node| [node.value, node.rest], top.bound)
     }
 }
 
-/// What is left of a forest for another process.
+/// What is left of a tree set for another process.
 #[derive(Clone, Debug)]
 pub enum Pruned {
     /// The nodes that were demanded.
-    Top(Treetop),
+    Top(LocalTopK),
     /// All nodes, because the heaviest cannot be found from the root down.
     Whole(Tree),
 }
 
-impl Forest {
-    /// Returns the nodes that the forest's demand asks for. It must consist of whole trees, as those of ingesters and store-gateways do.
+impl TreeSet {
+    /// Returns the nodes that the tree set's demand asks for. It must consist of whole trees, as those of ingesters and store-gateways do.
     pub fn prune(self) -> Pruned {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
@@ -194,8 +193,8 @@ impl Forest {
     }
 }
 
-fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
-    // A descent through all nodes of larger trees would give up on its way.
+fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
+    // A lazy merge through all nodes of larger trees would give up on its way.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
     if SourceTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
@@ -208,30 +207,30 @@ fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
     Some(top)
 }
 
-fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<Treetop> {
+fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
     match &trees[0][..] {
-        [tree] => tree.is_ordered().then(|| Treetop::whole(tree)),
+        [tree] => tree.is_ordered().then(|| LocalTopK::whole(tree)),
         _ => descend(trees, &Demand { listed: None, ..*demand }, true),
     }
 }
 
-fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<Treetop> {
+fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<LocalTopK> {
     let listed = demand.listed_tree();
-    let mut descent = Descent::new(trees, listed.as_ref(), demand.heaviest)?;
+    let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
     let (mut taken, mut bound, mut tie) = (Vec::new(), 0, i64::MAX);
-    while let Some((total, at)) = descent.pop(0) {
+    while let Some((total, at)) = merge.pop(0) {
         if taken.len() < demand.heaviest {
             tie = total;
         }
-        if takes_all || total >= tie || total > demand.floor || descent.nodes[at as usize].is_listed {
+        if takes_all || total >= tie || total > demand.floor || merge.nodes[at as usize].is_listed {
             taken.push(at);
-            descent.expand(at);
+            merge.expand(at);
         } else {
             bound = bound.max(total);
         }
-        if descent.nodes.len() > nodes_max(demand.heaviest / 2) {
+        if merge.nodes.len() > nodes_max(demand.heaviest / 2) {
             return None;
         }
     }
-    Some(Treetop::of(&descent, &taken, bound))
+    Some(LocalTopK::of(&merge, &taken, bound))
 }
