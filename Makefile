@@ -44,15 +44,16 @@ test: tools page ## Install what the tests need, run them all, and list those th
 	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
 
 test-release: TEST_PROFILE =
+test-release: export FLAMELAKE_FULL_TESTS = 1
 test-release: SEED = $(shell date +%Y%m%d)
-test-release: test ## Run all tests on the optimised build; nightly.
+test-release: test ## Run all tests on the optimised build, with all rounds of the long ones; nightly.
 
 test-real: server ## Test beside real third-party software (scripts/real); nightly, half an hour. ONLY="NAME..." selects tests.
 	@$(COLLECT_SKIPS) 'scripts/real/run.sh $(ONLY)'
 
-quick: tools page ## Run within two minutes of an edit: unit tests, laws, 30 simulated stories, a test of each promise.
+quick: tools page ## Run within two minutes of an edit: unit tests, laws, simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
-	@$(COLLECT_SKIPS) 'FLAMELAKE_SIM_SEEDS=30 $(RUN_TESTS) --profile quick'
+	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick'
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check

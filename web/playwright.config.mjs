@@ -14,7 +14,7 @@ const crossSite = {
   use: { launchOptions: { ...launchOptions, args: ['--host-resolver-rules=MAP profiles.example 127.0.0.1, MAP other.example 127.0.0.1'] } },
 };
 const projects = [
-  { name: 'many-services', testMatch: specs('services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'), use: { extraServices: 10_000 } },
+  { name: 'many-services', testMatch: specs('services', 'explore', 'trend', 'compare', 'changes', 'heatmap', 'spans', 'functions'), use: { extraServices: process.env.FLAMELAKE_FULL_TESTS ? 10_000 : 1_200 } },
   { name: 'tasks', testMatch: specs('tasks', 'numbers', 'rhythms', 'fleet') },
   { name: 'cross-site', ...crossSite },
   { name: 'cross-site-password', ...crossSite, use: { ...crossSite.use, storedPassword: true } },

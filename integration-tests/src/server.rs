@@ -365,9 +365,11 @@ impl Server {
         self.status_bytes("VmHWM:")
     }
 
-    /// The CPU time that the process has used so far. Unlike response time, it does not include waiting for a core.
-    pub async fn cpu_time(&self) -> anyhow::Result<Duration> {
-        Ok(Duration::from_secs_f64(self.metric("process_cpu_seconds_total").await?))
+    /// How often the process has touched a page of fresh memory. This measures work, and does not depend on the machine's load.
+    pub fn page_faults(&self) -> anyhow::Result<u64> {
+        let stat = std::fs::read_to_string(format!("/proc/{}/stat", self.pid()?))?;
+        let minor_faults = stat.rsplit(')').next().and_then(|fields| fields.split_whitespace().nth(7));
+        Ok(minor_faults.context("no page faults in /proc")?.parse()?)
     }
 
     fn status_bytes(&self, name: &str) -> anyhow::Result<u64> {

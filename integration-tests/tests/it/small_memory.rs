@@ -2,7 +2,6 @@
 //! suitable code, and the process neither exceeds the limit nor exits.
 
 use std::io::Write as _;
-use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use base64::Engine as _;
@@ -17,8 +16,8 @@ use serde_json::json;
 const MIB: usize = 1 << 20;
 /// The highest resident memory that the process may reach: one eighth below its limit.
 const PEAK_BYTES_MAX: u64 = 448 << 20;
-/// The CPU time that the server may spend on rejecting one request.
-const CPU_TIME_MAX: Duration = Duration::from_secs(1);
+/// The fresh memory that rejecting one request may touch, in pages of 4 KiB. Decoding the requests whole would touch gigabytes.
+const PAGES_MAX: u64 = (512 << 20) / 4096;
 
 const PUSH: &str = "/push.v1.PusherService/Push";
 const EXPORT: &str = "/v1development/profiles";
@@ -139,18 +138,14 @@ async fn small_requests_that_become_large_are_refused_at_once() -> anyhow::Resul
         let packed = gzip(&body);
         drop(body);
         let headers = [("content-type", content_type), ("content-encoding", "gzip")];
-        // Take the fastest of three attempts, because the first one also pays for page faults.
-        let mut fastest = Duration::MAX;
-        for _ in 0..3 {
-            let before = server.cpu_time().await?;
-            let (status, _, answer) = client.post(path, &headers, packed.clone()).await.with_context(|| what)?;
-            fastest = fastest.min(server.cpu_time().await? - before);
-            let answer = String::from_utf8_lossy(&answer);
-            ensure!([429, 503].contains(&status), "{what}: {status} {answer}");
-            ensure!(answer.chars().any(|char| char.is_ascii_digit()), "{what}: no limit is named: {answer}");
-            expect_within_bounds(&server, what).await?;
-        }
-        ensure!(fastest < CPU_TIME_MAX, "{what}: the refusal took {fastest:?} of CPU time");
+        let before = server.page_faults()?;
+        let (status, _, answer) = client.post(path, &headers, packed).await.with_context(|| what)?;
+        let pages = server.page_faults()? - before;
+        let answer = String::from_utf8_lossy(&answer);
+        ensure!([429, 503].contains(&status), "{what}: {status} {answer}");
+        ensure!(answer.chars().any(|char| char.is_ascii_digit()), "{what}: no limit is named: {answer}");
+        expect_within_bounds(&server, what).await?;
+        ensure!(pages < PAGES_MAX, "{what}: the refusal touched {pages} pages");
     }
     ensure!(server.metric("flamelake_memory_refusals_total").await? > 0.0, "no refusal was counted");
     push_cpu(&client, "after", "main 1", now_ns()).await?;
@@ -200,10 +195,10 @@ async fn debug_information_that_unpacks_to_gigabytes_is_refused() -> anyhow::Res
     // This is more than the server's memory budget allows, but below the size limit for decompressed sections.
     let uploaded = client.post("/debuginfo.v1alpha1.DebuginfoService/Upload/abcd", &[], elf(250 * MIB)).await?;
     ensure!(uploaded.0 == 200, "{uploaded:?}");
-    let before = server.cpu_time().await?;
+    let before = server.page_faults()?;
     let (status, answer) = client.json(&format!("{SERVICE}/UploadFinished"), &json!({"gnuBuildId": "abcd"})).await?;
-    let used = server.cpu_time().await? - before;
-    ensure!(used < CPU_TIME_MAX, "the refusal took {used:?} of CPU time");
+    let pages = server.page_faults()? - before;
+    ensure!(pages < PAGES_MAX / 8, "the section was unpacked: the refusal touched {pages} pages");
     ensure!((status, &answer["code"]) == (429, &json!("resource_exhausted")), "{status} {answer}");
     ensure!(answer["message"].as_str().is_some_and(|text| text.contains("memory")), "{answer}");
     expect_within_bounds(&server, "debug information").await

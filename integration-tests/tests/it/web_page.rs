@@ -49,7 +49,7 @@ async fn the_page_is_served_under_a_strict_policy() -> anyhow::Result<()> {
     Ok(())
 }
 
-/// The views that show a service's profiles, on a server with 10,000 services.
+/// The views that show a service's profiles, on a server with 1,200 services, or 10,000 in `make test-release`.
 #[test]
 fn the_page_works_in_a_browser() -> anyhow::Result<()> {
     run_browser_tests("many-services")

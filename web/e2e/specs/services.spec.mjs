@@ -5,7 +5,7 @@ import { drawn, expectAccessible, RENDERED, settled } from '../page.mjs';
 
 test('a plain address lists all services, and one opens its flame graph', async ({ open }) => {
   const page = await open('');
-  // The costliest first, of ten thousand; only the visible ones are drawn.
+  // The costliest first, of many; only the visible ones are drawn.
   const rows = page.locator('.service-row');
   await rows.nth(5).locator('.value').waitFor();
   await settled(page);
@@ -24,7 +24,7 @@ test('a plain address lists all services, and one opens its flame graph', async 
   await rows.first().waitFor();
 });
 
-test('picks one of ten thousand services without drawing them all', async ({ open }) => {
+test('picks one of many services without drawing them all', async ({ open }) => {
   const page = await open();
   await drawn(page);
   await page.keyboard.press('p');

@@ -1,19 +1,16 @@
-//! Runs 200 seeds and checks that no acknowledged frame is lost, duplicated or returned to another tenant. `make sim` runs thousands.
+//! Runs some seeds and checks that no acknowledged frame is lost, duplicated or returned to another tenant. `make sim` runs thousands.
 
 use flamelake_sim::{PlantedBug, Report, run, run_traced};
 
-/// The number of seeds in a normal test run. `make quick` runs fewer.
-const SEEDS: u64 = 200;
-
 fn seeds() -> u64 {
-    std::env::var("FLAMELAKE_SIM_SEEDS").map_or(SEEDS, |text| text.parse().unwrap())
+    flamelake_testkit::rounds(60, 1000)
 }
 
 #[test]
 fn promises_are_kept() {
     let reports = in_parallel(1..=seeds());
     let stand_in_answers: u64 = reports.iter().map(|report| report.stand_in_answers).sum();
-    assert!(stand_in_answers > SEEDS, "ingesters answered for each other only {stand_in_answers} times");
+    assert!(stand_in_answers > seeds(), "ingesters answered for each other only {stand_in_answers} times");
     let runs_with = |count: fn(&Report) -> u64| reports.iter().filter(|report| count(report) > 0).count() as u64;
     assert!(runs_with(|report| report.written.upgrades) > seeds() / 10, "few runs move catalogs to format 2");
     assert!(runs_with(|report| report.written.further_splits) > seeds() / 20, "few runs change the number of shards");

@@ -27,7 +27,7 @@ pub use frame::FrameBuilder;
 pub use golden::assert_golden;
 pub use ports::free_port;
 pub use profile::ProfileBuilder;
-pub use seed::{seed, seeded_rng};
+pub use seed::{rounds, seed, seeded_rng};
 pub use shared::{package_dir, shared_dir, shared_file, shared_path};
 pub use skips::{SkipKind, skip};
 pub use tokio_clock::TokioClock;

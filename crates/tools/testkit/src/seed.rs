@@ -22,3 +22,8 @@ pub fn seed(who: &str) -> u64 {
 pub fn seeded_rng(who: &str) -> StdRng {
     StdRng::seed_from_u64(seed(who))
 }
+
+/// Returns how many seeded rounds a long test plays: `short` in `make test`, and `full` in `make test-release`.
+pub fn rounds(short: u64, full: u64) -> u64 {
+    if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { full } else { short }
+}

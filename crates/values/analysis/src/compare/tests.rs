@@ -133,15 +133,16 @@ fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
     }
 }
 
-/// Checks that at most 5 % of a thousand comparisons of an unchanged service report any function.
+/// Checks that at most 5 % of the comparisons of an unchanged service report any function.
 fn false_alarms(kind: &str, before: Service, after: Service) {
-    let alarms = rate(1_000, before, after, |comparison| !comparison.changed.is_empty());
+    let alarms =
+        rate(flamelake_testkit::rounds(200, 1_000), before, after, |comparison| !comparison.changed.is_empty());
     println!("false alarms, {kind}: {:.1} %", alarms * 100.0);
     assert!(alarms <= 0.05, "{kind}: {alarms}");
 }
 
 #[test]
-fn a_thousand_comparisons_of_the_same_raise_five_percent_of_false_alarms() {
+fn many_comparisons_of_the_same_raise_five_percent_of_false_alarms() {
     let twelve = Service { profiles: 12, ..STEADY };
     for (kind, service) in [
         ("steady", STEADY),

@@ -8,7 +8,6 @@ use super::fleet::{Fleet, compare_fleets, normal, poisson};
 use crate::compare::Comparison;
 use crate::reading::Measure;
 
-const RELEASES: u64 = 200;
 /// The shares of the kinds of request. Each follows one of the traffic curves.
 const KINDS: [f64; 8] = [0.3, 0.25, 0.15, 0.1, 0.08, 0.06, 0.04, 0.02];
 const CURVES: usize = 4;
@@ -112,11 +111,12 @@ impl Release {
         compare_fleets([&before, &after], &OPTIONS)
     }
 
-    /// Counts the releases for which `is_reported` is true.
-    fn count(self, kind: &str, is_reported: impl Fn(&Comparison) -> bool) -> u64 {
-        let count = (0..RELEASES).filter(|seed| is_reported(&self.compare(*seed))).count() as u64;
-        println!("{kind}: {count} of {RELEASES}");
-        count
+    /// Returns the percentage of releases for which `is_reported` is true.
+    fn percent(self, kind: &str, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
+        let releases = flamelake_testkit::rounds(40, 200);
+        let count = (0..releases).filter(|seed| is_reported(&self.compare(*seed))).count();
+        println!("{kind}: {count} of {releases}");
+        100.0 * count as f64 / releases as f64
     }
 }
 
@@ -138,8 +138,8 @@ fn releases_of_the_same_code_report_growth_in_at_most_five_percent() {
         ("one odd pod", Release { factor: |pod, _| if pod == 0 { 3.0 } else { 1.0 }, ..SAME_CODE }),
         ("a burst", Release { factor: |_, at| if at / 2 == 2 { 3.0 } else { 1.0 }, ..SAME_CODE }),
     ] {
-        let alarms = release.count(&format!("growth reported, {kind}"), reports_growth);
-        assert!(alarms * 20 <= RELEASES, "{kind}: {alarms}");
+        let alarms = release.percent(&format!("growth reported, {kind}"), reports_growth);
+        assert!(alarms <= 5.0, "{kind}: {alarms}");
     }
 }
 
@@ -150,14 +150,14 @@ fn thirty_percent_more_in_a_twentieth_of_the_cost_is_found() {
         let planted = found.changed.iter().find(|change| change.function == PLANTED);
         blames_planted(found) && planted.and_then(|it| it.same_work.relative).is_some_and(|it| (0.1..0.5).contains(&it))
     };
-    assert!(slower.count("+30 % found, three pods", has_true_size) * 100 >= RELEASES * 85);
-    assert!(Release { pods: [6, 6], ..slower }.count("+30 % found, six pods", has_true_size) * 100 >= RELEASES * 95);
+    assert!(slower.percent("+30 % found, three pods", has_true_size) >= 85.0);
+    assert!(Release { pods: [6, 6], ..slower }.percent("+30 % found, six pods", has_true_size) >= 95.0);
 }
 
 #[test]
 fn larger_changes_are_found_with_one_pod_or_in_half_of_the_range() {
     let alone = Release { pods: [1, 1], profiles: 40, factor: |_, _| 1.6 };
-    assert!(alone.count("+60 % found, one pod", blames_planted) * 100 >= RELEASES * 90);
+    assert!(alone.percent("+60 % found, one pod", blames_planted) >= 90.0);
     let late = Release { factor: |_, at| if at < 12 { 1.0 } else { 3.0 }, ..SAME_CODE };
-    assert!(late.count("+200 % in the second half found", blames_planted) * 100 >= RELEASES * 85);
+    assert!(late.percent("+200 % in the second half found", blames_planted) >= 85.0);
 }
