@@ -70,15 +70,9 @@ web: ## Build the web page (web/dist), which the server holds; needs Node.
 page:
 	@scripts/generate/build-web.sh try
 
-bench: tools build ## Measure: kernels by criterion, how they grow, then the load of docs/benchmarks.md against a fresh server.
-	cargo bench --locked --profile release --workspace --bench '*' -- $(BENCH_ARGS)
-	scripts/bench/bench-growth.py
-	scripts/bench/bench-server.sh
-	scripts/bench/bench-scaling.py
-	scripts/bench/bench-drilldown.py
-	scripts/bench/bench-memory.py
-	scripts/bench/bench-cluster.sh
-	scripts/bench/bench-tenants.py
+bench: tools build ## Measure kernels by criterion, then a server under load. ONLY=NAME runs scripts/bench/bench-NAME.py with ARGS (docs/benchmarks.md).
+	$(if $(ONLY),,cargo bench --locked --profile release --workspace --bench '*' -- $(BENCH_ARGS))
+	set -e; for name in $(or $(ONLY),growth server scaling drilldown memory tenants); do scripts/bench/bench-$$name.py $(ARGS); done
 
 cluster-up: tools build ## Start a whole cluster as processes: etcd, an S3 server, every role more than once (data in ./data-cluster).
 	scripts/lib/install-tools.sh test

@@ -26,6 +26,6 @@ jobs:
         run: |
           git checkout --quiet "${{ github.event.pull_request.head.sha }}"
           cargo bench --locked --profile release --workspace --bench '*' -- --noplot --measurement-time 2 --save-baseline after
-      - run: scripts/bench/bench-compare.py "$CARGO_TARGET_DIR/criterion" before after > comment.md
+      - run: scripts/generate/criterion-table.py "$CARGO_TARGET_DIR/criterion" before after > comment.md
       - env: {GH_TOKEN: "${{ github.token }}"}
         run: gh pr comment "${{ github.event.pull_request.number }}" --edit-last --create-if-none --body-file comment.md

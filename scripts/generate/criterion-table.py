@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Two baselines of criterion as a table in Markdown: what changed by more than a tenth first, the rest folded away.
-Usage: scripts/bench/bench-compare.py CRITERION_FOLDER BEFORE AFTER"""
+Usage: scripts/generate/criterion-table.py CRITERION_FOLDER BEFORE AFTER"""
 import json
 import pathlib
 import sys
