@@ -55,11 +55,11 @@ impl ProfileReads for Querier {
 
 impl Querier {
     /// Missing data would look like a change of the code, so an incomplete answer is an error.
-    async fn run_complete<T>(
+    async fn run_complete<T: Send>(
         &self,
         caller: &Caller,
         urgency: Urgency,
-        call: impl Future<Output = Result<Answer<T>, StatusError>>,
+        call: impl Future<Output = Result<Answer<T>, StatusError>> + Send,
     ) -> Result<T, StatusError> {
         for _ in 0..YIELD_PAUSES_MAX {
             if urgency == Urgency::Interactive || self.is_idle() {

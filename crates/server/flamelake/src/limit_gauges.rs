@@ -75,7 +75,7 @@ mod tests {
         std::fs::write(file.path(), text).unwrap();
         let limits = Arc::new(TenantLimits::open(Limits::default(), Some(file.path().to_owned())).unwrap());
         let registry = Registry::new();
-        register(&limits, &registry).unwrap();
+        register(&limits, &registry);
         let shown = || {
             let text = prometheus::TextEncoder::new().encode_to_string(&registry.gather()).unwrap();
             let lines = text.lines().filter(|line| !line.starts_with('#')).map(str::to_owned);

@@ -109,7 +109,7 @@ impl TableReader {
 
     /// Reads some columns of some rows, given as ascending, disjoint ranges. The result has exactly the requested rows, in order.
     #[boxed]
-    pub(super) async fn read(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<Columns<'_>, ReadError> {
+    pub(super) async fn read<'a>(&'a self, columns: &[&str], rows: &[Range<u64>]) -> Result<Columns<'a>, ReadError> {
         let names: Vec<String> = columns.iter().map(|name| (*name).to_owned()).collect();
         let wanted: u64 = rows.iter().map(|range| range.end - range.start).sum();
         if wanted == 0 {

@@ -6,9 +6,9 @@ mod outliers;
 
 use std::collections::BTreeMap;
 
-use flamelake_model::Labels;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
+use flamelake_model::{HOUR_MS, Labels};
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 
