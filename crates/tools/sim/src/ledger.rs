@@ -69,7 +69,10 @@ impl Ledger {
     /// Returns a delete that was stored and has no receipt.
     pub(crate) fn unfinished_delete(&self, world: &World) -> Option<Delete> {
         let mut stored = self.deletes.iter().filter(|(delete, _)| delete.has_stored(world, "request.json"));
-        stored.find(|(delete, _)| !delete.has_stored(world, "receipt.json")).map(|(delete, _)| delete.clone())
+        // After damage, files without a `block.json` are kept for an operator, and the receipt rightly waits for them.
+        let may_wait = |delete: &Delete| self.has_mistake && world.objects.lock().has_unfinished_block(delete.tenant);
+        let last_object = |delete: &Delete| if may_wait(delete) { "rewritten.json" } else { "receipt.json" };
+        stored.find(|(delete, _)| !delete.has_stored(world, last_object(delete))).map(|(delete, _)| delete.clone())
     }
 
     pub(crate) fn record_outcome(&mut self, tenant: &str, frame: &str, acknowledged: bool) {

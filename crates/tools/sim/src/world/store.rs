@@ -65,6 +65,13 @@ impl Objects {
         })
     }
 
+    /// Whether the tenant has files of a block without their `block.json`.
+    pub(crate) fn has_unfinished_block(&self, tenant: &str) -> bool {
+        self.below(&format!("tenants/{tenant}/blocks/"))
+            .filter_map(|(key, _)| key.rsplit_once('/'))
+            .any(|(folder, _)| !self.objects.contains_key(&format!("{folder}/block.json")))
+    }
+
     /// Deletes an object, or truncates it to its first bytes if `cuts` is set.
     pub(crate) fn lose(&mut self, key: &str, cuts: bool) {
         match self.objects.get_mut(key) {
