@@ -11,7 +11,7 @@ DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
-# Tests compile our own crates with little optimisation, which takes a third of the time; `make test-release` tests them as they are released.
+# Tests compile our own crates with little optimisation; `make test-release` tests them as they are released.
 TEST_PROFILE ?= --config .config/tests.toml
 # Of property tests: the same cases each time. Every night has its own.
 SEED ?= 1
@@ -33,6 +33,7 @@ dev: tools page ## Like `run`, but compile incrementally and without optimisatio
 	exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the server and command line.
+	@[ -x $(FLAMELAKE) ] || echo "Compiling the optimised server. The first build takes about 10 minutes on two cores; later ones compile only what has changed."
 	cargo build $(CARGO_FLAGS) -p flamelake
 
 build: server ## Build these and the tools of benchmarks and simulation.

@@ -3,7 +3,7 @@
 /// Returns the greatest common divisor. That of 0 and a number is the number.
 #[inline]
 fn gcd(mut one: u64, mut other: u64) -> u64 {
-    // Most values of a CPU profile are equal, and comparing is much cheaper than dividing.
+    // The values of a CPU profile are often equal, and comparing is much cheaper than dividing.
     while other != 0 && other != one {
         (one, other) = (other, one % other);
     }
