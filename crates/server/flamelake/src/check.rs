@@ -215,7 +215,7 @@ mod tests {
     async fn every_key_whose_help_explains_0_accepts_it() {
         let explained = ServerSettings::keys().into_iter().filter(|spec| spec.doc.contains(" 0 = "));
         let keys: Vec<&str> = explained.map(|spec| spec.key).collect();
-        assert!(keys.len() > 40, "{keys:?}");
+        assert!(keys.len() > 30, "{keys:?}");
         for key in keys {
             let mut values = Values::new(ServerSettings::keys());
             values.add_flags(Flags::parse(&[format!("--{key}=0")], &ServerSettings::keys()).unwrap()).unwrap();

@@ -24,6 +24,9 @@ async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lo
     assert!(!cut(&world).await);
     world.lose_catalog().await;
     assert_eq!(world.some_answers().await, before);
+    // The compactor has yet to notice the repair, as it does in its next cleanup.
+    world.catalog.sweep(&world.tenant).await.unwrap();
+    world.upgrade().await;
     assert!(cut(&world).await);
     for _ in 0..2 {
         assert_eq!((world.state().await.format, world.state().await.blocks.len()), (3, 3));

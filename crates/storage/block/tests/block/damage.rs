@@ -80,7 +80,7 @@ async fn an_unknown_version_and_a_foreign_block_are_refused() {
     let bucket = store(&block.files).await;
     let key = format!("{}block.json", block_folder(&tenant(), ULID));
     for (version, owner, expected) in
-        [(3, "team-a", "upgrade"), (1, "team-b", "team-b"), (1, "team-a", ""), (2, "team-a", "")]
+        [(4, "team-a", "upgrade"), (1, "team-b", "team-b"), (1, "team-a", ""), (2, "team-a", ""), (3, "team-a", "")]
     {
         let mut meta = block.meta.clone();
         (meta.version, meta.tenant) = (version, owner.to_owned());
