@@ -71,7 +71,7 @@ pub struct Fence {
     format: u32,
     /// When it was set, in Unix milliseconds.
     pub at_ms: i64,
-    version: u64,
+    pub(crate) version: u64,
     pub(crate) logs: BTreeMap<String, u64>,
 }
 

@@ -13,7 +13,7 @@ use futures::future::{join_all, try_join_all};
 
 use crate::delete_objects::{self, EMPTIED, EmptiedBlock, FENCE, Fence, REMOVED, REQUEST, REWRITTEN, Request, decode};
 use crate::ranges::Rows;
-use crate::{CatalogError, CatalogStore, DeletePredicate};
+use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
 
 /// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
@@ -40,6 +40,19 @@ pub(crate) struct Erasures {
     pub(crate) pending: BTreeMap<Ulid, usize>,
     /// The blocks that could not be checked, with the reason.
     pub(crate) unreadable: BTreeMap<Ulid, String>,
+}
+
+impl Erasures {
+    /// Returns a log whose watermark is below the rows of an emptied block. That block has no successor to show that commits are lost.
+    pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
+        let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
+        let uncovered = self.emptied.ranges().find(|range| match state.watermark(&range.log) {
+            // A healthy catalog drops the watermarks of logs that are gone.
+            0 => is_behind,
+            watermark => watermark < range.to,
+        });
+        uncovered.map(|range| range.log.clone())
+    }
 }
 
 impl CatalogStore {

@@ -93,6 +93,8 @@ pub(crate) struct Audit {
     pub(crate) erased: Rows,
     /// The fences of all deletes, as logs and segments. Rows below them must not be replayed from a log.
     pub(crate) fences: Vec<(String, u64)>,
+    /// A log from which an ingester would replay deleted rows.
+    pub(super) uncovered_log: Option<String>,
 }
 
 impl Audit {
@@ -109,6 +111,7 @@ impl Audit {
                 .collect(),
             erased: erasures.emptied.clone(),
             fences: erasures.deletes.iter().flat_map(|delete| delete.fence.logs.clone()).collect(),
+            uncovered_log: erasures.uncovered_log(state),
             ..Self::default()
         };
         let selection = Selection::new(audit.candidates(evidence, unusable), erasures, *trusts_live);
@@ -246,6 +249,9 @@ impl Audit {
     pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
         if let Some(meta) = self.adoptable.iter().find(|meta| !state.accepts_flush(meta)) {
             return Some(format!("it does not list block {}, which holds rows that no live block holds", meta.ulid));
+        }
+        if let Some(log) = &self.uncovered_log {
+            return Some(format!("it does not cover rows of log {log} that a delete has removed"));
         }
         self.displaced.first().map(|block| format!("it lists block {block}, which has been replaced"))
     }
