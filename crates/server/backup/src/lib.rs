@@ -5,6 +5,7 @@
 
 mod place;
 mod progress;
+mod transfer;
 mod spool;
 mod objects;
 mod blocks;
@@ -14,4 +15,4 @@ mod run;
 
 pub use place::Place;
 pub use progress::{Event, Progress};
-pub use run::{Direction, Transfer};
+pub use transfer::{Direction, Transfer};

@@ -1,24 +1,11 @@
 //! The deletes of a run: which frames each one selects, and how far the stored objects say that it has come.
 
-use std::ops::RangeInclusive;
-
 use flamelake_compactor::DeleteRequest;
 use flamelake_model::TimestampMs;
 
 use crate::layout::Layout;
+use crate::step::Delete;
 use crate::world::World;
-
-/// A delete by service and time.
-#[derive(Clone, Debug)]
-pub(crate) struct Delete {
-    /// Unique in a run.
-    pub(crate) number: u32,
-    pub(crate) tenant: &'static str,
-    /// The beginning of the names of the services. The empty text selects all.
-    pub(crate) service: &'static str,
-    /// The numbers of the frames whose times are selected.
-    pub(crate) frames: RangeInclusive<u32>,
-}
 
 impl Delete {
     pub(crate) fn matches(&self, tenant: &str, frame: u32, service: &str) -> bool {

@@ -22,7 +22,6 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::clock::ProcessClock;
-use crate::delete::Delete;
 use crate::endpoints::{Front, ShutdownMode};
 use crate::layout::Layout;
 use crate::ledger::{DATA_LOSS_PREFIX, Ledger};
@@ -33,7 +32,7 @@ use crate::plant::PlantedBug;
 use crate::process::Process;
 use crate::release::Release;
 use crate::report::Report;
-use crate::step::{EtcdFault, ProcessKind, Step, Weather};
+use crate::step::{Delete, EtcdFault, ProcessKind, Step, Weather};
 use crate::world::{Event, ProcessId, World, panic_text};
 
 /// After all faults are repaired, queries must succeed within this time.

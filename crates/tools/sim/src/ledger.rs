@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Deserialize;
 
-use crate::delete::Delete;
+use crate::step::Delete;
 use crate::world::World;
 
 /// The state of every pushed frame, by tenant and frame name.

@@ -7,10 +7,9 @@ use rand::Rng;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom as _;
 
-use crate::delete::Delete;
 use crate::layout::{Layout, SECOND_COMPACTOR};
 use crate::mistake::Mistake;
-use crate::step::{EtcdFault, ProcessKind, Step, Weather};
+use crate::step::{Delete, EtcdFault, ProcessKind, Step, Weather};
 use crate::world::{ETCD, STORE};
 
 /// The tenants that push and query.

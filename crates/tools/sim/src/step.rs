@@ -1,8 +1,8 @@
 //! The steps of a simulation plan, and the faults that they inject.
 
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
-use crate::delete::Delete;
 use crate::mistake::Mistake;
 
 /// The kind of a simulated process.
@@ -113,4 +113,16 @@ pub(crate) enum EtcdFault {
     ExpireLeases,
     Compact,
     CutWatches,
+}
+
+/// A delete by service and time.
+#[derive(Clone, Debug)]
+pub(crate) struct Delete {
+    /// Unique in a run.
+    pub(crate) number: u32,
+    pub(crate) tenant: &'static str,
+    /// The beginning of the names of the services. The empty text selects all.
+    pub(crate) service: &'static str,
+    /// The numbers of the frames whose times are selected.
+    pub(crate) frames: RangeInclusive<u32>,
 }

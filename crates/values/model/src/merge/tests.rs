@@ -269,7 +269,7 @@ fn with_little_memory_answers_hold_less() {
     let large = Bounds::of_memory(u64::MAX);
     assert_eq!((large.labels, large.points, large.exemplars, large.dots), (1_000_000, 5_000_000, 1_000_000, 1_000_000));
     assert_eq!((large.function_points, large.function_occurrences), (2_000_000, 100_000));
-    assert_eq!(Bounds::of_memory(4 << 30), large);
+    assert_eq!(Bounds::of_memory(4 << 30), Bounds { tree_bytes: 512 << 20, ..large });
     let small =
         Bounds { labels: 524_288, points: 524_288, exemplars: 524_288, dots: 524_288, tree_bytes: 32 << 20, ..large };
     assert_eq!(Bounds::of_memory(256 << 20), small);
