@@ -2,7 +2,7 @@
 
 use flamelake_sim::{PlantedBug, run};
 
-/// The catalog is usually repaired before the planted sweeper runs, so only about one run in 200 reveals that bug.
+/// The catalog is usually repaired before the planted sweeper runs, so only one run in a few hundred reveals that bug.
 const SEEDS: u64 = 1000;
 
 /// Returns true if the failure names the guarantee that this bug violates.
@@ -15,12 +15,22 @@ fn shows(plant: PlantedBug, failure: &str) -> bool {
     }
 }
 
+/// A seed that shows the bug. After a change of the simulation, the test searches for another, and prints it for this table.
+fn known_seed(plant: PlantedBug) -> u64 {
+    match plant {
+        PlantedBug::SweepByAge => 342,
+        PlantedBug::OpenLogLags => 284,
+        PlantedBug::RetentionWithoutGrace => 294,
+        PlantedBug::AcknowledgeBeforeDurable | PlantedBug::MissingMark => 299,
+        _ => 300,
+    }
+}
+
 #[test]
 fn planted_bugs_are_found() {
     for plant in PlantedBug::ALL {
-        let is_found = |seed| run(seed, plant).failures.iter().any(|failure| shows(plant, failure));
-        // Count down from 300, then up from 301. Runs that span days are slow, and this order finds the bugs early.
-        let mut seeds = (1..=300).rev().chain(301..=SEEDS);
-        assert!(seeds.any(is_found), "{plant:?} is not found in {SEEDS} seeds");
+        let is_found = |seed: &u64| run(*seed, plant).failures.iter().any(|failure| shows(plant, failure));
+        let seed = std::iter::once(known_seed(plant)).chain(1..=SEEDS).find(is_found);
+        println!("{plant:?} => {}", seed.unwrap_or_else(|| panic!("{plant:?} is not found in {SEEDS} seeds")));
     }
 }
