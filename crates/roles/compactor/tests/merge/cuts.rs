@@ -33,6 +33,7 @@ async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lo
         assert_eq!(world.some_answers().await, before);
         world.lose_catalog().await;
     }
+    world.catalog.sweep(&world.tenant).await.unwrap();
     world.merge_all().await;
     assert!(world.state().await.blocks.values().all(|meta| meta.version == 2 && meta.log_ranges.len() == 1));
 }
