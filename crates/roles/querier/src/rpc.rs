@@ -47,7 +47,7 @@ impl Querier {
     ///
     /// `async_queries` answers `SelectMergeStacktraces` if asynchronous queries are enabled. `has_rules` is true if the server also offers
     /// recording rules.
-    pub fn rpc(&self, async_queries: Option<impl MergeStacktraces + 'static>, has_rules: bool) -> RpcRouter {
+    pub fn rpc(&self, async_queries: Option<Arc<dyn MergeStacktraces>>, has_rules: bool) -> RpcRouter {
         let router = about::rpc(has_rules);
         let router =
             method!(router, self, "ProfileTypes", v1::ProfileTypesRequest, v1::ProfileTypesResponse, profile_types);
@@ -56,10 +56,7 @@ impl Querier {
         let router =
             method!(router, self, "LabelValues", types::LabelValuesRequest, types::LabelValuesResponse, label_values);
         let router = method!(router, self, "Series", v1::SeriesRequest, v1::SeriesResponse, series_labels);
-        let router = match async_queries {
-            Some(async_queries) => stacktraces(router, self.clone(), Arc::new(async_queries)),
-            None => stacktraces(router, self.clone(), Arc::new(self.clone())),
-        };
+        let router = stacktraces(router, self.clone(), async_queries.unwrap_or_else(|| Arc::new(self.clone())));
         let router = method!(
             router,
             self,

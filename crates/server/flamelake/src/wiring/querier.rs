@@ -75,8 +75,9 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
     };
     let async_queries = deps.settings.querier.async_queries_enabled.then(|| AsyncQueries::new(async_queries()));
     let has_rules = deps.settings.recording_rules.enabled;
-    let app =
-        App::new().rpc(querier.rpc(async_queries.clone(), has_rules)).plain(plain_routes(deps, querier, findings));
+    let app = App::new()
+        .rpc(querier.rpc(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
+        .plain(plain_routes(deps, querier, findings));
     match async_queries {
         Some(async_queries) => public(app).task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
@@ -84,7 +85,7 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
 }
 
 fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> Contribution {
-    let queries = App::new().rpc(querier.rpc(None::<AsyncQueries>, false)).plain(plain_routes(deps, querier, findings));
+    let queries = App::new().rpc(querier.rpc(None, false)).plain(plain_routes(deps, querier, findings));
     Contribution { queries: Some(queries), ..Contribution::default() }
 }
 
