@@ -27,6 +27,7 @@ fn known_seed(plant: PlantedBug) -> u64 {
 }
 
 #[test]
+#[expect(clippy::print_stdout, reason = "the seeds belong in the table above")]
 fn planted_bugs_are_found() {
     for plant in PlantedBug::ALL {
         let is_found = |seed: &u64| run(*seed, plant).failures.iter().any(|failure| shows(plant, failure));
