@@ -20,44 +20,49 @@ test('an older server is told apart from an empty one', async ({ open }) => {
   await page.getByText('This server does not support this view yet').first().waitFor();
 });
 
-test('a slow query shows progress and can be cancelled', async ({ open }) => {
-  const page = await open();
+/**
+ * Opens the shop. `answer(handler)` then decides what becomes of requests for flame graphs, and `answer()` lets them pass again.
+ *
+ * The route is there before the page loads. One that is added to a running page can miss or stall the next requests.
+ */
+async function openIntercepted(open) {
+  const page = await open(null);
+  let handle;
+  await page.route(GRAPH, (route) => (handle ? handle(route) : route.continue()));
+  await page.goto(`/?${SHOP}`);
   await drawn(page);
-  let release;
-  const held = new Promise((done) => (release = done));
-  await page.route(GRAPH, async (route) => {
-    await held;
-    await route.abort().catch(() => {});
-  });
-  await page.keyboard.press('.');
+  return { page, answer: (handler) => (handle = handler) };
+}
+
+test('a slow query shows progress and can be cancelled', async ({ open }) => {
+  const { page, answer } = await openIntercepted(open);
+  answer(() => {});
+  await page.getByRole('button', { name: /^Refresh/ }).click();
   const cancel = page.getByRole('button', { name: /^Cancel/ });
   // The button cancels every query, so wait until this is the only one.
-  await page.getByText('Asking for the flame graph', { exact: true }).waitFor();
+  await expect(page.locator('.running [role=status]')).toHaveText('Asking for the flame graph');
   await cancel.click();
   await page.getByText('The query was stopped').first().waitFor();
   // What was there stays.
   await expect(graph(page)).toBeVisible();
-  release();
-  await page.unroute(GRAPH);
+  answer();
   await page.getByRole('button', { name: 'Run again' }).click();
   await drawn(page);
 });
 
 test('a failed refresh keeps the graph, and no page of a proxy is shown', async ({ open }) => {
-  const page = await open();
-  await drawn(page);
-  await page.route(GRAPH, (route) => route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }));
+  const { page, answer } = await openIntercepted(open);
+  answer((route) => route.fulfill({ status: 502, contentType: 'text/html', body: '<html><h1>Bad Gateway</h1></html>' }));
   await page.keyboard.press('.');
   const told = page.getByRole('alert').filter({ hasText: 'The query failed' });
   await expect(told).toHaveText(/a proxy answered with status 502[\s\S]*still shown/, RENDERED);
   await expect(graph(page)).toBeVisible();
   await expect(page.locator('body')).not.toContainText('Bad Gateway', RENDERED);
-  await page.unroute(GRAPH);
   // One that says that all is well, and is a page all the same.
-  await page.route(GRAPH, (route) => route.fulfill({ contentType: 'text/html', body: '<html>Sign in</html>' }));
+  answer((route) => route.fulfill({ contentType: 'text/html', body: '<html>Sign in</html>' }));
   await told.getByRole('button', { name: 'Try again' }).click();
   await page.getByText('did not come from Flamelake').first().waitFor();
-  await page.unroute(GRAPH);
+  answer();
   await told.getByRole('button', { name: 'Try again' }).click();
   await told.waitFor({ state: 'detached' });
   await drawn(page);
