@@ -12,8 +12,9 @@ use flamelake_api::roles::{
 use flamelake_model::{StatusError, TenantId};
 use flamelake_ring::{self as ring, MemberId, MemberStatus, RingHandle, RingKey, Role};
 use flamelake_runtime::clock::SharedClock;
-use futures::StreamExt as _;
+use futures::future::try_join_all;
 use futures::stream::FuturesUnordered;
+use futures::{StreamExt as _, TryFutureExt as _};
 use parking_lot::Mutex;
 use tracing::info;
 use ulid::Ulid;
@@ -205,7 +206,22 @@ impl AppendTargets for RingMembers {
     }
 }
 
+#[async_trait]
 impl AdminTargets for RingMembers {
+    async fn confirm(&self) -> Result<(), (String, StatusError)> {
+        // A new ingester announces itself to the other ingesters, but not to compactors.
+        loop {
+            let RingView { epoch, ingesters } = self.view();
+            let others = ingesters.iter().filter(|known| known.name != self.own.as_str());
+            let views = others.map(|known| self.remote.view(known).map_err(|error| (known.name.clone(), error)));
+            match try_join_all(views).await?.into_iter().max_by_key(|view| view.epoch) {
+                Some(newest) if newest.epoch > self.view().epoch => *self.fetched_view.lock() = Some(newest),
+                _ if self.view().epoch == epoch => return Ok(()),
+                _ => {}
+            }
+        }
+    }
+
     fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
         self.view().ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect()
     }

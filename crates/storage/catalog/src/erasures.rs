@@ -34,6 +34,8 @@ pub(crate) struct Erasures {
     pub(crate) deletes: Vec<FencedDelete>,
     /// The rows of blocks that deletes have emptied. No block needs to hold them.
     pub(crate) emptied: Rows,
+    /// Whether the record of an emptied block is damaged, so that `emptied` lacks its rows.
+    pub(crate) lacks_emptied: bool,
     /// The blocks with rows of a final delete, each with the id of that delete.
     pub(crate) deleted: BTreeMap<Ulid, Ulid>,
     /// For each checked block, the number of deletes that still have to rewrite it.
@@ -78,6 +80,7 @@ impl CatalogStore {
         }
         for some in emptied.chunks(CONCURRENT_READS) {
             let read = try_join_all(some.iter().map(|key| self.read_object(key, EmptiedBlock::parse))).await?;
+            erasures.lacks_emptied |= read.iter().any(Option::is_none);
             read.iter().flatten().for_each(|block| erasures.emptied.add(Rows::new(block.shard, &block.log_ranges)));
         }
         Ok(erasures)

@@ -25,7 +25,11 @@ impl CatalogStore {
             return Ok(());
         }
         // Rows that a delete has removed must never be replayed.
-        for range in self.read_erasures(tenant).await?.emptied.ranges() {
+        let erasures = self.read_erasures(tenant).await?;
+        if erasures.lacks_emptied {
+            return Ok(());
+        }
+        for range in erasures.emptied.ranges() {
             logs.remove(range.log.as_str());
         }
         let mut drop_logs = Vec::new();

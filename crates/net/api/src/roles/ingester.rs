@@ -161,7 +161,12 @@ pub trait QueryTargets: Send + Sync {
 }
 
 /// The ingesters that a delete must flush and purge.
+#[async_trait]
 pub trait AdminTargets: Send + Sync {
+    /// Learns of all ingesters that have acknowledged a push so far, even without etcd. Fails with the name of one that does not answer.
+    async fn confirm(&self) -> Result<(), (String, StatusError)> {
+        Ok(())
+    }
     /// Every ingester that may hold rows outside of blocks, whether it is alive or not.
     fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>>;
 }

@@ -14,6 +14,7 @@ impl Compactor {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }
+        self.deps.ingesters.confirm().await.map_err(|(name, error)| DeleteError::Ingester { name, error })?;
         let members = self.deps.ingesters.all_for_admin();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         for (member, flushed) in members.iter().zip(flushed) {

@@ -3,7 +3,7 @@
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use flamelake_catalog::{CatalogConfig, CatalogStore, Commit};
+use flamelake_catalog::{CatalogConfig, CatalogStore, Commit, Ulid, delete_objects};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_testkit::seeded_rng;
 use prometheus::Registry;
@@ -44,4 +44,15 @@ async fn a_watermark_goes_when_nothing_else_of_its_ingester_is_left() {
     world.bucket.put("log/recovering/A/00000000000000000005", "rows".into()).await.unwrap();
     world.compactor.clean_all().await;
     assert_eq!(world.state().await.covered.keys().collect::<Vec<_>>(), ["one/A", "recovering/A"]);
+}
+
+#[tokio::test]
+async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
+    let world = World::new(1 << 30);
+    let covered = [("gone/A".to_owned(), (0, 5))].into();
+    world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
+    let (folder, id) = (delete_objects::folder(&world.tenant), Ulid::from_parts(1, 1));
+    world.bucket.put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED), "{".into()).await.unwrap();
+    world.catalog.drop_old_watermarks(&world.tenant, &*world.state().await, &["one"].into()).await.unwrap();
+    assert_eq!(world.state().await.watermark("gone/A"), 5);
 }
