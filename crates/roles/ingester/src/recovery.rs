@@ -139,11 +139,27 @@ pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -
 /// Reports damage if segments before the first remaining one are not covered by blocks. Only covered segments are ever deleted.
 async fn check_first_segment(shared: &Arc<Shared>, log: &str, first: u64) -> Result<(), IngesterError> {
     // Segment 1 never contains rows.
-    if first > 2 && !is_covered(shared, log, first - 1).await? {
+    if first > 2 && !is_covered(shared, log, first - 1).await? && !restore_commits(shared, log, first - 1).await? {
         warn!(log, first, "the log is damaged: segments before its first one are missing and no block covers them");
         shared.record_damage(log);
     }
     Ok(())
+}
+
+/// Repairs the catalogs that do not list a block of a deleted segment. Returns whether the segment is covered then.
+///
+/// While the log still has later rows of such a block, an audit takes it for a flush that will be repeated.
+async fn restore_commits(shared: &Arc<Shared>, log: &str, seq: u64) -> Result<bool, IngesterError> {
+    for tenant in tenants(shared).await? {
+        let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
+        let state = load_catalog(shared, &tenant).await?;
+        let found = shared.catalog.uncommitted(&tenant, &state).await.map_err(catalog_error)?;
+        if found.iter().flat_map(|block| &block.log_ranges).any(|range| range.log == log && range.from < seq) {
+            let evidence = format!("it does not cover segment {seq} of log {log}, which is deleted");
+            shared.catalog.repair(&tenant, evidence).await.map_err(catalog_error)?;
+        }
+    }
+    is_covered(shared, log, seq).await
 }
 
 /// Whether the watermark of any tenant for this log has reached `seq`.
