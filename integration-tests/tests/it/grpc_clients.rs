@@ -27,10 +27,11 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
     let mut pusher = PusherServiceClient::connect(server.url()).await?;
     let labels = [("__name__", "process_cpu"), ("service_name", "generated"), ("pod", "p")];
-    let spans = ProfileBuilder::cpu().time_ns(now_ns() - 1).sample("main;b", &[5], |s| {
+    let pushed_ns = now_ns();
+    let spans = ProfileBuilder::cpu().time_ns(pushed_ns - 1).sample("main;b", &[5], |s| {
         s.span(7);
     });
-    let profiles = vec![(cpu_profile("main;a 1\nmain 2", now_ns()), ""), (spans.gzip(), "")];
+    let profiles = vec![(cpu_profile("main;a 1\nmain 2", pushed_ns), ""), (spans.gzip(), "")];
     let pushed = pusher.push(of_tenant(push_request(&labels, profiles.clone()))).await;
     pushed.context("push")?;
     let refused = pusher.push(push_request(&labels, profiles)).await.err().context("a push without a tenant")?;
