@@ -5,6 +5,9 @@ use std::path::{Path, PathBuf};
 
 use prost_types::{FileDescriptorSet, method_options::IdempotencyLevel};
 
+/// Written by hand in `src/stack_trace_selector.rs`.
+const SELECTOR: &str = ".types.v1.StackTraceSelector";
+
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
 
 /// The packages whose messages also get a JSON encoding.
@@ -60,6 +63,7 @@ fn messages(descriptors: FileDescriptorSet) -> Result<()> {
         .build_server(false)
         .build_client(true)
         .compile_well_known_types(true)
+        .extern_path(SELECTOR, "crate::types::v1::StackTraceSelector")
         .extern_path(".google.protobuf", "::pbjson_types")
         .emit_rerun_if_changed(false)
         .compile_fds_with_config(descriptors, config)?;
@@ -70,6 +74,7 @@ fn json(descriptors: &[u8], out: &Path) -> Result<()> {
     pbjson_build::Builder::new()
         .register_descriptors(descriptors)?
         .extern_path(".google.protobuf", "::pbjson_types")
+        .exclude([SELECTOR])
         .ignore_unknown_fields()
         .ignore_unknown_enum_variants()
         .build(PACKAGES)?;

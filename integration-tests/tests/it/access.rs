@@ -33,6 +33,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /api/v1/readings", "query"),
     ("POST /api/v1/readings", "query"),
     ("GET /api/v1/readings/types", "query"),
+    ("GET /api/v1/pprof", "query"),
     ("GET /api/v1/findings", "query"),
     ("GET /api/v1/releases", "query"),
     ("POST /api/v1/findings/refresh", "write-settings"),

@@ -69,6 +69,7 @@ mod shards;
 mod single_server;
 mod small_memory;
 mod sql;
+mod stack_filters;
 mod stores;
 mod supervision;
 mod tls;

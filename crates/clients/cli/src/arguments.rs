@@ -1,8 +1,10 @@
 //! Arguments that several commands share: which series, the baseline of a comparison, numbers of rows and percentages.
 
 pub(crate) mod against;
+pub(crate) mod function;
 pub(crate) mod gate;
 pub(crate) mod selector;
+pub(crate) mod stacks;
 
 use clap::Args;
 use flamelake_model::label_name::SERVICE_NAME;

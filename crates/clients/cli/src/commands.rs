@@ -10,6 +10,7 @@ mod diff;
 mod findings;
 mod flamegraph;
 mod import;
+mod list;
 mod login;
 mod mcp;
 mod push;
@@ -58,6 +59,8 @@ enum Command {
     Flamegraph(query::TopLevel<flamegraph::Flamegraph>),
     /// Show the callers of a function: flamelake callers shop json.Marshal
     Callers(query::TopLevel<callers::Callers>),
+    /// Show the source of a function with the cost of each line: flamelake list shop main.search
+    List(query::TopLevel<list::List>),
     /// Query what is stored: profile types, labels, series, functions and merged profiles.
     Query(query::Query),
     /// Show the functions whose share of the total changed, with a statistical test.
@@ -121,6 +124,7 @@ impl Command {
             Self::Top(top) => top.run().await,
             Self::Flamegraph(flamegraph) => flamegraph.run().await,
             Self::Callers(callers) => callers.run().await,
+            Self::List(list) => list.run().await,
             Self::Query(query) => query.run().await,
             Self::Diff(diff) => diff.run().await,
             Self::Ui(ui) => Box::pin(ui.run(server)).await,

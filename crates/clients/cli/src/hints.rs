@@ -44,7 +44,9 @@ pub(crate) async fn open_queries(
 
 /// Like [`open_queries`], for the baseline of a comparison: the same server and profile type, but other series or another range.
 pub(crate) async fn open_baseline(candidate: &QueryClient, selector: String, range: [i64; 2]) -> QueryClient {
-    open_queries(candidate.client().clone(), selector, candidate.wanted_type.clone(), range).await
+    open_queries(candidate.client().clone(), selector, candidate.wanted_type.clone(), range)
+        .await
+        .with_stacks(candidate.stacks.clone())
 }
 
 /// Reports that no series has a label, and suggests a similar name.

@@ -5,6 +5,7 @@
 
 mod exit;
 mod time;
+mod checkout;
 mod desktop;
 mod session;
 mod state_folder;

@@ -100,8 +100,13 @@ impl View {
     pub(crate) fn report_head(&self, queries: &QueryClient, report: &Report) -> String {
         let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
         names.dedup();
-        let text =
-            format!("{} of {}, {}", names.join(" + "), queries.selector, show_range([report.from_ms, report.until_ms]));
+        let selection = format!("{} {}", queries.selector, queries.stacks);
+        let text = format!(
+            "{} of {}, {}",
+            names.join(" + "),
+            selection.trim_end(),
+            show_range([report.from_ms, report.until_ms])
+        );
         self.screen.fit_name(&text, 0).into_owned()
     }
 

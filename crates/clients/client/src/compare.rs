@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use crate::query::QueryClient;
 
 /// The error message for a server whose comparison knows only shares.
-const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work: upgrade it";
+const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work or with a filter of stacks: upgrade it";
 
 /// Compares two selections on the server of the candidate. Returns the IDs of the stored types with the result, or `None` if neither
 /// selection has profiles.
@@ -24,7 +24,7 @@ pub async fn compare(
         types = baseline.stored_types().await?;
     }
     let Some(kind) = list_kinds(&types).pop() else { return Ok(None) };
-    let body = json!({
+    let mut body = json!({
         // A name is sent, because the sides may store one measurement under different types.
         "profile_type": candidate.wanted_type.clone().unwrap_or(kind.name),
         "baseline": side(baseline)?,
@@ -36,6 +36,9 @@ pub async fn compare(
         "same_load": options.same_load,
         "all_functions": options.all_functions,
     });
+    if !candidate.stacks.is_empty() {
+        body["stacks"] = json!(candidate.stacks.to_string());
+    }
     let answer = candidate.client().post_json("api/v1/compare", body.to_string()).await;
     ensure!(!answer.as_ref().is_err_and(|error| error.to_string().contains("unknown field")), TOO_OLD);
     Ok(Some((types, serde_json::from_str(&answer?).context("cannot read the server's comparison")?)))

@@ -20,15 +20,17 @@ use flamelake_api::types::v1::{
     LabelNamesRequest, LabelNamesResponse, LabelValuesRequest, LabelValuesResponse, Labels, StackTraceSelector,
     TimeSeriesAggregationType,
 };
+use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{HOUR_MS, label_name};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SystemClock;
 use prost::Message as _;
+use url::form_urlencoded::Serializer;
 
 pub use self::limits::Limits;
 use self::merge::merge_pieces;
 use crate::functions::{FunctionIndex, FunctionSearch};
-use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
+use crate::readings::{FORM_TYPE, Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
@@ -44,6 +46,8 @@ pub struct QueryClient {
     pub wanted_type: Option<String>,
     /// Unix milliseconds, both ends included. A range that has to be split starts within the server's look-back.
     pub range: [i64; 2],
+    /// The filter of stacks for reports, comparisons and exports.
+    pub stacks: StackFilter,
     limits: Limits,
 }
 
@@ -58,7 +62,20 @@ impl QueryClient {
         // Short ranges save the request for the limits. A server that allows less than an hour reports that when it is queried.
         let limits =
             if range[1].saturating_sub(range[0]) > HOUR_MS { fetch_limits(&client).await } else { Limits::default() };
-        Self { client, selector, wanted_type, range: limits.within_lookback(range, now_ms()), limits }
+        Self {
+            client,
+            selector,
+            wanted_type,
+            range: limits.within_lookback(range, now_ms()),
+            stacks: StackFilter::default(),
+            limits,
+        }
+    }
+
+    /// Sets the filter of stacks.
+    #[must_use]
+    pub fn with_stacks(self, stacks: StackFilter) -> Self {
+        Self { stacks, ..self }
     }
 
     /// Returns a client for all series and profile types in another range. It reuses the limits and does not cut the range.
@@ -150,7 +167,8 @@ impl QueryClient {
 
     /// Starts a request for a report about the selection. The server resolves the name of the type.
     pub fn request(&self) -> ReadingsRequest {
-        ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range)
+        let request = ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
+        ReadingsRequest { stacks: self.stacks.to_string(), ..request }
     }
 
     /// Fetches a report. A request that the server rejects as invalid, and a type that the selection lacks, give a [`UsageError`].
@@ -298,6 +316,9 @@ impl QueryClient {
     /// it falls back to `SelectMergeProfile`.
     #[boxed]
     pub async fn pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
+        if !self.stacks.is_empty() {
+            return self.filtered_pprof(profile_type).await;
+        }
         let mut profiles = Vec::new();
         for range in self.pieces()? {
             let answer = self.stacktraces(profile_type, range, ProfileFormat::Pprof).await?;
@@ -305,6 +326,20 @@ impl QueryClient {
                 Some(profile) => profile.encode_to_vec().into(),
                 None => self.select_merge_profile(profile_type, range, None).await?,
             });
+        }
+        merge_pieces(profiles)
+    }
+
+    async fn filtered_pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
+        let (pieces, mut profiles) = (self.pieces()?, Vec::new());
+        let too_long = || UsageError("with labels, the range must be within the server's max_query_length".to_owned());
+        anyhow::ensure!(pieces.len() == 1 || self.stacks.labels.is_empty(), too_long());
+        for range in pieces {
+            let form = ReadingsRequest { profile_type: profile_type.to_owned(), range, ..self.request() }.form();
+            let form = Serializer::for_suffix(form, 0)
+                .extend_pairs(self.stacks.labels.iter().map(|name| ("label", name)))
+                .finish();
+            profiles.push(self.client.post_body("api/v1/pprof", FORM_TYPE, form.into()).await?);
         }
         merge_pieces(profiles)
     }

@@ -34,6 +34,10 @@ pub enum Part {
     Callers,
     /// The callees of one function. Without a function, they are the whole call tree.
     Callees,
+    /// The lines of one function.
+    Lines,
+    /// The costliest line of each function.
+    Places,
 }
 
 impl Part {
@@ -45,6 +49,8 @@ impl Part {
             Self::FunctionSeries => "function_series",
             Self::Callers => "callers",
             Self::Callees => "callees",
+            Self::Lines => "lines",
+            Self::Places => "places",
         }
     }
 }
@@ -74,6 +80,8 @@ pub struct ReadingsRequest {
     pub regex: Option<String>,
     /// Maximum number of levels of callers and callees.
     pub depth: Option<usize>,
+    /// The text of a filter of stacks.
+    pub stacks: String,
 }
 
 impl ReadingsRequest {
@@ -95,8 +103,18 @@ impl ReadingsRequest {
             .extend_pairs(self.include.iter().map(|part| ("include", part.name())))
             .extend_pairs(self.functions.iter().map(|name| ("function", name)))
             .extend_pairs(self.regex.iter().map(|regex| ("regex", regex)))
-            .extend_pairs(self.depth.map(|depth| ("depth", depth.to_string())));
+            .extend_pairs(self.depth.map(|depth| ("depth", depth.to_string())))
+            .extend_pairs((!self.stacks.is_empty()).then_some(("stacks", &self.stacks)));
         form.finish()
+    }
+
+    /// Refuses the report of a server that has ignored the filter of stacks.
+    pub fn check(&self, report: Report) -> anyhow::Result<Report> {
+        anyhow::ensure!(
+            report.stacks == self.stacks,
+            "the server runs an earlier release, which cannot filter stacks: upgrade it"
+        );
+        Ok(report)
     }
 }
 
@@ -117,7 +135,7 @@ impl Client {
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
         let body = self.read_body(response).await?;
-        Ok(serde_json::from_slice(&body).context("cannot read the server's readings")?)
+        Ok(request.check(serde_json::from_slice(&body).context("cannot read the server's readings")?)?)
     }
 }
 

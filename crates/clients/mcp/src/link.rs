@@ -24,6 +24,7 @@ impl Link {
             .with("service", &profiles.service)
             .with("type", profiles.stored_types.first().unwrap_or(&profiles.type_id))
             .with("filter", &profiles.labels)
+            .with("stacks", &profiles.stacks)
             .with("from", &start.to_string())
             .with("until", &end.to_string())
     }

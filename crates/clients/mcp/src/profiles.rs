@@ -23,12 +23,20 @@ pub(crate) struct Profiles {
     pub(crate) labels: String,
     /// Start and end in Unix milliseconds.
     pub(crate) range: [i64; 2],
+    /// The text of a filter of stacks.
+    pub(crate) stacks: String,
 }
 
 impl Profiles {
     /// Describes the selection: `process_cpu:cpu of {service_name="shop"}, 2026-11-22T15:00:00Z to 16:00:00Z`.
     pub(crate) fn title(&self) -> String {
-        format!("{} of {}, {}", escape(&short_name(&self.type_id)), escape(&self.selector), show_range(self.range))
+        let selection = format!("{} {}", self.selector, self.stacks);
+        format!(
+            "{} of {}, {}",
+            escape(&short_name(&self.type_id)),
+            escape(selection.trim_end()),
+            show_range(self.range)
+        )
     }
 
     pub(crate) fn length_ms(&self) -> i64 {
@@ -42,7 +50,10 @@ impl Profiles {
 
     /// Starts a request for a report about the selection.
     pub(crate) fn request(&self) -> ReadingsRequest {
-        ReadingsRequest::new(&self.type_id, &self.selector, self.range)
+        ReadingsRequest {
+            stacks: self.stacks.clone(),
+            ..ReadingsRequest::new(&self.type_id, &self.selector, self.range)
+        }
     }
 
     /// Like [`Self::request`], for the profiles with one value of a label. An empty value selects those without the label.

@@ -6,12 +6,10 @@ use std::sync::{Arc, OnceLock};
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::finding::FindingList;
 use flamelake_analysis::report::Report;
-use flamelake_api::querier::v1::{
-    ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SeriesRequest, SeriesResponse,
-};
+use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_client::findings::FindingsRequest;
 use flamelake_client::functions::FunctionIndex;
-use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_client::refusals::{DISCARDED_PATH, Refusals};
 use flamelake_model::function_series::FunctionValue;
 use futures::future::try_join_all;
@@ -24,8 +22,8 @@ use crate::api::{Api, ApiError, Call, Reply};
 use crate::profiles::Profiles;
 use crate::source_locations::SourceLocations;
 
-/// Maximum number of nodes in the profile that is fetched for source locations. It is enough for all functions that an answer can name.
-const SOURCE_NODES_MAX: i64 = 4_096;
+/// Maximum number of functions whose places are fetched. It is enough for all that an answer can name.
+const PLACES_MAX: usize = 4_096;
 /// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
 const REPORTS_AT_ONCE: usize = 4;
 
@@ -100,7 +98,8 @@ impl Queries {
 
     /// Returns the rates, averages and tables that the server computes.
     pub(crate) async fn report(&self, request: &ReadingsRequest) -> Result<Report, ApiError> {
-        self.json("the readings", Call::Readings(request.form())).await
+        let report = self.json("the readings", Call::Readings(request.form())).await?;
+        request.check(report).map_err(|error| ApiError(error.to_string()))
     }
 
     /// Returns what the server has found by itself.
@@ -141,23 +140,8 @@ impl Queries {
     /// Returns the files and lines of the functions in the most expensive stacks. An answer is still useful without them, so a failed
     /// request is ignored.
     pub(crate) async fn locations(&self, profiles: &Profiles) -> SourceLocations {
-        let mut locations = SourceLocations::default();
-        for type_id in &profiles.stored_types {
-            let request = SelectMergeStacktracesRequest {
-                profile_type_id: type_id.clone(),
-                label_selector: profiles.selector.clone(),
-                start: profiles.range[0],
-                end: profiles.range[1],
-                max_nodes: Some(SOURCE_NODES_MAX),
-                format: ProfileFormat::Pprof as i32,
-                ..SelectMergeStacktracesRequest::default()
-            };
-            let answer = self.querier::<SelectMergeStacktracesResponse>("SelectMergeStacktraces", &request).await;
-            if let Some(profile) = answer.ok().and_then(|answer| answer.pprof?.profile) {
-                locations.complete_with(SourceLocations::of(&profile));
-            }
-        }
-        locations
+        let request = ReadingsRequest { include: vec![Part::Places], limit: Some(PLACES_MAX), ..profiles.request() };
+        SourceLocations(self.report(&request).await.map(|report| report.places).unwrap_or_default())
     }
 
     /// Finds the functions that changed, with the statistical test of `/api/v1/compare`.
@@ -169,10 +153,13 @@ impl Queries {
         same_load: bool,
     ) -> Result<Comparison, ApiError> {
         let side = |of: &Profiles| json!({ "query": of.selector, "from": of.range[0].to_string(), "until": of.range[1].to_string() });
-        let body = json!({
+        let mut body = json!({
             "profile_type": after.type_id, "baseline": side(before), "candidate": side(after), "by": by, "limit": limit,
             "same_load": same_load,
         });
+        if !after.stacks.is_empty() {
+            body["stacks"] = json!(after.stacks);
+        }
         self.json("the comparison", Call::Post("/api/v1/compare", body.to_string())).await
     }
 }

@@ -5,6 +5,7 @@ use flamelake_analysis::type_name::short_name;
 use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::stack_filter::StackFilter;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
@@ -56,6 +57,25 @@ impl SelectionArgs {
             return Err(explain_empty(&profiles, context).await);
         }
         with_types(profiles, &self.profile_type, &types)
+    }
+}
+
+/// The arguments of the tools that read stacks.
+#[derive(Clone, Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(crate) struct FilteredArgs {
+    #[serde(flatten)]
+    which: SelectionArgs,
+    /// Filter, terms with spaces between: own (only the service's code), granularity=package|file|line, and as in pprof focus=REGEX,
+    /// ignore=, hide=, show=, show_from=, prune_from=
+    stacks: String,
+}
+
+impl FilteredArgs {
+    /// See [`SelectionArgs::resolve_profiles`].
+    pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
+        let stacks = StackFilter::parse(&self.stacks).map_err(|error| ApiError(escape(&error.message)))?.to_string();
+        Ok(Profiles { stacks, ..self.which.resolve_profiles(context).await? })
     }
 }
 

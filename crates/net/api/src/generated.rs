@@ -138,6 +138,7 @@ pub mod status {
 pub mod types {
     /// Package `types.v1`.
     pub mod v1 {
+        pub use crate::stack_trace_selector::StackTraceSelector;
         include!(concat!(env!("OUT_DIR"), "/types.v1.rs"));
         include!(concat!(env!("OUT_DIR"), "/types.v1.serde.rs"));
     }

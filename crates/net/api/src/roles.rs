@@ -5,6 +5,7 @@ mod ingester;
 mod store_gateway;
 mod queries;
 mod derived;
+mod own_code;
 
 pub use self::derived::DerivedData;
 pub use self::ingester::{
@@ -12,5 +13,6 @@ pub use self::ingester::{
     IngesterQuery, IngesterQueryApi, IngesterSet, QueryTargets, SingleIngester, Watermark,
 };
 pub use self::member::Member;
+pub use self::own_code::OwnCodeCorrections;
 pub use self::queries::{GroupTotal, MergeStacktraces, ProfileReads, SilenceQuery, Urgency, WindowQuery, WindowTotals};
 pub use self::store_gateway::{StoreGatewayApi, StoreGatewayQuery, StoreGateways};

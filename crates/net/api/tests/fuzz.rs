@@ -53,6 +53,7 @@ const SELECTOR: &str = "{service_name=\"shop\", pod=~\"a|b\"}";
 
 fn stack() -> StackTraceSelector {
     StackTraceSelector {
+        unknown_field: None,
         call_site: vec![Location { name: "main".to_owned() }, Location { name: "wörk".to_owned() }],
         go_pgo: Some(GoPgo { keep_locations: 3, aggregate_callees: true }),
     }

@@ -19,6 +19,7 @@ use flamelake_model::query::{
     QueryStats, SampleFilter, Selection, TimeSeriesQuery, TimeSpan,
 };
 use flamelake_model::selector::Selector;
+use flamelake_model::stack_filter::{Granularity, StackFilter};
 use flamelake_model::top_k::{Demand, LocalTopK, LocalTopKNode};
 use flamelake_model::tree::Tree;
 use flamelake_model::{ErrorCode, Labels, ProfileId, ProfileType, TenantId, TimeRange, TimestampMs, TimestampNs};
@@ -33,7 +34,12 @@ fn selection() -> Selection {
 }
 
 fn filter() -> SampleFilter {
+    let mut stacks = StackFilter::parse("own hide='name:a b' focus=c").unwrap();
+    stacks.corrections.insert("shop".to_owned(), StackFilter::parse("as_own=package:lib").unwrap());
     SampleFilter {
+        stacks: Some(
+            StackFilter { granularity: Granularity::Position, labels: vec!["pod".to_owned()], ..stacks }.into(),
+        ),
         profile_ids: vec![ProfileId([7; 16])],
         span_ids: vec![1, u64::MAX],
         trace_ids: vec![[9; 16]],
@@ -301,7 +307,8 @@ fn an_answer_counts_only_whole() {
 
 #[test]
 fn malformed_questions_are_refused() {
-    let good = query::v1::PartialQuery::from(&queries()[3]);
+    let filter = SampleFilter { stacks: None, ..filter() };
+    let good = query::v1::PartialQuery::from(&PartialQuery::Tree { selection: selection(), filter });
     let refused = |change: fn(&mut query::v1::PartialQuery)| {
         let mut bad = good.clone();
         change(&mut bad);

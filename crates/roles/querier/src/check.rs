@@ -54,7 +54,7 @@ pub(crate) struct SeriesInput {
     pub(crate) step: f64,
     /// If true, each sum is divided by its number of profiles.
     pub(crate) average: bool,
-    pub(crate) call_site: Vec<String>,
+    pub(crate) filter: SampleFilterInput,
     pub(crate) limit: i64,
     /// As numbered in `types.v1.ExemplarType`.
     pub(crate) exemplar_type: i32,
@@ -151,7 +151,7 @@ impl Checker<'_> {
         let selection = select(profile_type, &input.label_selector, range)?;
         let exemplars = exemplar_kind(input.exemplar_type)?;
         let group_by = unique(&input.group_by)?;
-        let filter = SampleFilter { call_site: input.call_site.clone(), ..SampleFilter::default() };
+        let filter = input.filter.check()?;
         let query = TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars };
         let limit = usize::try_from(input.limit).ok().filter(|limit| *limit > 0);
         Ok(Some(CheckedSeries { query, average: input.average, limit }))

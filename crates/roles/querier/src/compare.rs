@@ -77,7 +77,10 @@ impl Querier {
         hold_until_sent(Charge::of(rows * ROW_BYTES).await);
         let question = match inputs {
             [[one], [other]]
-                if has_two_selections && !options.same_load && before.profile_types == after.profile_types =>
+                if has_two_selections
+                    && one.filter.stacks.is_empty()
+                    && !options.same_load
+                    && before.profile_types == after.profile_types =>
             {
                 let (selectors, ranges) =
                     ([before.selector, after.selector], [one, other].map(|it| (it.start, it.end)));

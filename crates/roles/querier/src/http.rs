@@ -7,6 +7,7 @@ mod time;
 mod selector;
 mod timeline;
 mod pgo;
+mod pprof;
 mod functions;
 mod function_index;
 mod readings;
@@ -20,6 +21,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_api::flamebearer::Document;
 use flamelake_api::types::v1 as types;
+use flamelake_model::stack_filter::{StackFilter, write_term};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
 use flamelake_rpc::{HttpError, Tenancy};
 use http::{HeaderMap, header};
@@ -69,6 +71,7 @@ impl Querier {
             .route("/api/v1/compare", post(compare::compare))
             .route("/api/v1/functions", get(function_index::list))
             .route("/api/v1/functions/series", get(functions::series))
+            .route("/api/v1/pprof", get(pprof::export).post(pprof::export))
             .route("/api/v1/readings", get(readings::readings).post(readings::readings))
             .route("/api/v1/readings/types", get(readings::types).post(readings::types))
             .route("/api/v1/tenant_limits", get(tenant_limits))
@@ -106,6 +109,26 @@ impl Params {
         self.0.iter().filter(move |(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
+    /// Reads the filters on samples. The terms of `stacks` may also be parameters of their own.
+    fn sample_filter(&self) -> SampleFilterInput {
+        let all = |name: &str| -> Vec<String> { self.all(name).map(str::to_owned).collect() };
+        let terms =
+            self.0.iter().filter(|(name, _)| StackFilter::has_word(name)).map(|(name, value)| write_term(name, value));
+        SampleFilterInput {
+            profile_ids: all("profileId"),
+            span_ids: all("spanId"),
+            trace_ids: all("traceId"),
+            call_site: all("callSite"),
+            stacks: [all("stacks"), terms.collect()].concat().join(" "),
+            ..SampleFilterInput::default()
+        }
+    }
+
+    /// Reads only the filter of stacks, for the routes that do not select by ids.
+    fn stack_filter(&self) -> SampleFilterInput {
+        SampleFilterInput { stacks: self.sample_filter().stacks, ..SampleFilterInput::default() }
+    }
+
     /// Returns 0, which selects the default, if the parameter is missing or invalid.
     fn max_nodes(&self) -> i64 {
         let given = ["maxNodes", "max-nodes"].map(|name| self.get(name)).into_iter().find(|text| !text.is_empty());
@@ -134,14 +157,14 @@ impl Params {
 }
 
 /// Builds the input for a flame graph, or for one side of a diff.
-fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs), max_nodes: i64) -> StacktracesInput {
+fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs), params: &Params) -> StacktracesInput {
     StacktracesInput {
         profile_type: query.profile_type.to_string(),
         label_selector: query.selector.clone(),
         start: from.0,
         end: until.0,
-        max_nodes,
-        filter: SampleFilterInput::default(),
+        max_nodes: params.max_nodes(),
+        filter: params.stack_filter(),
     }
 }
 
@@ -159,7 +182,7 @@ async fn render(
     let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
     let query = TypedSelector::parse("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
-    let stacktraces = stacktraces(&query, (from, until), params.max_nodes());
+    let stacktraces = stacktraces(&query, (from, until), &params);
     if params.get("format") == "dot" {
         let text = querier.run(&caller, "render", querier.dot(&caller, &stacktraces)).await?;
         return Ok(answer(text, |text| ([(header::CONTENT_TYPE, "text/plain; charset=utf-8")], text).into_response()));
@@ -173,6 +196,7 @@ async fn render(
         end: until.0,
         group_by: params.all("groupBy").take(GROUP_BY_MAX).map(str::to_owned).collect(),
         step: step as f64,
+        filter: params.stack_filter(),
         average: params.get("aggregation") == "avg",
         ..SeriesInput::default()
     };
@@ -211,9 +235,9 @@ async fn render_diff(
     if left.profile_type != right.profile_type {
         return Err(StatusError::invalid_argument("profile types must match").into());
     }
-    let (now, max_nodes) = (querier.now().0, params.max_nodes());
-    let left_input = stacktraces(&left, params.range(["leftFrom", "leftUntil"], HOUR_MS, now)?, max_nodes);
-    let right_input = stacktraces(&right, params.range(["rightFrom", "rightUntil"], HOUR_MS, now)?, max_nodes);
+    let now = querier.now().0;
+    let left_input = stacktraces(&left, params.range(["leftFrom", "leftUntil"], HOUR_MS, now)?, &params);
+    let right_input = stacktraces(&right, params.range(["rightFrom", "rightUntil"], HOUR_MS, now)?, &params);
     let graph = Box::pin(querier.run(&caller, "render-diff", querier.diff(&caller, &left_input, &right_input))).await?;
     json(graph.map(|graph| move || Ok(Document::double(graph, &left.profile_type)))).await
 }

@@ -158,7 +158,7 @@ fn reads_samples(query: &PartialQuery) -> bool {
         | PartialQuery::TreeSet { .. }
         | PartialQuery::Pprof { .. }
         | PartialQuery::FunctionSeries(_) => true,
-        PartialQuery::TimeSeries(series) => !series.filter.call_site.is_empty(),
+        PartialQuery::TimeSeries(series) => series.filter.drops_stacks(),
         PartialQuery::Heatmap(heatmap) => heatmap.kind == DotKind::Span,
         _ => false,
     };

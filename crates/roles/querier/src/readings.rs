@@ -47,6 +47,8 @@ pub(crate) enum Part {
     Callers,
     Callees,
     Tree,
+    Lines,
+    Places,
 }
 
 /// A request for a report, before validation.
@@ -74,15 +76,16 @@ impl ReadingsInput {
         self.has(Part::Series) || self.has(Part::Sums) || self.has(Part::FunctionSeries)
     }
 
-    /// Returns the function whose callers and callees are listed. Callees without a function are the whole tree.
+    /// Returns the function whose callers, callees and lines are listed. Callees without a function are the whole tree.
     fn focus(&self) -> Result<Option<String>, StatusError> {
+        let needs_one = self.has(Part::Callers) || self.has(Part::Lines);
         match &self.query.functions {
-            _ if !self.has(Part::Callers) && !self.has(Part::Callees) => Ok(None),
+            _ if !needs_one && !self.has(Part::Callees) => Ok(None),
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
-            FunctionsInput::All if !self.has(Part::Callers) => Ok(None),
-            _ => {
-                Err(StatusError::invalid_argument("callers and callees are those of one function: give function= once"))
-            }
+            FunctionsInput::All if !needs_one => Ok(None),
+            _ => Err(StatusError::invalid_argument(
+                "lines, callers and callees are those of one function: give function= once",
+            )),
         }
     }
 }
@@ -116,6 +119,7 @@ impl Querier {
             None => Answer { value: too_old(input)?, excluded: Vec::new() },
         };
         answer.value.notes.splice(0..0, self.missing_data(caller, (untyped.start, untyped.end), &answer.excluded));
+        answer.value.stacks = untyped.filter.stacks;
         Ok(answer)
     }
 
@@ -159,6 +163,7 @@ impl Querier {
             report.profile_types.clear();
         }
         report.notes = totals.notes();
+        report.notes.extend(totals.filter_note().filter(|_| query.filter.call_site.is_empty()));
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
         let (own_input, group_by) = ((*input).clone(), query.group_by.clone());
         let add_groups =
@@ -167,6 +172,7 @@ impl Querier {
         let mut report = report?;
         tables::add_functions(&mut report, &mut reader, checked, steps_per_round).await?;
         tables::add_calls(&mut report, &mut reader, checked).await?;
+        tables::add_lines(&mut report, &mut reader, checked).await?;
         if let Some(prices) = self.prices(caller) {
             report.apply_prices(&prices);
         }
@@ -220,8 +226,9 @@ fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
 }
 
 fn response_bytes(report: &Report) -> usize {
-    let Report { groups, functions, packages, callers, callees, .. } = report;
-    let rows = groups.len() + functions.len() + packages.len() + callers.len() + callees.len();
+    let Report { groups, functions, packages, callers, callees, lines, places, .. } = report;
+    let rows =
+        groups.len() + functions.len() + packages.len() + callers.len() + callees.len() + lines.len() + places.len();
     let of_groups = groups.iter().map(|row| row.series.len() + row.sums.len());
     let of_functions = functions.iter().map(|row| 2 * row.self_series.len() + row.total_sums.len());
     rows * ROW_BYTES + of_groups.chain(of_functions).sum::<usize>() * VALUE_BYTES

@@ -183,7 +183,7 @@ async fn merge_stacktraces(
 ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
     use v1::ProfileFormat;
     let format = ProfileFormat::try_from(request.format).unwrap_or(ProfileFormat::Flamegraph);
-    let input = stacktraces_input(request);
+    let input = stacktraces_input(request)?;
     let empty = v1::SelectMergeStacktracesResponse::default;
     Ok(match format {
         ProfileFormat::Unspecified | ProfileFormat::Flamegraph => querier
@@ -232,13 +232,10 @@ async fn merge_profile(
     caller: &Caller,
     request: v1::SelectMergeProfileRequest,
 ) -> Result<Answer<pprof::Profile>, StatusError> {
-    let (call_site, go_pgo) = stack_trace_selector(request.stack_trace_selector);
     let filter = SampleFilterInput {
         profile_ids: request.profile_id_selector,
         trace_ids: request.trace_id_selector,
-        span_ids: Vec::new(),
-        call_site,
-        go_pgo,
+        ..stack_trace_selector(request.stack_trace_selector)?
     };
     let input = StacktracesInput {
         profile_type: request.profile_type_id,
@@ -264,7 +261,7 @@ async fn select_series(
         group_by: request.group_by,
         step: request.step,
         average: request.aggregation == Some(types::TimeSeriesAggregationType::Average as i32),
-        call_site: stack_trace_selector(request.stack_trace_selector).0,
+        filter: stack_trace_selector(request.stack_trace_selector)?,
         limit: request.limit.unwrap_or_default(),
         exemplar_type: request.exemplar_type,
     };
@@ -317,38 +314,41 @@ async fn diff(
     caller: &Caller,
     request: v1::DiffRequest,
 ) -> Result<Answer<v1::DiffResponse>, StatusError> {
-    let left = stacktraces_input(request.left.unwrap_or_default());
-    let right = stacktraces_input(request.right.unwrap_or_default());
+    let left = stacktraces_input(request.left.unwrap_or_default())?;
+    let right = stacktraces_input(request.right.unwrap_or_default())?;
     let graph = querier.diff(caller, &left, &right).await?;
     Ok(graph.map(|graph| v1::DiffResponse { flamegraph: Some(graph) }))
 }
 
-fn stacktraces_input(request: v1::SelectMergeStacktracesRequest) -> StacktracesInput {
-    let (call_site, go_pgo) = stack_trace_selector(request.stack_trace_selector);
+fn stacktraces_input(request: v1::SelectMergeStacktracesRequest) -> Result<StacktracesInput, StatusError> {
     let filter = SampleFilterInput {
         profile_ids: request.profile_id_selector,
         span_ids: request.span_selector,
         trace_ids: request.trace_id_selector,
-        call_site,
-        go_pgo,
+        ..stack_trace_selector(request.stack_trace_selector)?
     };
-    StacktracesInput {
+    Ok(StacktracesInput {
         profile_type: request.profile_type_id,
         label_selector: request.label_selector,
         start: request.start,
         end: request.end,
         max_nodes: request.max_nodes.unwrap_or_default(),
         filter,
-    }
+    })
 }
 
-fn stack_trace_selector(selector: Option<types::StackTraceSelector>) -> (Vec<String>, Option<GoPgo>) {
-    let Some(selector) = selector else { return (Vec::new(), None) };
+fn stack_trace_selector(selector: Option<types::StackTraceSelector>) -> Result<SampleFilterInput, StatusError> {
+    let selector = selector.unwrap_or_default();
+    if let Some(field) = selector.unknown_field {
+        return Err(StatusError::unimplemented(format!(
+            "stack_trace_selector has the field {field:.100}, which this server does not know: the answer would be unfiltered"
+        )));
+    }
     let call_site = selector.call_site.into_iter().map(|location| location.name).collect();
     let go_pgo = selector
         .go_pgo
         .map(|pgo| GoPgo { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
-    (call_site, go_pgo)
+    Ok(SampleFilterInput { call_site, go_pgo, ..SampleFilterInput::default() })
 }
 
 #[cfg(test)]

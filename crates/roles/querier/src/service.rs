@@ -11,6 +11,7 @@
 //! than once. This file adds what all queries share: the queue, the timeout and the metrics.
 
 mod top_k;
+mod stack_filter;
 mod exports;
 mod answers;
 
@@ -18,7 +19,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_api::roles::{QueryTargets, StoreGatewayApi};
+use flamelake_api::roles::{OwnCodeCorrections, QueryTargets, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
 pub(crate) use flamelake_model::Answer;
@@ -70,6 +71,7 @@ impl std::fmt::Debug for QuerierDeps {
 #[derive(Clone)]
 pub struct Querier {
     shared: Arc<Shared>,
+    own_code: Option<Arc<dyn OwnCodeCorrections>>,
 }
 
 struct Shared {
@@ -128,7 +130,7 @@ impl Querier {
             failover_timeout,
             metrics: metrics.clone(),
         };
-        Self { shared: Arc::new(Shared { config, admission, fan_out, limits, clock, metrics }) }
+        Self { shared: Arc::new(Shared { config, admission, fan_out, limits, clock, metrics }), own_code: None }
     }
 
     /// Whether no query is running.
@@ -203,8 +205,11 @@ impl Querier {
     pub(crate) async fn execute<T: ResultPayload>(
         &self,
         caller: &Caller,
-        query: PartialQuery,
+        mut query: PartialQuery,
     ) -> Result<Answer<T>, StatusError> {
+        if query.stacks().is_some() {
+            Box::pin(self.prepare_stack_filter(caller, &mut query)).await?;
+        }
         // This future is large. Boxing it here keeps the futures of all callers small.
         let samples_max = self.limits(caller).samples;
         let answer = in_budget(|| Box::pin(self.shared.fan_out.query(&caller.tenants, &query, samples_max))).await?;

@@ -126,6 +126,13 @@ impl RingMembers {
         });
     }
 
+    /// Whether all members that answer queries read this format, and so know the queries that came with the same release.
+    fn all_sources_read(&self, format: u32) -> bool {
+        let snapshot = self.ring.snapshot();
+        let gateways = snapshot.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
+        snapshot.with_role(Role::Ingester).chain(gateways).all(|seen| seen.member.readable_format() >= format)
+    }
+
     /// The newest known list of ingesters, from etcd or from an ingester.
     fn view(&self) -> RingView {
         let snapshot = self.ring.snapshot();
@@ -281,10 +288,11 @@ impl QueryTargets for RingMembers {
     }
 
     fn all_know_coverage(&self) -> bool {
-        let snapshot = self.ring.snapshot();
-        let gateways = snapshot.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
-        // Such queries came with the release that introduced format 2.
-        snapshot.with_role(Role::Ingester).chain(gateways).all(|seen| seen.member.readable_format() >= 2)
+        self.all_sources_read(2)
+    }
+
+    fn all_filter_stacks(&self) -> bool {
+        self.all_sources_read(3)
     }
 
     fn is_recoverable(&self, name: &str) -> bool {

@@ -15,7 +15,7 @@ Explore profiles
   findings, release           List regressions, leaks, waste; judge a release
   top, flamegraph, callers    Find expensive code: flamelake top shop
   diff                        Compare: flamelake diff shop --against yesterday
-  query                       List types, labels, functions; write pprof files
+  list, query                 Show a function's lines; list labels; export pprof
   watch, ui, sql, mcp         Refresh top; open files; run SQL; for assistants
 Send profiles
   push                        flamelake push cpu.pb.gz --label service_name=shop

@@ -17,6 +17,7 @@ use flamelake_api::flamebearer::Document;
 use flamelake_config::{LimitsSource, MaxNodes};
 use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::flamegraph_diff::FlameGraphDiff;
+use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_rpc::{Idempotent, RequestMemory, RpcRouter};
@@ -50,6 +51,7 @@ pub struct AdHocProfiles {
     store: Store,
     limits: Arc<dyn LimitsSource>,
     formats: Arc<AdHocFormats>,
+    clock: SharedClock,
 }
 
 impl fmt::Debug for AdHocProfiles {
@@ -61,7 +63,7 @@ impl fmt::Debug for AdHocProfiles {
 impl AdHocProfiles {
     /// Creates the service, which stores files in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<dyn LimitsSource>, formats: Arc<AdHocFormats>) -> Self {
-        Self { store: Store::new(bucket, clock), limits, formats }
+        Self { store: Store::new(bucket, Arc::clone(&clock)), limits, formats, clock }
     }
 
     /// The methods on the public port.
@@ -110,7 +112,7 @@ impl AdHocProfiles {
         let (file, text_bytes) = (Bytes::from(file), request.profile.len());
         drop(request.profile);
         RequestMemory::current().release(text_bytes);
-        let types = self.read(file.clone()).await?;
+        let types = self.read(file.clone(), "").await?;
         let stored = self.store.add(tenant, &request.name, file).await?;
         run_blocking(move || build_response(stored, &types, None, nodes)).await
     }
@@ -122,8 +124,9 @@ impl AdHocProfiles {
     ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (stored, file) = self.store.get(tenant, &request.id).await?;
-        let read = self.reader(file);
-        run_blocking(move || build_response(stored, &read()?, request.profile_type.as_deref(), nodes)).await
+        let read = self.reader(file, &request.stacks)?;
+        let build = move || build_response(stored, &read()?, request.profile_type.as_deref(), nodes);
+        Ok(v1::AdHocProfilesGetResponse { stacks: request.stacks, ..run_blocking(build).await? })
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::AdHocProfilesListResponse, StatusError> {
@@ -144,7 +147,7 @@ impl AdHocProfiles {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (_, left) = self.store.get(tenant, &request.left_id).await?;
         let (_, right) = self.store.get(tenant, &request.right_id).await?;
-        let (left, right) = (self.read(left).await?, self.read(right).await?);
+        let (left, right) = (self.read(left, &request.stacks).await?, self.read(right, &request.stacks).await?);
         let work = move || {
             let shared: Vec<String> = left
                 .iter()
@@ -162,19 +165,28 @@ impl AdHocProfiles {
             let (left, right) = (of(&left)?, of(&right)?);
             let graph = FlameGraphDiff::new(&left.tree, &right.tree, nodes.0)?;
             let document = json(&Document::double(graph.into(), &left.profile_type))?;
-            Ok(v1::AdHocProfilesDiffResponse { profile_types: shared, flamebearer_profile: document })
+            Ok(v1::AdHocProfilesDiffResponse {
+                profile_types: shared,
+                flamebearer_profile: document,
+                stacks: request.stacks,
+            })
         };
         run_blocking(work).await
     }
 
-    async fn read(&self, file: Bytes) -> Result<Vec<TypeTree>, StatusError> {
-        run_blocking(self.reader(file)).await
+    async fn read(&self, file: Bytes, stacks: &str) -> Result<Vec<TypeTree>, StatusError> {
+        run_blocking(self.reader(file, stacks)?).await
     }
 
     /// Returns a closure that decodes the file, to be run on a blocking thread.
-    fn reader(&self, file: Bytes) -> impl FnOnce() -> Result<Vec<TypeTree>, StatusError> + Send + use<> {
-        let formats = Arc::clone(&self.formats);
-        move || trees::build(formats(&file).map_err(StatusError::invalid_argument)?)
+    fn reader(
+        &self,
+        file: Bytes,
+        stacks: &str,
+    ) -> Result<impl FnOnce() -> Result<Vec<TypeTree>, StatusError> + Send + use<>, StatusError> {
+        let (formats, filter, clock) =
+            (Arc::clone(&self.formats), StackFilter::parse(stacks)?, Arc::clone(&self.clock));
+        Ok(move || trees::build(formats(&file).map_err(StatusError::invalid_argument)?, &filter, &clock))
     }
 
     fn nodes(&self, tenant: &TenantId, requested: Option<i64>) -> Result<MaxNodes, StatusError> {
@@ -194,6 +206,7 @@ fn build_response(
     let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
     Ok(v1::AdHocProfilesGetResponse {
         id: stored.id,
+        stacks: String::new(),
         name: stored.name,
         uploaded_at: stored.uploaded_at_ms,
         profile_type: chosen.api_name.clone(),

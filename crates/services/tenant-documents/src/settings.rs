@@ -1,11 +1,14 @@
 //! Per-tenant settings (`settings.v1.SettingsService`; `docs/formats/documents.md#settings`).
 
+mod own_code;
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use flamelake_api::settings::v1;
+use flamelake_model::stack_filter::{OWN_CODE_SETTING, StackFilter};
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::{Bucket, NumberedDocument};
 use flamelake_rpc::{Idempotent, RpcRouter};
@@ -35,12 +38,17 @@ struct SettingsDocument {
 pub struct Settings {
     store: NumberedDocument<SettingsDocument>,
     clock: SharedClock,
+    corrections: own_code::RecentCorrections,
 }
 
 impl Settings {
     /// Creates the service, which stores settings in `bucket`.
     pub fn new(bucket: Bucket, clock: SharedClock) -> Self {
-        Self { store: NumberedDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"), clock }
+        Self {
+            store: NumberedDocument::new(bucket, SharedClock::clone(&clock), "settings", "settings"),
+            clock,
+            corrections: Arc::default(),
+        }
     }
 
     #[cfg(test)]
@@ -103,6 +111,7 @@ impl Settings {
             Ok(())
         };
         self.store.change(tenant, change).await?;
+        self.corrections.lock().remove(tenant);
         Ok(v1::SetSettingsResponse { setting: Some(setting(given.name, stored)) })
     }
 
@@ -122,6 +131,7 @@ impl Settings {
                     Ok(())
                 })
                 .await?;
+            self.corrections.lock().remove(tenant);
         }
         Ok(v1::DeleteSettingsResponse {})
     }
@@ -137,6 +147,9 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
     if bytes > VALUE_BYTES_MAX {
         let why = format!("the value of the setting has {bytes} bytes; {VALUE_BYTES_MAX} are allowed");
         return Err(StatusError::invalid_argument(why));
+    }
+    if setting.name.starts_with(OWN_CODE_SETTING) {
+        StackFilter::parse_correction(&setting.value)?;
     }
     Ok(())
 }

@@ -396,7 +396,7 @@ impl BlockReader {
         };
         let location_table =
             if detail == SymbolDetail::Locations { Some(self.decode_location_table(part).await?) } else { None };
-        Ok(BlockSymbols { trees, location_table })
+        Ok(BlockSymbols::new(trees, location_table))
     }
 
     async fn read_trees(&self, part: u16) -> Result<Arc<Trees>, ReadError> {
@@ -423,14 +423,14 @@ impl BlockReader {
     }
 
     async fn read_functions(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
-        Ok(Arc::new(BlockSymbols { trees: Arc::clone(self.trees(part).await?), location_table: None }))
+        Ok(Arc::new(BlockSymbols::new(Arc::clone(self.trees(part).await?), None)))
     }
 
     async fn read_locations(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
         let trees = Arc::clone(self.trees(part).await?);
         let location_table = self.decode_location_table(part).await?;
         self.count_cached(location_table.memory_bytes());
-        Ok(Arc::new(BlockSymbols { trees, location_table: Some(location_table) }))
+        Ok(Arc::new(BlockSymbols::new(trees, Some(location_table))))
     }
 
     async fn decode_location_table(&self, part: u16) -> Result<LocationTable, ReadError> {

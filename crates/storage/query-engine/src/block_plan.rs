@@ -150,7 +150,8 @@ impl BlockPlan {
 
 /// Returns the tables that a query reads, and its series filter. Returns `None` if `block.json` is enough.
 fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
-    let functions = Some(SymbolDetail::Functions);
+    // A filter of stacks also tests files and binaries.
+    let functions = Some(if query.stacks().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
     let needs = match query {
         PartialQuery::TimeSpan(_) => return None,
         PartialQuery::LabelNames(selection)
@@ -171,7 +172,7 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
             Needs { profiles: true, symbols, samples: Some(samples(filter)), functions: false }
         }
         PartialQuery::Coverage(_) => Needs { profiles: true, ..Needs::default() },
-        PartialQuery::TimeSeries(series) if series.filter.call_site.is_empty() => {
+        PartialQuery::TimeSeries(series) if !series.filter.drops_stacks() => {
             Needs { profiles: true, ..Needs::default() }
         }
         PartialQuery::TimeSeries(_) => {

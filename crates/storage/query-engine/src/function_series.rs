@@ -15,7 +15,6 @@ use flamelake_model::query::{PartialQuery, QueryStats};
 use flamelake_model::rows::SampleBatch;
 use flamelake_runtime::query_memory::Charge;
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
-use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 
 use self::cells::Cells;
@@ -26,6 +25,7 @@ use crate::grid::Grid;
 use crate::leaves::Leaves;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::stack_filter::function_tree;
 use crate::stack_sums::{StackSums, unknown_stack_error};
 use crate::{ProfileSource, SourceError};
 
@@ -46,7 +46,7 @@ pub(crate) async fn function_series(
     let by_rollups = reads_rollups(series_query);
     let (mut cells, mut charge) = (Cells::new(grid), Charge::empty());
     for partition in select(source, &filter).await? {
-        let symbols = source.symbols(partition.part, SymbolDetail::Functions).await?;
+        let symbols = function_tree(source, &partition, &series_query.filter).await?;
         let site = CallSite::resolve(&*symbols, &series_query.filter.call_site);
         if site.is_empty() {
             continue;

@@ -49,12 +49,8 @@ async fn partition_details(
     if filter.matches_whole_partitions() {
         return Ok(partitions.iter().filter(|partition| filter.admits(partition)).map(details_from_summary).collect());
     }
-    let service = |part: u32| {
-        let found = partitions.iter().find(|partition| partition.part == part);
-        found.map(|partition| partition.service_name.to_string()).unwrap_or_default()
-    };
     let selected = select(source, &filter).await?;
-    Ok(selected.iter().map(|partition| details_from_series(partition, service(partition.part))).collect())
+    Ok(selected.iter().map(details_from_series).collect())
 }
 
 fn details_from_summary(partition: &PartitionInfo) -> PartitionDetails {
@@ -68,7 +64,7 @@ fn details_from_summary(partition: &PartitionInfo) -> PartitionDetails {
 }
 
 /// Computes the details from the matching series only.
-fn details_from_series(partition: &SelectedPartition, service: String) -> PartitionDetails {
+fn details_from_series(partition: &SelectedPartition) -> PartitionDetails {
     let entries = || partition.series.iter().map(|series| &partition.entries[*series as usize]);
     let at = FunctionOccurrence {
         profile_types: entries()
@@ -80,5 +76,5 @@ fn details_from_series(partition: &SelectedPartition, service: String) -> Partit
         first: entries().map(|entry| entry.min_time).min().unwrap_or_default(),
         last: entries().map(|entry| entry.max_time).max().unwrap_or_default(),
     };
-    PartitionDetails { part: partition.part, service, at }
+    PartitionDetails { part: partition.part, service: partition.service.to_string(), at }
 }

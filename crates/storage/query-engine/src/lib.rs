@@ -15,6 +15,7 @@ mod labels;
 mod sample_filter;
 mod id_filter;
 mod process_filter;
+mod stack_filter;
 mod call_site;
 mod leaves;
 mod stack_sums;

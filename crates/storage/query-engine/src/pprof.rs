@@ -1,5 +1,7 @@
 //! Builds merged pprof profiles: sums by stack id, then the locations of the stacks that have a value.
 
+mod filtered;
+
 use std::cmp::Ordering;
 use std::collections::HashSet;
 
@@ -9,9 +11,9 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::top_k::LocalTopK;
 use flamelake_pprof::frame::Line;
 use flamelake_pprof::{Coverage, FunctionParts, MappingParts, MappingRef, PprofBuilder, is_go_instance};
-use flamelake_symbols::SymbolDetail;
-use flamelake_symbols::SymbolSource;
+use flamelake_symbols::{LineView, SymbolDetail, SymbolSource};
 
+use self::filtered::FilteredExport;
 use crate::call_site::CallSite;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
@@ -36,6 +38,13 @@ pub(crate) async fn pprof(
     // A PGO export uses whole profiles and ignores the call site (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select(source, &series_filter).await? {
+        if let Some(stacks) = &filter.stacks {
+            let export =
+                FilteredExport { source, partition: &partition, series_filter: &series_filter, filter, stacks };
+            export.add_to(&mut builder, &mut charge, stats).await?;
+            covered.add(source, &partition, &series_filter, filter).await?;
+            continue;
+        }
         let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
         let site = CallSite::resolve(&*symbols, call_site);
         if site.is_empty() {
@@ -166,16 +175,23 @@ impl<'a> SymbolTranslator<'a> {
     }
 
     fn location(&mut self, location: u32, builder: &mut PprofBuilder) -> u32 {
+        let symbols = self.symbols;
+        self.location_with(location, || symbols.location(location).lines.iter().copied(), builder)
+    }
+
+    fn location_with<I: Iterator<Item = LineView>>(
+        &mut self,
+        location: u32,
+        lines: impl FnOnce() -> I,
+        builder: &mut PprofBuilder,
+    ) -> u32 {
         if let Some(known) = slot(&mut self.locations, location) {
             return *known;
         }
         let view = self.symbols.location(location);
         let mapping = self.mapping(view.mapping, builder);
-        let lines: Vec<Line> = view
-            .lines
-            .iter()
-            .map(|line| Line { function: self.function(line.function, builder), line: line.line })
-            .collect();
+        let lines: Vec<Line> =
+            lines().map(|line| Line { function: self.function(line.function, builder), line: line.line }).collect();
         let new = builder.location(mapping, view.address, view.is_folded, &lines);
         *slot(&mut self.locations, location) = Some(new);
         new

@@ -113,8 +113,10 @@ fn is_stripped(labels: &Labels) -> bool {
 }
 
 /// The matching series of one partition.
+#[derive(Clone)]
 pub(crate) struct SelectedPartition {
     pub(crate) part: u32,
+    pub(crate) service: Arc<str>,
     pub(crate) entries: Arc<[SeriesEntry]>,
     /// Indexes into `entries`, ascending, not empty.
     pub(crate) series: Vec<u32>,
@@ -132,7 +134,12 @@ pub(crate) async fn select(
             (0_u32..).zip(entries.iter()).filter(|(_, e)| filter.matches(e)).map(|(i, _)| i).collect();
         matched += PARTITION_SERIES + entries.len();
         if !series.is_empty() {
-            selected.push(SelectedPartition { part: partition.part, entries, series });
+            selected.push(SelectedPartition {
+                part: partition.part,
+                service: Arc::clone(&partition.service_name),
+                entries,
+                series,
+            });
         }
         if matched >= SERIES_BETWEEN_PAUSES {
             matched = 0;

@@ -5,6 +5,7 @@ mod exports;
 mod coverage;
 mod function_index;
 mod function_series;
+mod stack_filter;
 
 use flamelake_model::function_index::FunctionIndexQuery;
 use flamelake_model::function_series::FunctionRegex;
@@ -462,7 +463,9 @@ fn any_push() -> impl Strategy<Value = Vec<TestProfile>> {
 
 fn any_filter() -> impl Strategy<Value = SampleFilter> {
     let call_site = proptest::collection::vec("[a-d]", 0..3);
-    (call_site, 0_u64..3, 0_u8..3).prop_map(|(call_site, span, trace)| SampleFilter {
+    let stacks = proptest::option::of(stack_filter::any_stack_filter());
+    (call_site, 0_u64..3, 0_u8..3, stacks).prop_map(|(call_site, span, trace, stacks)| SampleFilter {
+        stacks,
         profile_ids: Vec::new(),
         span_ids: if span > 0 { vec![span] } else { Vec::new() },
         trace_ids: if trace > 0 { vec![[trace; 16]] } else { Vec::new() },

@@ -21,6 +21,7 @@ use crate::grid::Grid;
 use crate::labels::annotation;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
@@ -36,10 +37,10 @@ pub(crate) async fn time_series(
     let mut buckets = Buckets::new(series_query);
     for partition in select(source, &filter).await? {
         buckets.start_partition(&partition);
-        if series_query.filter.call_site.is_empty() {
-            sum_profiles(source, &partition, &filter, &mut buckets, stats).await?;
-        } else {
+        if series_query.filter.drops_stacks() {
             sum_samples(source, &partition, &filter, &series_query.filter, &mut buckets, stats).await?;
+        } else {
+            sum_profiles(source, &partition, &filter, &mut buckets, stats).await?;
         }
     }
     Ok(buckets.finish())
@@ -65,7 +66,7 @@ async fn sum_profiles(
     Ok(())
 }
 
-/// Adds the samples below the call site. A profile with no such samples does not count.
+/// Adds the samples whose stacks count. A profile with no such samples does not count.
 async fn sum_samples(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -74,7 +75,7 @@ async fn sum_samples(
     buckets: &mut Buckets<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), SourceError> {
-    let symbols = source.symbols(partition.part, flamelake_symbols::SymbolDetail::Functions).await?;
+    let symbols = function_tree(source, partition, sample_filter).await?;
     let site = CallSite::resolve(&*symbols, &sample_filter.call_site);
     if site.is_empty() {
         return Ok(());
@@ -89,7 +90,8 @@ async fn sum_samples(
                 let mut sum = None;
                 rows.each_sample(&batch, profile, |stack, value| {
                     in_range &= stack < stacks;
-                    if stack < stacks && site.accepts(symbols.function_node(stack)) {
+                    let node = if stack < stacks { symbols.function_node(stack) } else { 0 };
+                    if node != 0 && site.accepts(node) {
                         sum = Some(sum.unwrap_or(0_i64).wrapping_add(value));
                     }
                 });

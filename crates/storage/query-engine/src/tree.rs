@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::tree::Tree;
-use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
 use crate::leaves::Leaves;
 use crate::select::{SelectedPartition, SeriesFilter, select};
+use crate::stack_filter::function_tree;
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
@@ -44,7 +44,7 @@ pub(crate) async fn self_values(
     filter: &SampleFilter,
     stats: &mut QueryStats,
 ) -> Result<Option<(Arc<dyn SymbolSource>, Vec<(u32, i64)>)>, SourceError> {
-    let symbols = source.symbols(partition.part, SymbolDetail::Functions).await?;
+    let symbols = function_tree(source, partition, filter).await?;
     let site = CallSite::resolve(&*symbols, &filter.call_site);
     if site.is_empty() {
         return Ok(None);

@@ -8,8 +8,10 @@ mod table;
 mod snapshot;
 mod interner;
 mod append;
+mod filter;
 
+pub use filter::{FilteredSymbols, LocationMatcher};
 pub use flamelake_pprof::unnamed_frame;
 pub use snapshot::SymbolSnapshot;
-pub use source::{FunctionView, LineView, LocationView, MappingView, SymbolDetail, SymbolSource};
+pub use source::{FunctionView, LineView, LocationView, MappingView, SymbolDetail, SymbolSource, TableId};
 pub use table::{NATIVE_BUILD_IDS_MAX, SymbolTable};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use crate::append::{AppendSlices, AppendText, AppendVec, Span};
-use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource};
+use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, TableId};
 
 /// A function. Its strings are stored as string ids.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -52,6 +52,7 @@ pub(crate) struct FunctionNode {
 /// All rows of a table. A clone shares their chunks.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Rows {
+    id: TableId,
     pub(crate) text: AppendText,
     pub(crate) strings: AppendVec<Span>,
     pub(crate) functions: AppendVec<FunctionRow>,
@@ -92,6 +93,10 @@ impl SymbolSnapshot {
 }
 
 impl SymbolSource for SymbolSnapshot {
+    fn table_id(&self) -> Option<TableId> {
+        Some(self.rows.id)
+    }
+
     fn stack_count(&self) -> u32 {
         self.rows.stacks.len()
     }

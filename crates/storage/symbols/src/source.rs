@@ -1,6 +1,7 @@
 //! The view of symbols that the query engine and the block writer use, whether the symbols are in a head or in a block.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_model::top_k::CallTrie;
 
@@ -64,6 +65,17 @@ pub enum SymbolDetail {
     Locations,
 }
 
+/// Tells one table of symbols from all others in this process. The default is a new id.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub struct TableId(u64);
+
+impl Default for TableId {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
 /// Read access to a partition's symbols. Ids are consecutive from 0.
 ///
 /// Invariants:
@@ -98,6 +110,10 @@ pub trait SymbolSource: Send + Sync {
     fn name(&self, name: u32) -> &str;
     /// Returns the function tree with the same ids, if the source has it in preorder.
     fn trie(&self) -> Option<Arc<CallTrie>> {
+        None
+    }
+    /// Identifies symbols that can only grow. Two sources with the same id and the same number of stacks have the same stacks.
+    fn table_id(&self) -> Option<TableId> {
         None
     }
     /// Looks up a location. Requires [`SymbolDetail::Locations`].

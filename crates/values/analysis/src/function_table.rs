@@ -1,13 +1,15 @@
 //! The exact costs of all functions in a selection, their ranking, and the ranking of their packages.
 
+mod lines;
+
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 
 use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionValue};
 
 use crate::cost::{Cost, Costs};
-use crate::package::package_of;
 use crate::reading::Reading;
 use crate::report::{FunctionRow, PackageRow};
+use flamelake_model::package::package_of;
 
 /// The costs of functions over a whole range.
 #[derive(Debug, Default)]

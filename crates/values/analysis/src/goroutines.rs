@@ -14,7 +14,12 @@ const PARKING: &str =
     r"runtime\.(gopark|goparkunlock|notetsleep\w*|futex\w*|chanrecv\d?|selectgo|semacquire\d?|mcall|park_m)";
 
 static SKIPS: LazyLock<Vec<FunctionRegex>> =
-    LazyLock::new(|| [RUNTIME, PARKING].into_iter().filter_map(|text| FunctionRegex::new(text).ok()).collect());
+    LazyLock::new(|| [RUNTIME, PARKING].into_iter().filter_map(with_any_place).collect());
+
+/// A frame that stands for a line has its place after the name.
+fn with_any_place(names: &str) -> Option<FunctionRegex> {
+    FunctionRegex::new(&format!(r"({names})([ \x00].*)?")).ok()
+}
 
 /// Returns the value of `SampleFilter::leaf_skips` for a profile type. It is empty unless the type counts goroutines.
 ///

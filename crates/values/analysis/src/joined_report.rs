@@ -8,7 +8,7 @@ use flamelake_model::function_series::FunctionValue;
 
 use crate::amount::format_reading;
 use crate::reading::{Measure, Note, Reading, coverage_note};
-use crate::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
+use crate::report::{Amount, CallRow, FunctionRow, GroupRow, LineRow, Place, Report};
 
 /// Adds up the costs of one row in all pieces.
 #[derive(Clone, Copy, Debug, Default)]
@@ -71,6 +71,8 @@ pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Optio
     report.functions.truncate(limit);
     report.callers = join_calls(filled.iter().map(|piece| (&piece.callers[..], &piece.total)), &report.total, weighing);
     report.callees = join_calls(filled.iter().map(|piece| (&piece.callees[..], &piece.total)), &report.total, weighing);
+    report.lines = join_lines(&filled, &report.total, weighing);
+    report.stacks.clone_from(&first.stacks);
     report.notes = join_notes(pieces, &report);
     if let Some(prices) = pieces.iter().find_map(|piece| piece.prices.as_ref()) {
         report.apply_prices(prices);
@@ -187,6 +189,24 @@ fn join_functions(pieces: &[&Report], whole: &Reading, by: FunctionValue, weighi
     rows
 }
 
+fn join_lines(pieces: &[&Report], whole: &Reading, weighing: Weighing) -> Vec<LineRow> {
+    let mut tallies = BTreeMap::<&Place, (i64, [Tally; 2], BTreeMap<&String, Tally>)>::new();
+    for (piece, row) in pieces.iter().flat_map(|piece| piece.lines.iter().map(move |row| (piece, row))) {
+        let add = |tally: &mut Tally, amount: &Amount| weighing.add(tally, amount.sum, amount.value, &piece.total);
+        let (start_line, [own, total], inlined) = tallies.entry(&row.place).or_default();
+        *start_line = row.start_line;
+        add(own, &row.own);
+        add(total, &row.total);
+        row.inlined.iter().for_each(|(name, amount)| add(inlined.entry(name).or_default(), amount));
+    }
+    let rows = tallies.into_iter().map(|(place, (start_line, costs, inlined))| {
+        let [own, total] = costs.map(|tally| weighing.amount(tally, whole));
+        let inlined = inlined.into_iter().map(|(name, tally)| (name.clone(), weighing.amount(tally, whole))).collect();
+        LineRow { place: place.clone(), start_line, own, total, inlined }
+    });
+    rows.collect()
+}
+
 /// Matches the rows of trees in preorder by their call path.
 fn join_calls<'a>(
     trees: impl Iterator<Item = (&'a [CallRow], &'a Reading)>,
@@ -242,6 +262,7 @@ fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
                 "no_duration" => {
                     "Some profiles have no duration. The rate spreads their amount over the time of the other profiles."
                 }
+                "stacks_left_out" => "The filter leaves out some stacks.",
                 _ => &note.text,
             };
             notes.push(Note::new(&note.kind, text));

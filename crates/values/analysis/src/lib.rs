@@ -13,7 +13,6 @@ pub mod kind;
 mod markup;
 pub mod moment;
 pub mod money;
-pub mod package;
 mod percent;
 pub mod reading;
 pub mod report;

@@ -60,6 +60,15 @@ pub struct Report {
     /// The function and its callees, in preorder. Without a function, it is the whole tree below a root named `total`.
     #[serde(default)]
     pub callees: Vec<CallRow>,
+    /// The lines of the function, by file and line.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lines: Vec<LineRow>,
+    /// The costliest line of each function, by its name.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub places: BTreeMap<String, Place>,
+    /// The filter of stacks of the request. A client checks it, because earlier releases ignore the parameter.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub stacks: String,
     /// The flame graph.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub tree: Option<ScaledTree>,
@@ -92,6 +101,9 @@ impl Report {
             packages_found: 0,
             callers: Vec::new(),
             callees: Vec::new(),
+            lines: Vec::new(),
+            places: BTreeMap::new(),
+            stacks: String::new(),
             tree: None,
             prices: None,
             notes: Vec::new(),
@@ -179,6 +191,39 @@ pub struct FunctionRow {
     /// The sum of the total in each step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub total_sums: Vec<Option<i64>>,
+}
+
+/// A line of source code.
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Place {
+    /// The path that the profile states.
+    pub file: String,
+    /// 0 if the profile states none.
+    pub line: i64,
+}
+
+impl std::fmt::Display for Place {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        if self.line > 0 { write!(f, "{}:{}", self.file, self.line) } else { f.write_str(&self.file) }
+    }
+}
+
+/// The cost of one line of a function.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct LineRow {
+    /// The file and the line.
+    #[serde(flatten)]
+    pub place: Place,
+    /// The line at which the function begins, or 0.
+    pub start_line: i64,
+    /// The cost of the line itself.
+    #[serde(rename = "self")]
+    pub own: Amount,
+    /// The cost including its calls, inlined or not.
+    pub total: Amount,
+    /// The part of the total that each inlined function has.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub inlined: BTreeMap<String, Amount>,
 }
 
 /// The cost of one package.

@@ -6,6 +6,7 @@ use flamelake_model::coverage::Group;
 
 use crate::amount::format_reading;
 use crate::cost::Cost;
+use crate::percent::format_percent;
 use crate::reading::{Measure, Note, Reading, Readings};
 use crate::report::GroupRow;
 use crate::step_costs::{StepCosts, apportion};
@@ -15,8 +16,8 @@ use crate::step_costs::{StepCosts, apportion};
 pub enum Samples {
     /// All samples of the selected profiles.
     All,
-    /// The samples below a call site. They are measured like the whole profiles.
-    CallSite {
+    /// The samples of some stacks. They are measured like the whole profiles.
+    Stacks {
         /// The weighted costs of these samples.
         kept: StepCosts,
         /// The weighted costs of all samples.
@@ -70,7 +71,7 @@ impl Totals {
         let series = group.map_or_else(|| self.readings.series(), |group| self.readings.group_series(group));
         match &self.samples {
             Samples::All => series,
-            Samples::CallSite { kept, all } => apportion(&series, kept.by_step(group).into_iter(), &all.by_step(group)),
+            Samples::Stacks { kept, all } => apportion(&series, kept.by_step(group).into_iter(), &all.by_step(group)),
             Samples::Spans { .. } => self.sums(group).into_iter().map(|sum| sum.map(|sum| sum as f64)).collect(),
         }
     }
@@ -78,7 +79,7 @@ impl Totals {
     /// The sum of a group, or of the whole selection, in each step.
     pub fn sums(&self, group: Option<&Group>) -> Vec<Option<i64>> {
         let sums = group.map_or_else(|| self.readings.sums(), |group| self.readings.group_sums(group));
-        let (Samples::CallSite { kept, .. } | Samples::Spans { kept, .. }) = &self.samples else { return sums };
+        let (Samples::Stacks { kept, .. } | Samples::Spans { kept, .. }) = &self.samples else { return sums };
         let restrict = |(sum, kept): (Option<i64>, Cost)| (sum.is_some() || kept.sum != 0).then_some(kept.sum);
         sums.into_iter().zip(kept.by_step(group)).map(restrict).collect()
     }
@@ -88,10 +89,20 @@ impl Totals {
         if matches!(self.samples, Samples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
     }
 
+    /// Says how much of the cost a filter of stacks keeps, unless that is all.
+    pub fn filter_note(&self) -> Option<Note> {
+        let Samples::Stacks { kept, all } = &self.samples else { return None };
+        let (kept, all) = (kept.total(None), all.total(None));
+        let text = || {
+            format!("The filter keeps {} of {}.", format_percent(kept.value / all.value), self.readings.total().text)
+        };
+        (kept.sum < all.sum && all.value > 0.0).then(|| Note::new("stacks_left_out", text()))
+    }
+
     fn restrict(&self, group: Option<&Group>, whole: Reading) -> Reading {
         let part = match &self.samples {
             Samples::All => return whole,
-            Samples::CallSite { kept, all } => {
+            Samples::Stacks { kept, all } => {
                 let (kept, all) = (kept.total(group), all.total(group));
                 let share = if all.value > 0.0 { kept.value / all.value } else { 0.0 };
                 let [value, per_process, together] =

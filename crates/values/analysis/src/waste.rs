@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
 use crate::amount::format_reading;
-use crate::package::{Origin, origin_of};
+use flamelake_model::package::{Origin, origin_of};
 
 /// Waste below this number of cores is not worth an engineer's time.
 pub const CORES_MIN: f64 = 0.1;

@@ -24,6 +24,8 @@ pub mod flamegraph;
 pub mod flamegraph_diff;
 pub mod top_k;
 pub mod process;
+pub mod package;
+pub mod stack_filter;
 mod selection;
 pub mod query;
 pub mod service_list;

@@ -14,6 +14,7 @@ pub use crate::function_series::{
 use crate::heatmap::{HeatmapDots, HeatmapQuery};
 use crate::process::ProcessFilter;
 pub use crate::selection::{SampleFilter, Selection};
+use crate::stack_filter::StackFilter;
 pub use crate::time_series::{ExemplarKind, PartialExemplar, PartialPoint, PartialTimeSeries, TimeSeriesQuery};
 use crate::top_k::{Demand, LocalTopK, TreeSet};
 use crate::tree::Tree;
@@ -107,16 +108,34 @@ impl PartialQuery {
         }
     }
 
-    /// The processes to which the query is restricted, if it is.
-    pub fn processes(&self) -> Option<&ProcessFilter> {
+    /// The filter on samples, if this kind of query has one.
+    pub fn filter(&self) -> Option<&SampleFilter> {
         match self {
-            Self::Tree { filter, .. } | Self::TreeSet { filter, .. } | Self::Pprof { filter, .. } => {
-                filter.processes.as_deref()
-            }
-            Self::TimeSeries(query) => query.filter.processes.as_deref(),
-            Self::FunctionSeries(query) => query.filter.processes.as_deref(),
+            Self::Tree { filter, .. } | Self::TreeSet { filter, .. } | Self::Pprof { filter, .. } => Some(filter),
+            Self::TimeSeries(query) => Some(&query.filter),
+            Self::FunctionSeries(query) => Some(&query.filter),
             _ => None,
         }
+    }
+
+    /// Like [`filter`](Self::filter), to change it.
+    pub fn filter_mut(&mut self) -> Option<&mut SampleFilter> {
+        match self {
+            Self::Tree { filter, .. } | Self::TreeSet { filter, .. } | Self::Pprof { filter, .. } => Some(filter),
+            Self::TimeSeries(query) => Some(&mut query.filter),
+            Self::FunctionSeries(query) => Some(&mut query.filter),
+            _ => None,
+        }
+    }
+
+    /// The processes to which the query is restricted, if it is.
+    pub fn processes(&self) -> Option<&ProcessFilter> {
+        self.filter()?.processes.as_deref()
+    }
+
+    /// The filter of stacks, if the query has one.
+    pub fn stacks(&self) -> Option<&Arc<StackFilter>> {
+        self.filter()?.stacks.as_ref()
     }
 
     /// The inclusive time range of the profiles that the query reads.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::function_regex::FunctionRegex;
 use crate::process::ProcessFilter;
 use crate::selector::Selector;
+use crate::stack_filter::StackFilter;
 use crate::{ProfileId, ProfileType, TimeRange, TimestampMs};
 
 /// Selects profiles by type, labels and time.
@@ -36,9 +37,16 @@ pub struct SampleFilter {
     /// Functions to remove from the inner end of each stack, for trees and function series only. The first expression that leaves a frame
     /// applies. If there is no such expression, the stack stays whole.
     pub leaf_skips: Vec<FunctionRegex>,
+    /// Which stacks count, and how frames are shown. `call_site` and `leaf_skips` apply to its result.
+    pub stacks: Option<Arc<StackFilter>>,
 }
 
 impl SampleFilter {
+    /// Whether a sample can be rejected for its stack.
+    pub fn drops_stacks(&self) -> bool {
+        !self.call_site.is_empty() || self.stacks.as_ref().is_some_and(|stacks| stacks.drops_stacks())
+    }
+
     /// Whether the filter accepts every sample.
     pub fn is_empty(&self) -> bool {
         self == &Self::default()

@@ -7,7 +7,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use self::regex::Pattern;
-pub(crate) use self::regex::compile_anchored;
+pub(crate) use self::regex::{compile_anchored, compile_search};
 use crate::{Labels, StatusError};
 
 /// Maximum length of a selector.

@@ -21,7 +21,7 @@ pub enum ExemplarKind {
 pub struct TimeSeriesQuery {
     /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
     pub selection: Selection,
-    /// Only `call_site` is used here.
+    /// Only `call_site` and `stacks` are used here.
     pub filter: SampleFilter,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,

@@ -43,7 +43,7 @@ pub use dot::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, dot};
 pub use error::{DecodeError, RejectReason};
 pub use go_fixes::is_go_instance;
 pub use language::Language;
-pub use merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder, PprofMeta};
+pub use merge::{FunctionParts, LABEL_MARK, MappingParts, MappingRef, PprofBuilder, PprofMeta};
 pub use series_labels::{sanitise_type_part, series_fingerprint, series_labels};
 pub use split::{Split, SplitGroup};
 pub use sum::PprofSum;

@@ -23,6 +23,9 @@ type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
+/// The name of the functions of [`PprofBuilder::label_mark`].
+pub const LABEL_MARK: &str = "\0label";
+
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[allow(missing_docs, reason = "names are pprof's own")]
@@ -217,6 +220,18 @@ impl PprofBuilder {
         );
         let address = if address == 0 { 0 } else { address.wrapping_add(mapping.shift) };
         self.intern_location(mapping.index, address, is_folded, lines)
+    }
+
+    /// Interns a location that has nothing but a function.
+    pub fn location_of(&mut self, function: FunctionParts<'_>) -> u32 {
+        let (mapping, function) = (self.mapping(MappingParts::default()), self.function(function));
+        self.location(mapping, 0, false, &[Line { function, line: 0 }])
+    }
+
+    /// Interns a location that stands for a label, with the name as its file and the value as its system name. At the root of a stack, it
+    /// keeps samples apart in every merge. The final answer turns it into a real label.
+    pub fn label_mark(&mut self, name: &str, value: &str) -> u32 {
+        self.location_of(FunctionParts { name: LABEL_MARK, system_name: value, filename: name, start_line: 0 })
     }
 
     /// Adds a value to a stack, given leaf first. A value of 0 is ignored.

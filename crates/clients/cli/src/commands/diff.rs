@@ -11,6 +11,7 @@ use crate::arguments::SeriesArgs;
 use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
+use crate::arguments::stacks::StackArgs;
 use crate::exit::Exit;
 use crate::hints::{explain_empty, open_baseline, open_queries, show_warnings};
 use crate::output::comparison::{heading, rows, show_notes, summary, table};
@@ -71,6 +72,8 @@ pub(crate) struct Diff {
     #[arg(long)]
     fail_if_empty: bool,
     #[command(flatten)]
+    stacks: StackArgs,
+    #[command(flatten)]
     target: Target,
 }
 
@@ -105,7 +108,8 @@ impl Diff {
         let query = self.which.selector(&self.query)?;
         let (base_query, base_times) = self.against.resolve(&query, times)?;
         let client = self.target.client()?;
-        let queries = open_queries(client, query, self.profile_type.clone(), times).await;
+        let queries =
+            open_queries(client, query, self.profile_type.clone(), times).await.with_stacks(self.stacks.filter()?);
         let base = open_baseline(&queries, base_query, base_times).await;
         let options = CompareOptions {
             by: if self.by == By::Own { FunctionValue::Own } else { FunctionValue::Total },

@@ -8,15 +8,19 @@ mod series;
 
 use std::path::PathBuf;
 
+use anyhow::ensure;
 use clap::{Args, Subcommand};
 
 use self::files::{go_pgo, pprof};
 use super::callers::Callers;
 use super::flamegraph::Flamegraph;
+use super::list::List;
 use super::top::Top;
 use crate::arguments::against::BaselineArgs;
 use crate::arguments::gate::GateArgs;
+use crate::arguments::stacks::StackArgs;
 use crate::arguments::{SeriesArgs, rows};
+use crate::exit::Exit;
 use crate::hints::{open_baseline, open_queries};
 use crate::output::functions;
 use crate::output::rows::Format;
@@ -80,6 +84,8 @@ pub(crate) enum QueryCommand {
     Top(Top),
     /// Show the callers of a function, with its cost from each of them.
     Callers(Callers),
+    /// Show the source of a function with the cost of each line.
+    List(List),
     /// List the services that run a function whose name contains TEXT.
     Functions {
         /// Part of the function's name. Case does not matter.
@@ -123,6 +129,9 @@ pub(crate) enum QueryCommand {
         /// File to write; - is standard output: go tool pprof <(flamelake query pprof shop -o -)
         #[arg(long, short = 'o', default_value = "profile.pb.gz")]
         file: PathBuf,
+        /// Label that samples keep, for go tool pprof -tags. Can be repeated; '*' keeps all.
+        #[arg(long, value_name = "LABEL", value_delimiter = ',')]
+        label: Vec<String>,
     },
 }
 
@@ -135,6 +144,12 @@ impl From<Top> for QueryCommand {
 impl From<Flamegraph> for QueryCommand {
     fn from(flamegraph: Flamegraph) -> Self {
         Self::Flamegraph(flamegraph)
+    }
+}
+
+impl From<List> for QueryCommand {
+    fn from(list: List) -> Self {
+        Self::List(list)
     }
 }
 
@@ -165,6 +180,8 @@ pub(crate) struct Selection {
     /// End with exit code 3 if nothing was found.
     #[arg(long, global = true)]
     fail_if_empty: bool,
+    #[command(flatten)]
+    stacks: StackArgs,
 }
 
 impl<Q: Args + Into<QueryCommand>> TopLevel<Q> {
@@ -188,12 +205,24 @@ async fn execute(
     has_heading: bool,
 ) -> anyhow::Result<()> {
     let screen = Screen::of_stdout();
-    let Selection { query, profile_type, from, until, output: format, fail_if_empty } = selection;
+    let Selection { query, profile_type, from, until, output: format, fail_if_empty, stacks } = selection;
+    let stacks = stacks.filter()?;
+    let has_no_filter = matches!(
+        command,
+        QueryCommand::Types { .. }
+            | QueryCommand::Labels { .. }
+            | QueryCommand::Functions { .. }
+            | QueryCommand::GoPgo { .. }
+    );
+    ensure!(
+        stacks.is_empty() || !has_no_filter,
+        Exit::Usage(format!("this command cannot filter stacks: leave out {stacks}"))
+    );
     let view = View { screen, format, fail_if_empty, has_heading: has_heading || screen.is_terminal };
     let times = time::range("", &from, &until)?;
     let ask = async |which: &SeriesArgs| {
         let query = which.selector(&query)?;
-        anyhow::Ok(open_queries(target.client()?, query, profile_type.clone(), times).await)
+        anyhow::Ok(open_queries(target.client()?, query, profile_type.clone(), times).await.with_stacks(stacks.clone()))
     };
     match command {
         QueryCommand::Types { which } => {
@@ -212,7 +241,8 @@ async fn execute(
         }
         QueryCommand::Flamegraph(flamegraph) => flamegraph.show(&view, &ask(&flamegraph.which).await?).await,
         QueryCommand::Top(top) => top.show(&view, &ask(&top.which).await?).await,
-        QueryCommand::Callers(callers) => callers.show(&view, &ask(&callers.which()).await?).await,
+        QueryCommand::Callers(callers) => callers.show(&view, &ask(&callers.function.which()).await?).await,
+        QueryCommand::List(list) => list.show(&view, &ask(&list.function.which()).await?).await,
         QueryCommand::Functions { text, which, regex, rows } => {
             let queries = ask(&which).await?;
             let found = queries.functions(&text, regex, rows).await?;
@@ -225,6 +255,10 @@ async fn execute(
             diff::show(&view, &queries, &open_baseline(&queries, query, times).await, rows, &gate).await
         }
         QueryCommand::GoPgo { which, file, keep_locations } => go_pgo(&ask(&which).await?, &file, keep_locations).await,
-        QueryCommand::Pprof { which, file } => pprof(&ask(&which).await?, &file).await,
+        QueryCommand::Pprof { which, file, label } => {
+            let mut queries = ask(&which).await?;
+            queries.stacks.labels = label;
+            pprof(&queries, &file).await
+        }
     }
 }

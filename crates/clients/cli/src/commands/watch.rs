@@ -8,6 +8,7 @@ use flamelake_runtime::clock::SystemClock;
 
 use super::top::draw_top;
 use crate::arguments::SeriesArgs;
+use crate::arguments::stacks::StackArgs;
 use crate::hints::open_queries;
 use crate::output::terminal::{Screen, escape_controls, print_drawn};
 use crate::target::Target;
@@ -45,6 +46,8 @@ pub(crate) struct Watch {
     #[arg(long, value_name = "N")]
     times: Option<u64>,
     #[command(flatten)]
+    stacks: StackArgs,
+    #[command(flatten)]
     target: Target,
 }
 
@@ -56,7 +59,9 @@ impl Watch {
         loop {
             let now = clock.unix_nanos() / 1_000_000;
             let start = now.saturating_sub(i64::try_from(self.window.as_millis()).unwrap_or(i64::MAX));
-            let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now]).await;
+            let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now])
+                .await
+                .with_stacks(self.stacks.filter()?);
             // Show other errors and keep going, because the server may be unavailable only briefly.
             let text = draw_top(&queries, self.rows, self.cumulative).await;
             let screen = Screen::of_stdout();

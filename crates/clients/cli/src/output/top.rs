@@ -6,6 +6,7 @@ use flamelake_analysis::money::YearlyCost;
 use flamelake_analysis::reading::Measure;
 use flamelake_analysis::reading_text::{explain_value, in_stored_unit};
 use flamelake_analysis::report::{FunctionRow, GroupRow, Report};
+use flamelake_model::stack_filter::StackFilter;
 use serde_json::{Value, json};
 
 use super::canvas::{colour, value_columns, value_text};
@@ -102,7 +103,8 @@ pub(crate) fn top(report: &Report, rows: usize, cumulative: bool, screen: &Scree
         shown.iter().map(|row| if cumulative { &row.total.cost } else { &row.own.cost }),
         screen,
     );
-    let _ = writeln!(out, "{:>width$} {:>6} {:>width$} {:>6}{}  FUNCTION", "SELF", "", "TOTAL", "", costs.cell(YEAR));
+    let unit = StackFilter::parse(&report.stacks).unwrap_or_default().granularity.word().to_uppercase();
+    let _ = writeln!(out, "{:>width$} {:>6} {:>width$} {:>6}{}  {unit}", "SELF", "", "TOTAL", "", costs.cell(YEAR));
     for FunctionRow { function, own, total, .. } in shown {
         let [own_text, total_text] = [own, total].map(|amount| value_text(&amount.text, screen));
         let [own_share, total_share] = [own, total].map(|amount| amount.share * 100.0);

@@ -1,5 +1,6 @@
-//! `callers_and_callees`: the callers of one function, and the functions that it calls.
+//! `callers_and_callees`: the lines and callers of one function, and the functions that it calls.
 
+use flamelake_analysis::report::{LineRow, Report};
 use flamelake_client::readings::{Part, ReadingsRequest};
 use schemars::JsonSchema;
 use serde::Deserialize;
@@ -10,11 +11,11 @@ use super::{ToolCall, function_name, limit};
 use crate::api::ApiError;
 use crate::context::Context;
 use crate::link::Link;
-use crate::page::{Answer, Page};
+use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::quote::{escape, quote};
 use crate::readings::{cost, explain_part, reading, write_facts};
-use crate::selection::SelectionArgs;
+use crate::selection::FilteredArgs;
 
 const DEPTH: usize = 4;
 const DEPTH_MAX: usize = 100;
@@ -27,7 +28,7 @@ pub(super) struct CallersAndCallees {
     /// The function: its name, or a part of it.
     function: String,
     #[serde(flatten)]
-    which: SelectionArgs,
+    which: FilteredArgs,
     /// Levels of callers and of callees (default 4).
     depth: usize,
     /// Longest answer in bytes (default 8000).
@@ -38,7 +39,7 @@ impl ToolCall for CallersAndCallees {
     const NAME: &'static str = "callers_and_callees";
     const TITLE: &'static str = "Callers and callees";
     const ABOUT: &'static str = "\
-        One function in detail: who calls it and how much cost comes from each caller, and what it spends that \
+        One function in detail: the cost of its lines, who calls it and how much cost comes from each caller, and what it spends that \
         cost on. Use it after find_hotspots or compare has named a function.";
     const REQUIRED: &'static [&'static str] = &["function"];
 
@@ -53,7 +54,10 @@ impl ToolCall for CallersAndCallees {
             depth: Some(depth + 1),
             ..profiles.request()
         };
-        let (report, locations) = futures::join!(queries.report(&request), queries.locations(&profiles));
+        // The lines are a request of their own, because an earlier release refuses it.
+        let of_lines = ReadingsRequest { include: vec![Part::Lines], ..request.clone() };
+        let (report, lines, locations) =
+            futures::join!(queries.report(&request), queries.report(&of_lines), queries.locations(&profiles));
         let report = report?;
         let (own, total) = report.functions.first().map(|row| (row.own.clone(), row.total.clone())).unwrap_or_default();
         let link = Link::of("explore", &profiles).with("pane", "sandwich").with("func", name);
@@ -75,6 +79,9 @@ impl ToolCall for CallersAndCallees {
         page.fact("total", cost(measure, total.sum, total.value));
         page.fact("own_reading", reading(own.value));
         page.fact("total_reading", reading(total.value));
+        if let Ok(lines) = lines {
+            write_lines(&mut page, &lines);
+        }
         let [up, down] =
             [&report.callers, &report.callees].map(|tree| Listing::of(tree, 1, depth, PERCENT_MIN, measure));
         let is_entry = up.rows.is_empty() && !up.has_smaller;
@@ -92,4 +99,24 @@ impl ToolCall for CallersAndCallees {
         }
         Ok(page.finish(queries.missing()))
     }
+}
+
+fn write_lines(page: &mut Page, report: &Report) {
+    if report.lines.iter().all(|row| row.place.line == 0) {
+        return;
+    }
+    let row = |LineRow { place, own, total, inlined, .. }: &LineRow| {
+        let calls: Vec<String> = inlined
+            .iter()
+            .map(|(name, amount)| format!("; inlined {} {}", quote(name), escape(&amount.text)))
+            .collect();
+        let text =
+            format!("{}; {}; {}{}", escape(&own.text), escape(&total.text), quote(&place.to_string()), calls.concat());
+        let json = json!({ "at": escape(&place.to_string()), "own_reading": reading(own.value), "total_reading": reading(total.value) });
+        Row { weight: total.value, text, json }
+    };
+    report.notes.iter().filter(|note| note.kind == "several_versions").for_each(|note| page.note(&note.text));
+    page.line("Lines, with own and total cost:");
+    let left_out = page.rows("lines", report.lines.iter().map(row).collect(), 0.3);
+    page.left_out("lines", left_out, "cheaper lines are left out: raise max_bytes.");
 }

@@ -15,7 +15,7 @@ use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
-use crate::selection::{SelectionArgs, is_labels, replace_matchers, service_of};
+use crate::selection::{FilteredArgs, SelectionArgs, is_labels, replace_matchers, service_of};
 use crate::source_locations::SourceLocations;
 use crate::times::show_range;
 
@@ -28,7 +28,7 @@ const UNJUDGED_MIN: f64 = 0.005;
 #[serde(default)]
 pub(super) struct Compare {
     #[serde(flatten)]
-    which: SelectionArgs,
+    which: FilteredArgs,
     /// What to compare with. Labels: version="1.4.1". An earlier time: 1d (the same time of day yesterday), or 2026-11-21T15:00:00Z (from then on,
     /// equally long). Default: the time just before from.
     against: String,

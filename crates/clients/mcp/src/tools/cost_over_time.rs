@@ -16,7 +16,7 @@ use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
 use crate::readings::{cost, reading, write_facts};
-use crate::selection::SelectionArgs;
+use crate::selection::FilteredArgs;
 use crate::times::show;
 
 const POINTS: usize = 12;
@@ -31,7 +31,7 @@ const GROUPS_SEARCHED_MAX: usize = 50;
 #[serde(default)]
 pub(super) struct CostOverTime {
     #[serde(flatten)]
-    which: SelectionArgs,
+    which: FilteredArgs,
     /// Only the cost of this function with all that it calls: its name or a part of it.
     function: String,
     /// One column for each value of this label, for example version.

@@ -14,7 +14,7 @@ use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::quote::{escape, quote};
 use crate::readings::{cost, explain, reading, write_facts};
-use crate::selection::SelectionArgs;
+use crate::selection::FilteredArgs;
 
 const FUNCTIONS: usize = 15;
 const FUNCTIONS_MAX: usize = 200;
@@ -23,7 +23,7 @@ const FUNCTIONS_MAX: usize = 200;
 #[serde(default)]
 pub(super) struct FindHotspots {
     #[serde(flatten)]
-    which: SelectionArgs,
+    which: FilteredArgs,
     /// own (default): cost in the function itself. total: with everything that it calls.
     sort_by: By,
     /// How many functions (default 15).
@@ -37,7 +37,7 @@ impl ToolCall for FindHotspots {
     const TITLE: &'static str = "Find hotspots";
     const ABOUT: &'static str = "\
         The functions of a service that cost most (CPU time, memory or another profile type), with own and total \
-        cost, share, source file and line. Use it to answer why a service is slow or large.";
+        cost, share, source file and line. Use it to answer why a service is slow or large; stacks=\"own\" names the code to change.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
         let profiles = self.which.resolve_profiles(context).await?;
@@ -51,7 +51,7 @@ impl ToolCall for FindHotspots {
         let (report, locations) = futures::join!(queries.report(&request), queries.locations(&profiles));
         let report = report?;
         let sort = if self.sort_by == By::Own { "self" } else { "total" };
-        let link = Link::of("explore", &profiles).with("pane", "table").with("sort", sort);
+        let link = Link::of("explore", &profiles).with("pane", "table").with("sort", sort).with("rows", "all");
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
         let whole = &report.total;
         page.line(&format!("{}: in all {}.", profiles.title_of(&report), explain(whole, &report.unit)));

@@ -15,7 +15,7 @@ use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
 use crate::quote::{escape, quote};
 use crate::readings::{cost, explain, explain_part, reading, write_facts};
-use crate::selection::SelectionArgs;
+use crate::selection::FilteredArgs;
 
 const DEPTH: usize = 30;
 const DEPTH_MAX: usize = 1_000;
@@ -25,7 +25,7 @@ const MIN_PERCENT: f64 = 2.0;
 #[serde(default)]
 pub(super) struct ExploreFlameGraph {
     #[serde(flatten)]
-    which: SelectionArgs,
+    which: FilteredArgs,
     /// Show only what this function calls. Its name or a part of it; leave out for the whole graph.
     function: String,
     /// Levels below the root (default 30).

@@ -10,6 +10,7 @@ use flamelake_model::query::{
     ExemplarKind, FunctionSeriesQuery, GoPgo, PartialQuery, SampleFilter, Selection, TimeSeriesQuery,
 };
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::stack_filter::{Granularity, StackFilter};
 use flamelake_model::{ProfileId, ProfileType, StatusError, TenantId, TimeRange, TimestampMs};
 
 use super::bytes16;
@@ -75,12 +76,43 @@ impl From<&PartialQuery> for v1::PartialQuery {
             }
             PartialQuery::TimeSpan(_) => (None, Question::TimeSpan(kind::TimeSpan {})),
         };
-        Self {
+        let plain = Self {
             selection: Some(query.selection().into()),
             filter: filter.map(v1::SampleFilter::from),
             question: Some(question),
+        };
+        match query.stacks() {
+            Some(stacks) => encode_filtered(plain, stacks),
+            None => plain,
         }
     }
+}
+
+fn encode_filtered(query: v1::PartialQuery, stacks: &StackFilter) -> v1::PartialQuery {
+    let correction =
+        |(service, rules): (&String, &StackFilter)| v1::Label { name: service.clone(), value: rules.to_string() };
+    let selection = query.selection.clone();
+    let filtered = kind::Filtered {
+        query: Some(Box::new(query)),
+        stacks: stacks.to_string(),
+        positions: stacks.granularity == Granularity::Position,
+        corrections: stacks.corrections.iter().map(correction).collect(),
+        labels: stacks.labels.clone(),
+    };
+    v1::PartialQuery { selection, filter: None, question: Some(Question::Filtered(Box::new(filtered))) }
+}
+
+fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError> {
+    let mut stacks = StackFilter { labels: filtered.labels, ..StackFilter::parse(&filtered.stacks)? };
+    if filtered.positions {
+        stacks.granularity = Granularity::Position;
+    }
+    for v1::Label { name, value } in filtered.corrections {
+        stacks.corrections.insert(name, StackFilter::parse_correction(&value)?);
+    }
+    let mut query = PartialQuery::try_from(*filtered.query.ok_or_else(|| missing("query"))?)?;
+    query.filter_mut().ok_or_else(|| missing("stacks to filter"))?.stacks = Some(Arc::new(stacks));
+    Ok(query)
 }
 
 impl TryFrom<v1::PartialQuery> for PartialQuery {
@@ -129,6 +161,7 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels })
             }
             Question::TimeSpan(_) => Self::TimeSpan(selection),
+            Question::Filtered(filtered) => decode_filtered(*filtered)?,
         })
     }
 }
@@ -216,6 +249,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
             span_ids: filter.span_ids,
             trace_ids: filter.trace_ids.iter().map(|id| bytes16(id)).collect::<Result<_, _>>()?,
             call_site: filter.call_site,
+            stacks: None,
             processes: filter.processes.map(|processes| Arc::new(processes.into())),
             within: within.transpose().map_err(|error| StatusError::from_coded(&error))?,
             leaf_skips: filter.leaf_skips.iter().map(|text| FunctionRegex::new(text)).collect::<Result<_, _>>()?,

@@ -154,6 +154,10 @@ pub trait QueryTargets: Send + Sync {
     fn all_know_coverage(&self) -> bool {
         true
     }
+    /// The same for queries with a filter of stacks.
+    fn all_filter_stacks(&self) -> bool {
+        true
+    }
     /// Returns true if other ingesters would recover this ingester's rows after its loss. A query then waits for the recovery.
     fn is_recoverable(&self, _name: &str) -> bool {
         false

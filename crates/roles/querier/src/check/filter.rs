@@ -1,8 +1,11 @@
 //! Parses the sample filters of a request: ids and call sites. An invalid filter is a client error even if no data would match.
 
+use std::sync::Arc;
+
 use flamelake_model::query::{GoPgo, PartialQuery, SampleFilter};
 use flamelake_model::sample_ids::IdLabel;
 use flamelake_model::selector::MatchOp;
+use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{ProfileId, StatusError};
 use hex::FromHex;
 
@@ -23,6 +26,10 @@ pub(crate) struct SampleFilterInput {
     /// Function names, starting at the root of the stack.
     pub(crate) call_site: Vec<String>,
     pub(crate) go_pgo: Option<GoPgo>,
+    /// The text of a filter of stacks.
+    pub(crate) stacks: String,
+    /// The labels that samples keep in a pprof file.
+    pub(crate) labels: Vec<String>,
 }
 
 impl SampleFilterInput {
@@ -39,7 +46,9 @@ impl SampleFilterInput {
         if self.call_site.len() > CALL_SITE_MAX {
             return Err(StatusError::invalid_argument(format!("the call site has more than {CALL_SITE_MAX} frames")));
         }
+        let stacks = StackFilter { labels: self.labels.clone(), ..StackFilter::parse(&self.stacks)? };
         Ok(SampleFilter {
+            stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)),
             profile_ids: read_all(&self.profile_ids, "profile id", "a UUID", ProfileId::parse)?,
             span_ids: read_all(&self.span_ids, "span id", "16 hex characters", |text| {
                 FromHex::from_hex(text).ok().map(u64::from_le_bytes)

@@ -187,9 +187,10 @@ impl<'a> SideReader<'a> {
             .await?;
             self.hold(bytes + side.sums.count_functions() * FUNCTION_BYTES).await;
         }
-        // The coverage query reads whole profiles, of which a selector on spans or traces keeps only a part.
+        // The coverage query reads whole profiles, of which a filter of stacks or a selector on spans keeps only a part.
         let names_ids = self.selector.matchers().iter().any(|matcher| IdMatcher::new(matcher).is_some());
-        if let Some(reading) = side.reading.as_mut().filter(|_| names_ids && self.values > 0.0) {
+        let is_part = names_ids || self.weight_groups.iter().any(|group| group.query.filter.drops_stacks());
+        if let Some(reading) = side.reading.as_mut().filter(|_| is_part && self.values > 0.0) {
             scale(reading, values / self.values);
         }
         Ok(side)

@@ -14,7 +14,7 @@ use serde::Deserialize;
 
 use super::time;
 use super::{Params, Routes, answer, json};
-use crate::check::FunctionSeriesInput;
+use crate::check::{FunctionSeriesInput, SampleFilterInput};
 use crate::release_judge::add_verdict;
 
 /// The maximum size of the request body.
@@ -46,6 +46,9 @@ struct Request {
     /// Whether the answer also lists all functions, without a test.
     #[serde(default)]
     all_functions: bool,
+    /// The filter of stacks of both sides.
+    #[serde(default)]
+    stacks: String,
 }
 
 /// One set of profiles.
@@ -103,8 +106,8 @@ pub(super) async fn compare(
     let request = parse(&body)?;
     let options = request.options()?;
     let now = querier.now().0;
-    let baseline = request.baseline.inputs(&request.profile_type, "baseline", now)?;
-    let candidate = request.candidate.inputs(&request.profile_type, "candidate", now)?;
+    let baseline = request.baseline.inputs(&request.profile_type, &request.stacks, "baseline", now)?;
+    let candidate = request.candidate.inputs(&request.profile_type, &request.stacks, "candidate", now)?;
     let work = querier.compare(&caller, [&baseline, &candidate], options);
     let (mut found, question) = Box::pin(querier.run(&caller, "compare", work)).await?;
     if let (Some(judge), Some(question), [tenant]) = (&routes.judge, question, &caller.tenants[..]) {
@@ -164,6 +167,7 @@ impl Side {
     fn inputs(
         &self,
         profile_type: &str,
+        stacks: &str,
         name: &str,
         now: TimestampMs,
     ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
@@ -189,6 +193,7 @@ impl Side {
         }
         let input = |(start, end): (TimestampMs, TimestampMs)| FunctionSeriesInput {
             profile_type: self.profile_type.as_deref().unwrap_or(profile_type).to_owned(),
+            filter: SampleFilterInput { stacks: stacks.to_owned(), ..SampleFilterInput::default() },
             label_selector: if self.query.is_empty() { "{}".to_owned() } else { self.query.clone() },
             start: start.0,
             end: end.0,
@@ -224,10 +229,10 @@ mod tests {
         };
         assert_eq!(request.options().unwrap(), expected);
         let now = TimestampMs(1_795_363_200_000);
-        let sides = request.baseline.inputs(&request.profile_type, "baseline", now).unwrap();
+        let sides = request.baseline.inputs(&request.profile_type, &request.stacks, "baseline", now).unwrap();
         let side = &sides[0];
         assert_eq!((side.start, side.end, side.label_selector.as_str()), (1_795_359_600_000, now.0, "{}"));
-        let sides = request.candidate.inputs(&request.profile_type, "candidate", now).unwrap();
+        let sides = request.candidate.inputs(&request.profile_type, &request.stacks, "candidate", now).unwrap();
         let side = &sides[0];
         assert_eq!((side.start, side.profile_type.as_str()), (now.0 - 3_600_000, "a:b:c:d:e"));
     }
@@ -240,7 +245,7 @@ mod tests {
             let (from, until) = (Moment::Number(1), Some(Moment::Number(2)));
             let side =
                 Side { query: String::new(), profile_type: None, from, until, more: more.iter().map(range).collect() };
-            let inputs = side.inputs("t", "baseline", TimestampMs(1)).map_err(|error| error.message)?;
+            let inputs = side.inputs("t", "", "baseline", TimestampMs(1)).map_err(|error| error.message)?;
             Ok::<_, String>(inputs.iter().map(|input| (input.start, input.end)).collect::<Vec<_>>())
         };
         assert_eq!(ranges(&[(3, 4), (5, 9)]).unwrap(), [(1000, 2000), (3000, 4000), (5000, 9000)]);
@@ -261,7 +266,7 @@ mod tests {
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
         let from = Moment::Text("soon".to_owned());
         let side = Side { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
-        let error = side.inputs("t", "baseline", TimestampMs(1)).unwrap_err();
+        let error = side.inputs("t", "", "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,
             "baseline.from \"soon\" is not a time: write now-1h, 2026-11-22T15:00:00Z or Unix seconds"

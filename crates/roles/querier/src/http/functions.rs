@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::selector::TypedSelector;
 use super::timeline::step_seconds;
 use super::{GROUP_BY_MAX, Params, Routes, json};
-use crate::check::{FunctionSeriesInput, FunctionsInput, SampleFilterInput};
+use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{Grid, TopFunctions};
 
 /// The approximate number of points if the request gives no step.
@@ -69,7 +69,7 @@ pub(super) async fn series(
         end: until.0,
         group_by: params.all("groupBy").take(GROUP_BY_MAX).map(str::to_owned).collect(),
         step: step(params.get("step"), from, until)?,
-        filter: SampleFilterInput::default(),
+        filter: params.stack_filter(),
         functions: functions(&params)?,
     };
     let (by, limit) = (by(params.get("by"))?, limit(params.get("limit"), LIMIT, LIMIT_MAX)?);

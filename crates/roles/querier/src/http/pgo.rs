@@ -35,6 +35,12 @@ pub(super) async fn go(
 ) -> Result<Response, HttpError> {
     let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
     let (start, end) = params.range(["from", "until"], LENGTH_MS, querier.now().0)?;
+    if !params.stack_filter().stacks.is_empty() {
+        return Err(StatusError::invalid_argument(
+            "the compiler needs the real stacks: leave out the filter of stacks",
+        )
+        .into());
+    }
     let given = |name: &str, default: &str| match params.get(name) {
         "" => default.to_owned(),
         given => given.to_owned(),

@@ -12,7 +12,7 @@ use http::HeaderMap;
 use super::functions::{by, functions, limit, step};
 use super::selector::split;
 use super::{GROUP_BY_MAX, Params, Routes, json};
-use crate::check::{FunctionSeriesInput, SampleFilterInput};
+use crate::check::FunctionSeriesInput;
 use crate::readings::{Part, ReadingsInput};
 
 /// The default number of rows in each table, followed by the maximum.
@@ -22,7 +22,7 @@ const LIMIT_MAX: usize = 100_000;
 const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// The values of the parameter `include`.
-const PARTS: [(&str, Part); 8] = [
+const PARTS: [(&str, Part); 10] = [
     ("series", Part::Series),
     ("sums", Part::Sums),
     ("functions", Part::Functions),
@@ -31,6 +31,8 @@ const PARTS: [(&str, Part); 8] = [
     ("callers", Part::Callers),
     ("callees", Part::Callees),
     ("tree", Part::Tree),
+    ("lines", Part::Lines),
+    ("places", Part::Places),
 ];
 
 pub(super) async fn readings(
@@ -61,7 +63,7 @@ pub(super) async fn types(
 }
 
 /// Reads the parameters of the query string, followed by those of a form in the body.
-async fn with_form(query: Option<String>, body: Body) -> Result<Params, StatusError> {
+pub(super) async fn with_form(query: Option<String>, body: Body) -> Result<Params, StatusError> {
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| {
         StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
     })?;
@@ -76,14 +78,6 @@ async fn with_form(query: Option<String>, body: Body) -> Result<Params, StatusEr
 fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError> {
     let (profile_type, label_selector) = split("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, now)?;
-    let all = |name: &str| -> Vec<String> { params.all(name).map(str::to_owned).collect() };
-    let filter = SampleFilterInput {
-        profile_ids: all("profileId"),
-        span_ids: all("spanId"),
-        trace_ids: all("traceId"),
-        call_site: all("callSite"),
-        go_pgo: None,
-    };
     let query = FunctionSeriesInput {
         profile_type: profile_type.unwrap_or_default(),
         label_selector,
@@ -91,7 +85,7 @@ fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError
         end: until.0,
         group_by: params.all("groupBy").filter(|name| !name.is_empty()).take(GROUP_BY_MAX).map(str::to_owned).collect(),
         step: step(params.get("step"), from, until)?,
-        filter,
+        filter: params.sample_filter(),
         functions: functions(params)?,
     };
     Ok(ReadingsInput {

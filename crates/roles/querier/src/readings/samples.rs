@@ -1,6 +1,7 @@
 //! Reads the samples of a report, once for each weight group of profiles that weigh alike.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use flamelake_analysis::function_table::FunctionTable;
 use flamelake_analysis::reading::Steps;
@@ -11,6 +12,7 @@ use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSe
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher};
+use flamelake_model::stack_filter::Granularity;
 use flamelake_model::top_k::GlobalTopK;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileId, StatusError, label_name};
@@ -63,7 +65,7 @@ impl<'a> SampleReader<'a> {
 
     /// Reads how much of each group passes the filters on samples.
     pub(super) async fn filtered(&mut self, group_by: &[String], unit: &str) -> Result<Samples, StatusError> {
-        if !self.is_of_spans && self.filter.call_site.is_empty() {
+        if !self.is_of_spans && !self.filter.drops_stacks() {
             return Ok(Samples::All);
         }
         let kept = self.step_costs(self.filter.clone(), BTreeSet::new(), group_by).await?;
@@ -71,10 +73,10 @@ impl<'a> SampleReader<'a> {
         if self.is_of_spans {
             return Ok(Samples::Spans { kept, unit: unit.to_owned() });
         }
-        let everywhere = SampleFilter { call_site: Vec::new(), ..self.filter.clone() };
+        let everywhere = SampleFilter { call_site: Vec::new(), stacks: None, ..self.filter.clone() };
         let all = self.step_costs(everywhere, BTreeSet::new(), group_by).await?;
         self.charge.set(kept.memory_bytes() + all.memory_bytes()).await;
-        Ok(Samples::CallSite { kept, all })
+        Ok(Samples::Stacks { kept, all })
     }
 
     /// Reads the costs of some functions in each step.
@@ -108,8 +110,26 @@ impl<'a> SampleReader<'a> {
 
     /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.
     pub(super) async fn table(&mut self, functions: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
+        self.table_with(self.filter.clone(), functions).await
+    }
+
+    /// Like [`Self::table`], with a row for each position instead of each function.
+    pub(super) async fn positions(
+        &mut self,
+        positions: &FunctionMatch,
+    ) -> Result<(FunctionTable, Charge), StatusError> {
+        let mut filter = self.filter.clone();
+        Arc::make_mut(filter.stacks.get_or_insert_default()).granularity = Granularity::Position;
+        self.table_with(filter, positions).await
+    }
+
+    async fn table_with(
+        &mut self,
+        filter: SampleFilter,
+        functions: &FunctionMatch,
+    ) -> Result<(FunctionTable, Charge), StatusError> {
         let (mut table, mut charge) = (FunctionTable::default(), Charge::empty());
-        for (selection, filter, factor) in self.each_weight_group(&self.filter) {
+        for (selection, filter, factor) in self.each_weight_group(&filter) {
             let query = function_query(selection, filter, functions.clone(), &[]).over_whole_range();
             let part = self.execute(PartialQuery::FunctionSeries(query)).await?;
             table = off_reactor(move || {

@@ -1,4 +1,4 @@
-//! Adds the parts of a report that need samples: functions, packages, callers, callees and the flame graph.
+//! Adds the parts of a report that need samples: functions, packages, lines, callers, callees and the flame graph.
 
 use std::collections::BTreeSet;
 
@@ -8,6 +8,7 @@ use flamelake_analysis::report::Report;
 use flamelake_analysis::weighted_tree::{draw_scaled, draw_view};
 use flamelake_model::StatusError;
 use flamelake_model::function_series::FunctionMatch;
+use flamelake_model::stack_filter::Position;
 
 use super::samples::SampleReader;
 use super::{CheckedReadings, Part, rows_left_out};
@@ -127,6 +128,25 @@ pub(super) async fn add_calls(
         let max_nodes = checked.max_nodes;
         let charged = ChargedTree::new(tree, max_nodes, 1).await?;
         report.tree = Some(off_reactor(move || draw_scaled(&charged.tree, scale, max_nodes)).await?);
+    }
+    Ok(())
+}
+
+/// Adds the lines of one function, and the costliest line of every function.
+pub(super) async fn add_lines(
+    report: &mut Report,
+    reader: &mut SampleReader<'_>,
+    checked: &CheckedReadings<'_>,
+) -> Result<(), StatusError> {
+    if let Some(function) = checked.focus.as_deref().filter(|_| checked.input.has(Part::Lines)) {
+        let (table, _charge) = reader.positions(&FunctionMatch::Regex(Position::all_in(function)?)).await?;
+        let (lines, note) = table.lines(function, &report.total);
+        report.lines = lines;
+        report.notes.extend(note);
+    }
+    if checked.input.has(Part::Places) {
+        let ((table, _charge), limit) = (reader.positions(&FunctionMatch::All).await?, checked.input.limit);
+        report.places = off_reactor(move || table.places(limit)).await?;
     }
     Ok(())
 }

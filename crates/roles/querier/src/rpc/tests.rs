@@ -16,6 +16,7 @@ fn gaps_are_told_in_plain_text_and_bounded() {
 #[test]
 fn every_selector_of_stack_traces_is_read() {
     let selector = types::StackTraceSelector {
+        unknown_field: None,
         call_site: ["main", "work"].map(|name| types::Location { name: name.to_owned() }).to_vec(),
         go_pgo: Some(types::GoPgo { keep_locations: 5, aggregate_callees: true }),
     };
@@ -30,7 +31,8 @@ fn every_selector_of_stack_traces_is_read() {
         trace_id_selector: vec!["t".to_owned()],
         span_selector: vec!["s".to_owned()],
         ..v1::SelectMergeStacktracesRequest::default()
-    });
+    })
+    .unwrap();
     assert_eq!((input.start, input.end, input.max_nodes), (1, 2, 3));
     assert_eq!(input.filter.call_site, ["main", "work"]);
     assert_eq!(input.filter.go_pgo, Some(GoPgo { keep_locations: 5, aggregate_callees: true }));

@@ -26,7 +26,8 @@ impl Querier {
     ) -> Result<Answer<pprof::Profile>, StatusError> {
         let checked = self.check(caller, |checker| checker.pprof(input))?;
         let Some(checked) = checked else { return Ok(Answer::default()) };
-        let max_nodes = checked.go_pgo.is_none().then_some(checked.max_nodes.0).flatten();
+        let max_nodes =
+            (checked.go_pgo.is_none() && input.filter.labels.is_empty()).then_some(checked.max_nodes.0).flatten();
         let end = TimestampMs(input.end);
         in_budget(|| async {
             let profile_type = checked.profile_type.clone();
@@ -69,7 +70,8 @@ impl Querier {
         reader: ProfileConsumer,
     ) -> Result<Answer<(PprofBuilder, Charge)>, StatusError> {
         let side = Some((checked.selection.clone(), checked.filter.clone()));
-        let top_k = self.top_k(caller, [side], checked.go_pgo.is_none().then_some(max_nodes), identity).await?;
+        let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
+        let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.map(|top_k| top_k.value).filter(|top_k| top_k.node_count() >= max_nodes);
         if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_list()?, top_k))) {
             let expected = ExpectedCut { total: top_k.total(), least: top_k.cut(), nodes: top_k.node_count() };

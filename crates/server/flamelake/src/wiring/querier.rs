@@ -25,7 +25,8 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
         return Ok(Contribution::default());
     }
     let store = store.open(deps).await?;
-    let querier = querier(deps, store, local);
+    let settings = Settings::new(store.bucket.clone(), Arc::clone(deps.clock));
+    let querier = querier(deps, store, local).with_own_code(Arc::new(settings.clone()));
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &querier)?;
     Ok(Contribution::from_iter([
@@ -34,7 +35,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
         Contribution::default().task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
         public(App::new().plain(flamelake_web::routes())),
-        public(App::new().rpc(Settings::new(store.bucket.clone(), Arc::clone(deps.clock)).rpc())),
+        public(App::new().rpc(settings.rpc())),
         public(App::new().rpc(adhoc.rpc()).plain(adhoc.http(deps.settings.tenancy()))),
         public(App::new().rpc(vcs(deps)?.rpc())),
     ]))

@@ -61,7 +61,8 @@ impl World {
 
     async fn get(&self, id: &str, kind: Option<&str>) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
         let profile_type = kind.map(str::to_owned);
-        let request = v1::AdHocProfilesGetRequest { id: id.to_owned(), profile_type, max_nodes: None };
+        let request =
+            v1::AdHocProfilesGetRequest { stacks: String::new(), id: id.to_owned(), profile_type, max_nodes: None };
         self.profiles.get(&self.tenant, request).await
     }
 }
@@ -103,6 +104,7 @@ async fn two_files_are_compared() {
     let left = world.upload("left", &cpu("main;a 3")).await.unwrap().id;
     let right = world.upload("right", &cpu("main;b 4")).await.unwrap().id;
     let request = |right_id: &str, kind: Option<&str>| v1::AdHocProfilesDiffRequest {
+        stacks: String::new(),
         left_id: left.clone(),
         right_id: right_id.to_owned(),
         profile_type: kind.map(str::to_owned),

@@ -1,10 +1,15 @@
 //! Converts pprof messages to one tree per profile type.
 
+use std::time::Duration;
+
+use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::tree::Tree;
 use flamelake_model::{ProfileId, ProfileType, StatusError};
-use flamelake_pprof::frame::{Frame, Location, ValueType};
-use flamelake_pprof::{Decoder, ProfileLimits, unnamed_frame};
+use flamelake_pprof::frame::{Frame, ValueType};
+use flamelake_pprof::{Decoder, ProfileLimits};
 use flamelake_rpc::RequestMemory;
+use flamelake_runtime::clock::SharedClock;
+use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolSource as _, SymbolTable};
 
 use super::{AdHocPprof, FILE_BYTES_MAX};
 
@@ -14,6 +19,8 @@ const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
 /// The memory charged per tree node. A small file can expand to a large tree, so the request is charged as the tree grows.
 const NODE_BYTES: usize = 64;
 const NODES_CHARGED: usize = 1 << 12;
+/// A blocking thread cannot be cancelled, so the rules of a filter have their own limit.
+const FILTER_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The tree of one profile type.
 #[derive(Clone, Debug)]
@@ -25,24 +32,29 @@ pub(super) struct TypeTree {
 }
 
 /// Builds one tree per profile type, in the order of the file. Profiles with the same name and type are merged.
-pub(super) fn build(profiles: Vec<AdHocPprof>) -> Result<Vec<TypeTree>, StatusError> {
+pub(super) fn build(
+    profiles: Vec<AdHocPprof>,
+    filter: &StackFilter,
+    clock: &SharedClock,
+) -> Result<Vec<TypeTree>, StatusError> {
     let mut out: Vec<TypeTree> = Vec::new();
-    let mut decoder = Decoder::new();
+    let (mut decoder, deadline) = (Decoder::new(), clock.monotonic() + FILTER_TIME_MAX);
     let limits = ProfileLimits {
         max_profile_size_bytes: FILE_BYTES_MAX,
         max_samples: 0,
         max_sample_labels: 0,
         max_depth: 0,
         max_symbol_length: 0,
-        reject_older_than: std::time::Duration::ZERO,
-        reject_newer_than: std::time::Duration::ZERO,
+        reject_older_than: Duration::ZERO,
+        reject_newer_than: Duration::ZERO,
         now_ns: 1,
     };
     for AdHocPprof { name, pprof } in profiles {
         let labels = [("__name__".to_owned(), name.clone()), ("service_name".to_owned(), "adhoc".to_owned())];
         let frames = decoder.frames(&pprof, &labels, &limits, ProfileId([0; 16]));
         for frame in frames.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
-            add(&mut out, &name, &frame)?;
+            let names = Names::of(&frame, filter, &|| clock.monotonic() > deadline)?;
+            add(&mut out, &name, &frame, &names)?;
         }
     }
     for at in 0..out.len() {
@@ -56,11 +68,11 @@ pub(super) fn build(profiles: Vec<AdHocPprof>) -> Result<Vec<TypeTree>, StatusEr
     Ok(out)
 }
 
-fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame) -> Result<(), StatusError> {
+fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Result<(), StatusError> {
     let memory = RequestMemory::current();
     let pair = |of: ValueType| (frame.strings.get(of.kind).to_owned(), frame.strings.get(of.unit).to_owned());
     let columns = frame.sample_types.len();
-    let (names, mut path) = (Names::of(frame), Vec::new());
+    let mut path = Vec::new();
     for (column, value_type) in frame.sample_types.iter().enumerate() {
         let ((sample_type, sample_unit), (period_type, period_unit)) = (pair(*value_type), pair(frame.period_type));
         let profile_type = ProfileType { name: name.to_owned(), sample_type, sample_unit, period_type, period_unit };
@@ -72,8 +84,8 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame) -> Result<(), StatusE
         let mut charged = tree.len();
         for (sample, stack) in frame.sample_stacks.iter().enumerate() {
             let value = frame.sample_values[sample * columns + column];
-            if value > 0 {
-                names.path(frame, *stack, &mut path);
+            names.path(*stack, &mut path);
+            if value > 0 && !path.is_empty() {
                 // Charge in advance, assuming that every frame of the stack adds a node.
                 if let Some(more) = (tree.len() + path.len()).checked_sub(charged).filter(|more| *more > 0) {
                     let more = more.max(NODES_CHARGED);
@@ -87,37 +99,55 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame) -> Result<(), StatusE
     Ok(())
 }
 
-/// The display names of locations that have no function, indexed by location.
-struct Names(Vec<String>);
+/// The names in the stacks of a profile frame, which are those that it would have as a stored profile.
+struct Names {
+    symbols: FilteredSymbols,
+    stack_ids: Vec<u32>,
+}
 
 impl Names {
-    fn of(frame: &Frame) -> Self {
-        let name = |location: &Location| match frame.location_lines(location) {
-            [] => {
-                unnamed_frame(frame.strings.get(frame.mappings[location.mapping as usize].filename), location.address)
+    fn of(frame: &Frame, filter: &StackFilter, is_late: &dyn Fn() -> bool) -> Result<Self, StatusError> {
+        let (memory, mut table, mut stack_ids) = (RequestMemory::current(), SymbolTable::new(), Vec::new());
+        let bytes = count_nodes(frame) * (NODE_BYTES + LocationMatcher::STACK_BYTES);
+        memory.take(bytes)?;
+        table.intern(frame, &mut stack_ids);
+        let snapshot = table.snapshot();
+        let mut matcher = LocationMatcher::new(&snapshot, filter, "");
+        while matcher.advance() {
+            if !filter.rules.is_empty() && is_late() {
+                let why = format!(
+                    "the filter of stacks takes more than {FILTER_TIME_MAX:?}: use simpler regular expressions"
+                );
+                return Err(StatusError::invalid_argument(why));
             }
-            _ => String::new(),
-        };
-        Self(frame.locations.iter().map(name).collect())
+        }
+        let symbols = FilteredSymbols::new(&matcher);
+        memory.release(bytes);
+        Ok(Self { symbols, stack_ids })
     }
 
-    /// Writes a stack's names to `path`, root first. Unnamed callers above the first function are dropped, as for stored profiles.
-    fn path<'a>(&'a self, frame: &'a Frame, stack: u32, path: &mut Vec<&'a str>) {
+    /// Writes a stack's names to `path`, root first.
+    fn path<'a>(&'a self, stack: u32, path: &mut Vec<&'a str>) {
         path.clear();
-        let mut has_function = false;
-        for location in frame.stack(stack).iter().rev() {
-            let lines = frame.location_lines(&frame.locations[*location as usize]);
-            if lines.is_empty() {
-                path.push(&self.0[*location as usize]);
-                continue;
-            }
-            if !std::mem::replace(&mut has_function, true) {
-                path.clear();
-            }
-            let functions = lines.iter().rev().map(|line| frame.functions[line.function as usize]);
-            path.extend(functions.map(|function| frame.strings.get(function.name)));
+        let mut node = self.symbols.function_node(self.stack_ids[stack as usize]);
+        while node != 0 {
+            path.push(self.symbols.name(self.symbols.function_node_name(node)));
+            node = self.symbols.function_node_parent(node);
         }
+        path.reverse();
     }
+}
+
+/// Counts the frames in the tree of all stacks without building it. In sorted order, a stack shares most with the one before it.
+fn count_nodes(frame: &Frame) -> usize {
+    let mut stacks: Vec<&[u32]> =
+        (0..frame.stack_ends.len() as u32).map(|stack| frame.stack(stack)).chain([&[][..]]).collect();
+    stacks.sort_unstable_by(|one, other| one.iter().rev().cmp(other.iter().rev()));
+    let new_locations = stacks.windows(2).flat_map(|pair| {
+        let shared = pair[0].iter().rev().zip(pair[1].iter().rev()).take_while(|(one, other)| one == other).count();
+        pair[1].iter().rev().skip(shared)
+    });
+    new_locations.map(|at| frame.location_lines(&frame.locations[*at as usize]).len().max(1)).sum()
 }
 
 /// Finds the requested type. If no type is requested, picks the one that users most likely want to see.

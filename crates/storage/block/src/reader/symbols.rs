@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow_array::types::{Int64Type, UInt8Type, UInt32Type, UInt64Type};
 use arrow_array::{BooleanArray, StringArray};
 use flamelake_model::top_k::CallTrie;
-use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource};
+use flamelake_symbols::{FunctionView, LineView, LocationView, MappingView, SymbolSource, TableId};
 
 use super::ReadError;
 use super::table_reader::Columns;
@@ -319,17 +319,26 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
 /// The symbols of one partition, with the detail that was read.
 #[derive(Debug)]
 pub(super) struct BlockSymbols {
-    pub(super) trees: Arc<Trees>,
+    id: TableId,
+    trees: Arc<Trees>,
     pub(super) location_table: Option<LocationTable>,
 }
 
 impl BlockSymbols {
+    pub(super) fn new(trees: Arc<Trees>, location_table: Option<LocationTable>) -> Self {
+        Self { id: TableId::default(), trees, location_table }
+    }
+
     fn location_table(&self) -> &LocationTable {
         self.location_table.as_ref().expect("ask for SymbolDetail::Locations")
     }
 }
 
 impl SymbolSource for BlockSymbols {
+    fn table_id(&self) -> Option<TableId> {
+        Some(self.id)
+    }
+
     fn stack_count(&self) -> u32 {
         self.trees.stack_count()
     }

@@ -1,6 +1,6 @@
 //! Chooses the function that best explains additional cost. All callers of a function grow with it, and so do its callees.
 
-use crate::package::is_own_code;
+use flamelake_model::package::is_own_code;
 
 /// Functions whose scores are within this part of the best explain the cost equally well.
 const ALIKE: f64 = 0.9;

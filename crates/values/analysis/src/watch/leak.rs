@@ -13,7 +13,7 @@ use super::life::{LIFE_MIN_MS, Level, Life, cut_lives};
 use super::subject::Subject;
 use crate::amount::format_reading;
 use crate::finding::Restart;
-use crate::package::is_own_code;
+use flamelake_model::package::is_own_code;
 
 /// A leak is judged by this much time, because memory that follows the load falls again within a day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;

@@ -15,8 +15,8 @@ use super::skeleton::{Column, Function, Skeleton, intersect};
 use super::subject::Subject;
 use super::witnesses::Expectation;
 use crate::amount::format_reading;
-use crate::package::is_own_code;
 use crate::percent::format_change;
+use flamelake_model::package::is_own_code;
 
 /// Each side needs this many samples, and the history this many slices that can be compared with another.
 const SAMPLES_MIN: f64 = 500.0;

@@ -64,13 +64,21 @@ impl Pattern {
 
 /// Compiles an RE2 pattern that must match the whole text. Matching takes bounded memory and linear time.
 pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
-    let anchored = format!("^(?s:{})$", Translator::run(pattern)?);
+    compile(&format!("^(?s:{})$", Translator::run(pattern)?), PROGRAM_BYTES_MAX)
+}
+
+/// Compiles an RE2 pattern that may match any part of a text. The size of its program bounds the time for each byte.
+pub(crate) fn compile_search(pattern: &str, program_bytes_max: usize) -> Result<Regex, String> {
+    compile(&Translator::run(pattern)?, program_bytes_max)
+}
+
+fn compile(translated: &str, program_bytes_max: usize) -> Result<Regex, String> {
     let config = Regex::config()
-        .nfa_size_limit(Some(PROGRAM_BYTES_MAX))
-        .onepass_size_limit(Some(PROGRAM_BYTES_MAX))
+        .nfa_size_limit(Some(program_bytes_max))
+        .onepass_size_limit(Some(program_bytes_max))
         .hybrid_cache_capacity(CACHE_BYTES_MAX)
         .utf8_empty(false);
-    let built = Regex::builder().configure(config).syntax(syntax::Config::new().utf8(false)).build(&anchored);
+    let built = Regex::builder().configure(config).syntax(syntax::Config::new().utf8(false)).build(translated);
     built.map_err(|error| cause(&error))
 }
 

@@ -1,6 +1,9 @@
 //! Derives the package of a function from its name. Profiles do not state the language, so the form of the name decides.
 
+mod known;
 mod origin;
+
+use std::borrow::Cow;
 
 pub use self::origin::{Origin, is_own_code, origin_of};
 
@@ -14,6 +17,44 @@ const INSTALL_FOLDERS: [&str; 4] = ["node_modules/", "site-packages/", "dist-pac
 /// The suffixes that C compilers give to copies and parts of a function.
 const C_SUFFIXES: [&str; 7] = ["part", "isra", "constprop", "cold", "llvm", "lto_priv", "localalias"];
 
+/// What a profile says about a function. The file and the binary can be empty.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Symbol<'a> {
+    /// The name of the function.
+    pub name: &'a str,
+    /// The path of its source file.
+    pub file: &'a str,
+    /// The path of its executable or shared library.
+    pub binary: &'a str,
+}
+
+impl<'a> Symbol<'a> {
+    /// Like [`package_of`], but also for profilers of scripting languages that keep the file apart from the name.
+    pub fn package(&self) -> Cow<'a, str> {
+        let of_file = || {
+            let frozen = self.file.strip_prefix("<frozen ").and_then(|module| module.split(['.', '>']).next());
+            let path = self.path();
+            frozen
+                .or_else(|| node_module(&path))
+                .or_else(|| is_script(&path).then(|| folder_package(&path)))
+                .map(str::to_owned)
+        };
+        let of_name = script_package(self.name.trim()).map(Cow::Borrowed);
+        of_name.or_else(|| of_file().map(Cow::Owned)).unwrap_or_else(|| package_of(self.plain_name()).into())
+    }
+
+    /// The file with forward slashes, and without a scheme such as `file://`.
+    pub(crate) fn path(&self) -> Cow<'a, str> {
+        let path = self.file.split_once("://").map_or(self.file, |(_, path)| path);
+        if path.contains('\\') { path.replace('\\', "/").into() } else { path.into() }
+    }
+
+    /// Some profilers of Rust write the place before the name: `main.rs:90 - shop::main`.
+    fn plain_name(&self) -> &'a str {
+        self.name.split_once(" - ").filter(|(place, _)| place.contains(".rs:")).map_or(self.name, |(_, name)| name)
+    }
+}
+
 /// Returns the package, crate, namespace, folder or library of a function, or [`NO_PACKAGE`].
 pub fn package_of(function: &str) -> &str {
     let name = function.trim();
@@ -23,20 +64,41 @@ pub fn package_of(function: &str) -> &str {
 
 /// Handles Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`.
 fn script_package(name: &str) -> Option<&str> {
-    if let Some(module) = name.strip_prefix("node:") {
-        return Some(&name[.."node:".len() + module.find([':', '/', ' ']).unwrap_or(module.len())]);
-    }
-    let is_script = |word: &&str| word.rsplit_once('.').is_some_and(|(_, end)| SCRIPT_EXTENSIONS.contains(&end));
-    let file =
-        name.split([' ', ':', '(', ')']).find(is_script).filter(|file| !file.starts_with('.') || file.contains('/'))?;
+    node_module(name).or_else(|| script_in(name).map(folder_package))
+}
+
+fn node_module(name: &str) -> Option<&str> {
+    let module = name.strip_prefix("node:")?;
+    Some(&name[.."node:".len() + module.find([':', '/', ' ']).unwrap_or(module.len())])
+}
+
+fn is_script(file: &str) -> bool {
+    file.rsplit_once('.').is_some_and(|(_, end)| SCRIPT_EXTENSIONS.contains(&end))
+}
+
+/// Returns the source file that a name contains.
+fn script_in(name: &str) -> Option<&str> {
+    name.split([' ', ':', '(', ')'])
+        .find(|word| is_script(word))
+        .filter(|file| *file != "Node.js" && (!file.starts_with('.') || file.contains('/')))
+}
+
+fn folder_package(file: &str) -> &str {
     let installed = INSTALL_FOLDERS.iter().find_map(|folder| file.rsplit_once(folder));
     if let Some((_, inside)) = installed {
         // A scoped package of npm has two parts.
         let end = inside.match_indices('/').nth(usize::from(inside.starts_with('@')));
-        return Some(end.map_or(inside, |(at, _)| &inside[..at]));
+        return end.map_or(inside, |(at, _)| &inside[..at]);
     }
     let file = file.trim_start_matches("./");
-    Some(file.rsplit_once('/').map(|(folder, _)| folder).filter(|folder| !folder.is_empty()).unwrap_or(file))
+    let folder = || file.rsplit_once('/').map(|(folder, _)| folder).filter(|folder| !folder.is_empty());
+    standard_module(file).or_else(folder).unwrap_or(file)
+}
+
+/// Returns the module of a file in the standard library of Python or Ruby: `json` for `lib/python3.11/json/decoder.py`.
+fn standard_module(file: &str) -> Option<&str> {
+    let (_, versioned) = file.rsplit_once("lib/python").or_else(|| file.rsplit_once("lib/ruby/"))?;
+    versioned.split_once('/').filter(|(version, _)| starts_with_digit(version))?.1.split(['/', '.']).next()
 }
 
 /// Handles frames that are named after their binary: `libc.so.6+0x2a1ca`, `[vdso]`, `System.Private.CoreLib!System.String.Concat`.
@@ -110,6 +172,8 @@ fn without_folder(path: &str) -> Option<&str> {
         _ if matches!(parts[0], "main" | "runtime") || parts.iter().any(is_closure) => 1,
         // In .NET, namespaces are capitalised too, so only the position shows the class and the method.
         Some(0) => parts.len().saturating_sub(2).max(1),
+        // A method of an unexported type of Go, such as `io.discard.Write`, begins like a reversed domain.
+        Some(2) if parts.len() == 3 && matches!(parts[0], "io" | "net") => 1,
         Some(class) => class,
         None => 1,
     };

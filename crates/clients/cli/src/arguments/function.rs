@@ -1,0 +1,65 @@
+//! The words of a command that is about one function.
+
+use anyhow::{Context as _, bail, ensure};
+use clap::Args;
+use flamelake_analysis::function_name::best_matches;
+use flamelake_client::query::QueryClient;
+use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
+use flamelake_model::function_series::FunctionValue;
+
+use super::SeriesArgs;
+use crate::exit::Exit;
+use crate::hints::{explain_empty, show_notes};
+use crate::time::show_range;
+use crate::view::View;
+
+/// Maximum number of other matching functions to mention besides the chosen one.
+const OTHERS: usize = 5;
+
+#[derive(Debug, Args)]
+pub(crate) struct FunctionArgs {
+    /// Optional services or LABEL=VALUE words, then the function's name or a part of it.
+    #[arg(required = true, value_name = "[SERVICE|LABEL=VALUE] FUNCTION")]
+    words: Vec<String>,
+}
+
+impl FunctionArgs {
+    /// The words that select series, which are all but the last one.
+    pub(crate) fn which(&self) -> SeriesArgs {
+        SeriesArgs { words: self.words.split_last().map(|(_, words)| words.to_vec()).unwrap_or_default() }
+    }
+
+    /// Returns the function that is meant, and a line that names other matches if there are any.
+    pub(crate) async fn find(&self, view: &View, queries: &QueryClient) -> anyhow::Result<(String, String)> {
+        let text = self.words.last().context("a function")?;
+        let mut others = find_functions(view, queries, text).await?;
+        let function = others.remove(0);
+        others.truncate(OTHERS);
+        let line = format!("{text:?} is also in: {}", others.join(", "));
+        Ok((function, if others.is_empty() { String::new() } else { format!("{}\n", view.screen.fit_name(&line, 0)) }))
+    }
+}
+
+/// Returns the functions that `text` may refer to, costliest first. It fails if no function matches.
+async fn find_functions(view: &View, queries: &QueryClient, text: &str) -> anyhow::Result<Vec<String>> {
+    let request = ReadingsRequest {
+        include: vec![Part::Functions],
+        regex: Some(format!("(?is).*{}.*", escape_regex(text))),
+        by: FunctionValue::Total,
+        limit: Some(ROWS_MAX),
+        ..queries.request()
+    };
+    let report = view.fetch_report(queries, &request).await?;
+    let names: Vec<&str> = report.functions.iter().map(|row| row.function.as_str()).collect();
+    let found = best_matches(&names, text);
+    if found.is_empty() {
+        show_notes(&report, false);
+        ensure!(report.total.profiles > 0, Exit::Empty(explain_empty(queries).await));
+        bail!(Exit::Empty(format!(
+            "nothing found: no function of {} has a name with {text:?} from {}",
+            queries.selector,
+            show_range([report.from_ms, report.until_ms])
+        )));
+    }
+    Ok(found.into_iter().map(str::to_owned).collect())
+}

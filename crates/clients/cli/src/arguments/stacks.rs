@@ -1,0 +1,56 @@
+//! The flags that filter stacks. Each is a term of the server's filter.
+
+use clap::Args;
+use flamelake_model::stack_filter::{StackFilter, write_term};
+
+use crate::exit::Exit;
+
+#[derive(Clone, Debug, Default, Args)]
+#[command(next_help_heading = "Filter of stacks")]
+pub(crate) struct StackArgs {
+    /// Show only the service's own code. The cost of a library goes to the line that calls it.
+    #[arg(long, global = true)]
+    own: bool,
+    /// Keep only the stacks through a match: a regular expression, name:…, package:…, file:… or origin:runtime.
+    #[arg(long, global = true, value_name = "MATCH")]
+    focus: Vec<String>,
+    /// Drop the stacks through a match.
+    #[arg(long, global = true, value_name = "MATCH")]
+    ignore: Vec<String>,
+    /// Remove the matching frames. Their own cost goes to their callers.
+    #[arg(long, global = true, value_name = "MATCH")]
+    hide: Vec<String>,
+    /// Remove all frames that do not match.
+    #[arg(long, global = true, value_name = "MATCH")]
+    show: Vec<String>,
+    /// Begin stacks at their outermost match, and drop those without one.
+    #[arg(long, alias = "show_from", global = true, value_name = "MATCH")]
+    show_from: Vec<String>,
+    /// End stacks at their innermost match.
+    #[arg(long, alias = "prune_from", global = true, value_name = "MATCH")]
+    prune_from: Vec<String>,
+    /// What a frame stands for: function, package, file or line.
+    #[arg(long, global = true, value_name = "UNIT")]
+    granularity: Option<String>,
+    /// A whole filter, as the web UI shows it: 'own focus=checkout'.
+    #[arg(long, global = true, value_name = "FILTER")]
+    stacks: Vec<String>,
+}
+
+impl StackArgs {
+    pub(crate) fn filter(&self) -> anyhow::Result<StackFilter> {
+        let flags: [(&str, &[String]); 7] = [
+            ("focus", &self.focus),
+            ("ignore", &self.ignore),
+            ("hide", &self.hide),
+            ("show", &self.show),
+            ("show_from", &self.show_from),
+            ("prune_from", &self.prune_from),
+            ("granularity", self.granularity.as_slice()),
+        ];
+        let mut terms = self.stacks.clone();
+        terms.extend(self.own.then(|| "own".to_owned()));
+        terms.extend(flags.iter().flat_map(|(word, values)| values.iter().map(|value| write_term(word, value))));
+        StackFilter::parse(&terms.join(" ")).map_err(|error| Exit::usage(error.message))
+    }
+}

@@ -1,0 +1,58 @@
+//! `flamelake list`: the source of a function with the cost of each line.
+
+use anyhow::ensure;
+use clap::Args;
+use flamelake_client::query::QueryClient;
+use flamelake_client::readings::{Part, ReadingsRequest};
+use flamelake_model::stack_filter::Granularity;
+
+use crate::arguments::against::BaselineArgs;
+use crate::arguments::function::FunctionArgs;
+use crate::checkout::read_source;
+use crate::exit::Exit;
+use crate::hints::open_baseline;
+use crate::output::lines::Listing;
+use crate::view::View;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Run it in the checkout of the service.
+
+Examples:
+  flamelake list shop main.search
+  flamelake list shop version=2 search --against version=1")]
+pub(crate) struct List {
+    #[command(flatten)]
+    pub(super) function: FunctionArgs,
+    #[command(flatten)]
+    against: Option<BaselineArgs>,
+}
+
+impl List {
+    pub(super) async fn show(&self, view: &View, queries: &QueryClient) -> anyhow::Result<()> {
+        let of_functions = queries.stacks.granularity == Granularity::Function;
+        ensure!(of_functions, Exit::Usage("list shows the lines of a function: leave out --granularity".to_owned()));
+        let (function, others) = &self.function.find(view, queries).await?;
+        let request = |of: &QueryClient| ReadingsRequest {
+            include: vec![Part::Functions, Part::Lines],
+            functions: vec![function.clone()],
+            ..of.request()
+        };
+        let (report, mut before) = (view.fetch_report(queries, &request(queries)).await?, None);
+        if let Some(against) = &self.against {
+            let (selector, range) = against.resolve(&queries.selector, queries.range)?;
+            let baseline = open_baseline(queries, selector, range).await;
+            let found = view.fetch_report(&baseline, &request(&baseline)).await?;
+            if found.total.profiles == 0 {
+                return view.report_empty(&baseline).await;
+            }
+            before = Some(found);
+        }
+        let (listing, folder) =
+            (Listing { function, report: &report, before: before.as_ref() }, std::env::current_dir()?);
+        let table = || {
+            let table = listing.draw(&view.screen, &|lines| read_source(&folder, function, lines));
+            view.with_report_head(queries, &report, &format!("{others}{table}"))
+        };
+        view.show_report(queries, &request(queries), &report, &listing.rows(), table).await
+    }
+}

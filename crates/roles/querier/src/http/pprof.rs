@@ -1,0 +1,56 @@
+//! `/api/v1/pprof` returns a merged profile as a pprof file, with a filter of stacks and with the labels of samples if they are wanted.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+
+use axum::body::Body;
+use axum::extract::{RawQuery, State};
+use axum::response::{IntoResponse as _, Response};
+use flamelake_api::google::v1::{Label, Profile};
+use flamelake_model::HOUR_MS;
+use flamelake_pprof::LABEL_MARK;
+use flamelake_rpc::HttpError;
+use http::{HeaderMap, header};
+use prost::Message as _;
+
+use super::readings::with_form;
+use super::selector::TypedSelector;
+use super::{GROUP_BY_MAX, Routes, answer, stacktraces};
+use crate::check::SampleFilterInput;
+use crate::merge::off_reactor;
+use crate::render::ProfileConsumer;
+
+pub(super) async fn export(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+    body: Body,
+) -> Result<Response, HttpError> {
+    let (caller, params, querier) = (routes.caller(&headers)?, with_form(query, body).await?, &routes.querier);
+    let query = TypedSelector::parse("query", params.get("query"))?;
+    let mut input = stacktraces(&query, params.range(["from", "until"], HOUR_MS, querier.now().0)?, &params);
+    let labels = params.all("label").take(GROUP_BY_MAX).map(str::to_owned).collect();
+    input.filter = SampleFilterInput { labels, ..params.sample_filter() };
+    let profile = querier.run(&caller, "pprof", querier.pprof(&caller, &input, ProfileConsumer::File)).await?;
+    let bytes = off_reactor(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?;
+    Ok(answer(bytes, |bytes| ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()))
+}
+
+/// Turns the marks at the roots of stacks into the labels that they stand for.
+fn with_labels(mut profile: Profile) -> Profile {
+    let Some(mark) = profile.string_table.iter().position(|text| text == LABEL_MARK) else { return profile };
+    let marks = profile.function.extract_if(.., |function| function.name == mark as i64);
+    let of_functions: HashMap<u64, Label> = marks
+        .map(|function| (function.id, Label { key: function.filename, str: function.system_name, ..Label::default() }))
+        .collect();
+    let mut labels = HashMap::new();
+    profile.location.retain(|location| {
+        let label = location.line.iter().find_map(|line| of_functions.get(&line.function_id));
+        labels.extend(label.map(|label| (location.id, *label)));
+        label.is_none()
+    });
+    for sample in &mut profile.sample {
+        sample.label = sample.location_id.extract_if(.., |id| labels.contains_key(id)).map(|id| labels[&id]).collect();
+    }
+    profile
+}

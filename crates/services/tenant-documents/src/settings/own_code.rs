@@ -1,0 +1,38 @@
+//! Gives queries the settings that correct the own code of services, without a request to the bucket for each query.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_api::roles::OwnCodeCorrections;
+use flamelake_model::stack_filter::{OWN_CODE_SETTING, StackFilter};
+use flamelake_model::{StatusError, TenantId};
+use parking_lot::Mutex;
+
+use super::Settings;
+
+/// How long a change in another process can go unnoticed.
+const KEPT_FOR: Duration = Duration::from_secs(10);
+
+type Corrections = Arc<BTreeMap<String, StackFilter>>;
+/// The corrections of the tenants that have asked recently, each with the time at which they expire.
+pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantId, (Duration, Corrections)>>>;
+
+#[async_trait]
+impl OwnCodeCorrections for Settings {
+    async fn corrections(&self, tenant: &TenantId) -> Result<Corrections, StatusError> {
+        let now = self.clock.monotonic();
+        if let Some((_, known)) = self.corrections.lock().get(tenant).filter(|(until, _)| now < *until) {
+            return Ok(Arc::clone(known));
+        }
+        // Earlier releases accepted any text under any name.
+        let parsed = self.load(tenant).await?.into_iter().filter_map(|(name, stored)| {
+            Some((name.strip_prefix(OWN_CODE_SETTING)?.to_owned(), StackFilter::parse_correction(&stored.value).ok()?))
+        });
+        let (found, mut recent) = (Arc::new(parsed.collect()), self.corrections.lock());
+        recent.retain(|_, (until, _)| now < *until);
+        recent.insert(tenant.clone(), (now + KEPT_FOR, Arc::clone(&found)));
+        Ok(found)
+    }
+}

@@ -1,0 +1,99 @@
+//! Adds a partition to an export that has a filter of stacks, or whose samples keep labels.
+
+use std::collections::BTreeMap;
+
+use flamelake_model::query::{QueryStats, SampleFilter};
+use flamelake_model::stack_filter::{Granularity, StackFilter};
+use flamelake_pprof::{FunctionParts, PprofBuilder};
+use flamelake_runtime::pause;
+use flamelake_runtime::query_memory::Charge;
+use flamelake_symbols::{FilteredSymbols, SymbolDetail, SymbolSource as _};
+
+use super::{SymbolTranslator, slot};
+use crate::call_site::CallSite;
+use crate::select::{SelectedPartition, SeriesFilter};
+use crate::stack_filter::match_locations;
+use crate::stack_sums::{StackSums, sum_stacks};
+use crate::{ProfileSource, SourceError};
+
+/// The number of stacks that are written between two charges of memory.
+const STACKS_PER_CHARGE: usize = 4096;
+
+pub(super) struct FilteredExport<'a> {
+    pub(super) source: &'a dyn ProfileSource,
+    pub(super) partition: &'a SelectedPartition,
+    pub(super) series_filter: &'a SeriesFilter<'a>,
+    pub(super) filter: &'a SampleFilter,
+    pub(super) stacks: &'a StackFilter,
+}
+
+impl FilteredExport<'_> {
+    pub(super) async fn add_to(
+        &self,
+        builder: &mut PprofBuilder,
+        charge: &mut Charge,
+        stats: &mut QueryStats,
+    ) -> Result<(), SourceError> {
+        let Self { source, partition, series_filter, filter, stacks } = *self;
+        let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+        let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
+        let (tree, kept_locations) = (FilteredSymbols::new(&matcher), matcher.kept_locations());
+        let site = CallSite::resolve(&tree, &filter.call_site);
+        let (mut translator, mut of_names, mut path) =
+            (SymbolTranslator::new(&*symbols, false), Vec::new(), Vec::new());
+        for (labels, group) in self.groups() {
+            let marks: Vec<u32> = labels.iter().map(|(name, value)| builder.label_mark(name, value)).collect();
+            let sums = StackSums::new(symbols.stack_count());
+            let mut sums = sum_stacks(source, &group, series_filter, filter, sums, false, stats).await?.into_parts();
+            sums.retain(|(stack, _)| tree.function_node(*stack) != 0 && site.accepts_stack(&tree, *stack));
+            for some in sums.chunks(STACKS_PER_CHARGE) {
+                for &(stack, sum) in some {
+                    path.clear();
+                    if matches!(stacks.granularity, Granularity::Package | Granularity::File) {
+                        add_names(&tree, stack, &mut of_names, builder, &mut path);
+                    } else {
+                        kept_locations(stack, &mut path);
+                        path.iter_mut()
+                            .for_each(|at| *at = translator.location_with(*at, || matcher.lines(*at), builder));
+                    }
+                    path.extend(&marks);
+                    builder.sample(&path, sum);
+                }
+                charge.set(builder.memory_bytes()).await;
+                pause().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Divides the series by the values of the labels that samples keep.
+    fn groups(&self) -> BTreeMap<Vec<(&str, &str)>, SelectedPartition> {
+        let is_kept =
+            |name: &str| self.stacks.labels.iter().any(|kept| kept == name || (kept == "*" && !name.starts_with("__")));
+        let (empty, mut groups) = (SelectedPartition { series: Vec::new(), ..self.partition.clone() }, BTreeMap::new());
+        for &series in &self.partition.series {
+            let labels =
+                self.partition.entries[series as usize].labels.iter().map(|label| (&*label.name, &*label.value));
+            let key = labels.filter(|(name, _)| is_kept(name)).collect();
+            groups.entry(key).or_insert_with(|| empty.clone()).series.push(series);
+        }
+        groups
+    }
+}
+
+/// Lists the packages or files of a stack as locations, leaf first. `known` has the location of each name.
+fn add_names(
+    tree: &FilteredSymbols,
+    stack: u32,
+    known: &mut Vec<Option<u32>>,
+    builder: &mut PprofBuilder,
+    path: &mut Vec<u32>,
+) {
+    let mut node = tree.function_node(stack);
+    while node != 0 {
+        let id = tree.function_node_name(node);
+        let function = FunctionParts { name: tree.name(id), ..FunctionParts::default() };
+        path.push(*slot(known, id).get_or_insert_with(|| builder.location_of(function)));
+        node = tree.function_node_parent(node);
+    }
+}

@@ -1,0 +1,94 @@
+//! Gives a query the function tree of a partition after its filter of stacks.
+//!
+//! One page asks for a flame graph, a table and a chart with the same filter, so recent trees are kept. They hold no values, so a delete
+//! need not reach them.
+
+use std::collections::HashMap;
+use std::sync::{Arc, LazyLock};
+
+use flamelake_model::query::SampleFilter;
+use flamelake_model::stack_filter::StackFilter;
+use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::{memory, pause};
+use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolDetail, SymbolSource, TableId};
+use parking_lot::Mutex;
+
+use crate::select::SelectedPartition;
+use crate::{ProfileSource, SourceError};
+
+/// Each of the two generations of trees may use `memory.limit` divided by this.
+const MEMORY_SHARE: u64 = 48;
+/// The memory of an entry besides its tree and its text.
+const ENTRY_BYTES: usize = 512;
+
+static RECENT: LazyLock<Mutex<RecentTrees>> = LazyLock::new(Mutex::default);
+
+/// The symbols, and the filter as text.
+type Key = (TableId, String);
+
+/// When `young` is full, it becomes `old`. A tree that is used again moves back.
+#[derive(Default)]
+struct RecentTrees {
+    young: HashMap<Key, Arc<FilteredSymbols>>,
+    young_bytes: usize,
+    old: HashMap<Key, Arc<FilteredSymbols>>,
+}
+
+impl RecentTrees {
+    fn get(&mut self, key: &Key) -> Option<Arc<FilteredSymbols>> {
+        if let Some((key, tree)) = self.old.remove_entry(key) {
+            self.insert(key, tree);
+        }
+        self.young.get(key).cloned()
+    }
+
+    fn insert(&mut self, key: Key, tree: Arc<FilteredSymbols>) {
+        let (bytes, bytes_max) =
+            (ENTRY_BYTES + key.1.len() + tree.memory_bytes(), (memory::limit() / MEMORY_SHARE) as usize);
+        if bytes > bytes_max {
+            return;
+        }
+        if self.young_bytes + bytes > bytes_max {
+            (self.old, self.young_bytes) = (std::mem::take(&mut self.young), 0);
+            self.old.remove(&key);
+        }
+        self.young_bytes += bytes;
+        self.young.insert(key, tree);
+    }
+}
+
+/// Returns a partition's function tree as the query must see it.
+pub(crate) async fn function_tree(
+    source: &dyn ProfileSource,
+    partition: &SelectedPartition,
+    filter: &SampleFilter,
+) -> Result<Arc<dyn SymbolSource>, SourceError> {
+    let Some(stacks) = &filter.stacks else { return source.symbols(partition.part, SymbolDetail::Functions).await };
+    let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+    let correction = stacks.corrections.get(&*partition.service).map(ToString::to_string);
+    let key = symbols.table_id().map(|id| (id, format!("{correction:?} {:?} {stacks}", stacks.granularity)));
+    let known = key.as_ref().and_then(|key| RECENT.lock().get(key));
+    if let Some(tree) = known.filter(|tree| tree.stack_count() == symbols.stack_count()) {
+        return Ok(tree);
+    }
+    let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
+    let tree = Arc::new(FilteredSymbols::new(&matcher));
+    if let Some(key) = key {
+        RECENT.lock().insert(key, Arc::clone(&tree));
+    }
+    Ok(tree)
+}
+
+/// Tests the rules with pauses, so that the query's timeout also ends a slow regular expression.
+pub(crate) async fn match_locations<'a>(
+    symbols: &'a dyn SymbolSource,
+    stacks: &'a StackFilter,
+    service: &'a str,
+) -> (LocationMatcher<'a>, Charge) {
+    let charge = Charge::of(symbols.stack_count() as usize * LocationMatcher::STACK_BYTES).await;
+    let mut matcher = LocationMatcher::new(symbols, stacks, service);
+    while matcher.advance() {
+        pause().await;
+    }
+    (matcher, charge)
+}

@@ -1,0 +1,69 @@
+//! Tests filters of stacks. `integration-tests` compares them with `go tool pprof`.
+
+use std::sync::Arc;
+
+use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
+use flamelake_model::stack_filter::StackFilter;
+
+use super::*;
+
+pub(super) fn any_stack_filter() -> impl Strategy<Value = Arc<StackFilter>> {
+    let text =
+        r"((focus|ignore|hide|show|show_from|prune_from)=[a-d](\|[a-d])? ){0,3}(granularity=(package|file|line))?";
+    text.prop_map(|text| Arc::new(StackFilter::parse(&text).unwrap()))
+}
+
+#[test]
+fn each_rule_leaves_the_stacks_that_the_manual_states() {
+    let stacks = [
+        ("main.run;runtime.new;runtime.scan", 3),
+        ("main.run;cart.Add+runtime.move", 2),
+        ("main.run;cart.Add;cart.Load", 4),
+        ("main.idle", 1),
+    ];
+    let fleet = [profile(1, 100, labels("a", CPU, &[]), &stacks)];
+    let without_runtime = "main.idle 1, main.run 3, main.run;cart.Add 2, main.run;cart.Add;cart.Load 4";
+    for (text, expected) in [
+        ("hide=origin:runtime", without_runtime),
+        ("own", without_runtime),
+        ("own as_library=package:cart as_own=scan", "main.idle 1, main.run 6, main.run;runtime.scan 3"),
+        ("hide=name:cart.Add ignore=scan", "main.idle 1, main.run;cart.Load 4, main.run;runtime.move 2"),
+        ("ignore=name:cart.Add", "main.idle 1, main.run;runtime.new;runtime.scan 3"),
+        ("focus=name:cart.Load", "main.run;cart.Add;cart.Load 4"),
+        ("focus=cart focus=runtime own", "main.run;cart.Add 2"),
+        ("hide=package:cart focus=cart", "main.run 4, main.run;runtime.move 2"),
+        ("show=idle show=Load", "cart.Load 4, main.idle 1"),
+        ("show_from=runtime", "runtime.move 2, runtime.new;runtime.scan 3"),
+        ("prune_from=Add|new", "main.idle 1, main.run;cart.Add 6, main.run;runtime.new 3"),
+        ("granularity=package", "main 1, main;cart 4, main;cart;runtime 2, main;runtime 3"),
+        ("granularity=file", "f 10"),
+        ("hide=file:f", ""),
+    ] {
+        let filter = SampleFilter { stacks: Some(StackFilter::parse(text).unwrap().into()), ..SampleFilter::default() };
+        assert_eq!(folded(&ask(&fleet, &tree_query("{}", filter))).join(", "), expected, "{text}");
+    }
+}
+
+proptest! {
+    #[test]
+    fn flame_graph_table_chart_and_export_have_one_total(pushes in proptest::collection::vec(any_push(), 1..12), stacks in any_stack_filter()) {
+        let mut fleet = pushes.concat();
+        // Flame graphs leave out these samples without any filter.
+        fleet.iter_mut().for_each(|profile| profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty()));
+        let (selection, filter) = (selection("{}", 0, 2_000), SampleFilter { stacks: Some(stacks), ..SampleFilter::default() });
+        let total = |query: PartialQuery| -> i64 {
+            match ask(&fleet, &query).result {
+                PartialResult::Tree(tree) => tree.stacks().values().sum(),
+                PartialResult::Pprof(bytes) => <Profile as prost::Message>::decode(&bytes[..]).unwrap().sample.iter().map(|it| it.value[0]).sum(),
+                PartialResult::TimeSeries(series) => series.iter().flat_map(|it| &it.points).map(|it| it.sum).sum(),
+                PartialResult::FunctionSeries(table) => table.functions.iter().flat_map(|it| &it.points).map(|it| it.self_value).sum(),
+                other => panic!("{other:?}"),
+            }
+        };
+        let chart = TimeSeriesQuery { filter: filter.clone(), ..series_query(0, 2_000, 500, &[]) };
+        let export = PartialQuery::Pprof { selection: selection.clone(), filter: filter.clone(), go_pgo: None, shown: None };
+        let graph = total(PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
+        let table = FunctionSeriesQuery { selection, filter, functions: FunctionMatch::All, group_by: Vec::new(), step_ms: 500 };
+        prop_assert_eq!([PartialQuery::TimeSeries(chart), export, PartialQuery::FunctionSeries(table)].map(total), [graph; 3]);
+    }
+}

@@ -1,0 +1,182 @@
+//! Step 1 of a filter: finds the frames that each location keeps, and what it means for the stacks through it.
+
+use std::ops::Range;
+
+use flamelake_model::package::{Origin, Symbol};
+use flamelake_model::stack_filter::{Action, FOCUS_RULES_MAX, StackFilter};
+
+use crate::{LineView, SymbolSource, unnamed_frame};
+
+/// The lowest bits say which of the `focus` rules match.
+pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
+/// The frames from here on are shown.
+pub(super) const STARTS: u32 = IGNORED << 1;
+pub(super) const PRUNES: u32 = IGNORED << 2;
+/// The location has a function.
+pub(super) const NAMED: u32 = IGNORED << 3;
+const HIDDEN: u32 = IGNORED << 4;
+const SHOWN: u32 = IGNORED << 5;
+const TESTED: u32 = IGNORED << 6;
+
+/// The function of the one frame that a location without lines has.
+pub(super) const UNNAMED: u32 = u32::MAX;
+/// How many tests of a rule one call of [`LocationMatcher::advance`] makes.
+const TESTS_PER_STEP: usize = 512;
+
+#[derive(Clone, Debug, Default)]
+pub(super) struct MatchedLocation {
+    pub(super) flags: u32,
+    /// The frames that it keeps, as positions in `LocationMatcher::frames`.
+    pub(super) frames: Range<u32>,
+}
+
+/// Tests the rules of a filter in steps, between which a caller can give up.
+pub struct LocationMatcher<'a> {
+    pub(super) symbols: &'a dyn SymbolSource,
+    pub(super) filter: &'a StackFilter,
+    service: &'a str,
+    needs_origins: bool,
+    /// The flags of every frame, for the actions that the filter does not have.
+    given: u32,
+    /// The parent and the location of each stack that was visited.
+    pub(super) stacks: Vec<(u32, u32)>,
+    pub(super) locations: Vec<MatchedLocation>,
+    /// Those of each location are listed from the caller to the innermost inlined function.
+    pub(super) frames: Vec<LineView>,
+    /// The flags of each function, with the mapping in which it was tested.
+    functions: Vec<(u32, u32)>,
+    tests: usize,
+}
+
+impl std::fmt::Debug for LocationMatcher<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "LocationMatcher of {}", self.filter)
+    }
+}
+
+impl<'a> LocationMatcher<'a> {
+    /// The working memory of all steps, for each stack.
+    pub const STACK_BYTES: usize = 64;
+
+    /// The symbols must have their [locations](crate::SymbolDetail::Locations).
+    pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service: &'a str) -> Self {
+        let unless =
+            |action: Action, flag: u32| if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag };
+        let given = TESTED | unless(Action::Show, SHOWN) | unless(Action::ShowFrom, STARTS);
+        let mut stacks = Vec::with_capacity(symbols.stack_count() as usize);
+        stacks.push((0, 0));
+        let (locations, frames, functions) = Default::default();
+        Self {
+            symbols,
+            filter,
+            service,
+            needs_origins: filter.needs_origins(),
+            given,
+            stacks,
+            locations,
+            frames,
+            functions,
+            tests: 0,
+        }
+    }
+
+    /// Matches some more locations. Returns whether any are left.
+    pub fn advance(&mut self) -> bool {
+        self.tests = 0;
+        for stack in self.stacks.len() as u32..self.symbols.stack_count() {
+            let location = self.symbols.stack_location(stack);
+            self.stacks.push((self.symbols.stack_parent(stack), location));
+            if slot(&mut self.locations, location).flags == 0 {
+                self.locations[location as usize] = self.match_location(location);
+                if self.tests >= TESTS_PER_STEP {
+                    return true;
+                }
+            }
+        }
+        false
+    }
+
+    /// As in pprof, `focus` and `ignore` see all frames, and each cut sees what the actions before it have left.
+    fn match_location(&mut self, location: u32) -> MatchedLocation {
+        let view = self.symbols.location(location);
+        let (lines, mut flags) = if view.lines.is_empty() {
+            (&[LineView { function: UNNAMED, line: 0 }][..], 0)
+        } else {
+            (view.lines, NAMED)
+        };
+        let (start, mut pruned_end) = (self.frames.len(), None);
+        for line in lines.iter().rev() {
+            let of_frame = self.match_frame(line.function, view.mapping, view.address);
+            flags |= of_frame & !(STARTS | PRUNES);
+            if of_frame & (HIDDEN | SHOWN) != SHOWN {
+                continue;
+            }
+            if of_frame & !flags & STARTS != 0 {
+                self.frames.truncate(start);
+                (flags, pruned_end) = (flags | STARTS, None);
+            }
+            self.frames.push(*line);
+            if of_frame & PRUNES != 0 {
+                pruned_end = Some(self.frames.len());
+            }
+        }
+        if let Some(end) = pruned_end {
+            self.frames.truncate(end);
+            flags |= PRUNES;
+        }
+        MatchedLocation { flags, frames: start as u32..self.frames.len() as u32 }
+    }
+
+    fn match_frame(&mut self, function: u32, mapping: u32, address: u64) -> u32 {
+        if let Some(&(flags @ 1.., tested_in)) = self.functions.get(function as usize)
+            && tested_in == mapping
+        {
+            return flags;
+        }
+        let binary = self.symbols.mapping(mapping).filename;
+        if function == UNNAMED {
+            return self.test_rules(Symbol { name: &unnamed_frame(binary, address), file: "", binary });
+        }
+        let view = self.symbols.function(function);
+        let flags = self.test_rules(Symbol { name: view.name, file: view.filename, binary });
+        *slot(&mut self.functions, function) = (flags, mapping);
+        flags
+    }
+
+    fn test_rules(&mut self, symbol: Symbol<'_>) -> u32 {
+        self.tests += self.filter.rules.len().max(1);
+        let origin = if self.needs_origins { self.filter.origin(self.service, symbol) } else { Origin::Own };
+        let (mut flags, mut focus_rules) = (self.given, 0);
+        for (action, frames) in &self.filter.rules {
+            focus_rules += u32::from(*action == Action::Focus);
+            flags |= match action {
+                Action::PruneFrom if frames.matches_for_pruning(symbol, origin) => PRUNES,
+                Action::PruneFrom | Action::AsOwn | Action::AsLibrary => 0,
+                _ if !frames.matches(symbol, origin) => 0,
+                Action::Focus => 1 << (focus_rules - 1),
+                Action::Ignore => IGNORED,
+                Action::Hide => HIDDEN,
+                Action::Show => SHOWN,
+                Action::ShowFrom => STARTS,
+            };
+        }
+        if self.filter.is_own_only && origin != Origin::Own { flags | HIDDEN } else { flags }
+    }
+
+    /// The lines that a location keeps, innermost first.
+    pub fn lines(&self, location: u32) -> impl Iterator<Item = LineView> {
+        self.frames_of(location).iter().rev().copied().filter(|line| line.function != UNNAMED)
+    }
+
+    pub(super) fn frames_of(&self, location: u32) -> &[LineView] {
+        let Range { start, end } = self.locations[location as usize].frames;
+        &self.frames[start as usize..end as usize]
+    }
+}
+
+pub(super) fn slot<T: Clone + Default>(slots: &mut Vec<T>, id: u32) -> &mut T {
+    if slots.len() <= id as usize {
+        slots.resize(id as usize + 1, T::default());
+    }
+    &mut slots[id as usize]
+}

@@ -1,0 +1,236 @@
+//! Step 3 of a filter: builds the tree of the frames that are left, with the names of the filter's granularity.
+
+use std::borrow::Cow;
+use std::collections::HashMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use flamelake_model::package::Symbol;
+use flamelake_model::stack_filter::{Granularity, Position};
+use flamelake_model::top_k::CallTrie;
+use foldhash::fast::RandomState;
+
+use super::LocationMatcher;
+use super::locations::{NAMED, STARTS, UNNAMED, slot};
+use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, unnamed_frame};
+
+const NO_FILE: &str = "(no file)";
+const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
+
+/// The function tree of a partition after a filter. A stack that does not count ends in the root.
+#[derive(Debug)]
+pub struct FilteredSymbols {
+    stack_nodes: Vec<u32>,
+    parents: Vec<u32>,
+    trie: Arc<CallTrie>,
+}
+
+impl FilteredSymbols {
+    /// Builds the tree when [`LocationMatcher::advance`] is done.
+    pub fn new(matcher: &LocationMatcher<'_>) -> Self {
+        let stacks = matcher.match_stacks();
+        let mut is_needed = vec![false; stacks.len()];
+        for at in (1..stacks.len()).rev() {
+            is_needed[stacks[at].end as usize] = true;
+            is_needed[matcher.stacks[at].0 as usize] |= is_needed[at];
+        }
+        let joins_repeats = matches!(matcher.filter.granularity, Granularity::Package | Granularity::File);
+        let (mut names, mut paths, mut nodes) = (Names::default(), Paths::new(), vec![0; stacks.len()]);
+        for at in (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0) {
+            let (parent, location) = matcher.stacks[at];
+            let shown = names.of_location(matcher, location);
+            // As without a filter, addresses above the outermost function are left out.
+            let is_outermost = stacks[at].flags & !stacks[parent as usize].flags & NAMED != 0 && !shown.is_empty();
+            let above = if is_outermost { 0 } else { nodes[parent as usize] };
+            let descend = |node: u32, name: &u32| match joins_repeats && paths.nodes[node as usize].name == *name {
+                true => node,
+                false => paths.child(node, *name),
+            };
+            nodes[at] = shown.iter().fold(above, descend);
+        }
+        let ids = paths.number_in_preorder();
+        let (mut parents, mut node_names) = (vec![0; ids.len()], vec![0; ids.len()]);
+        for (node, id) in paths.nodes.iter().zip(&ids) {
+            (parents[*id as usize], node_names[*id as usize]) = (ids[node.parent as usize], node.name);
+        }
+        let trie =
+            CallTrie::in_preorder(&parents, node_names, names.text, names.ends).expect("the nodes are in preorder");
+        let stack_nodes = stacks.iter().map(|stack| ids[nodes[stack.end as usize] as usize]).collect();
+        Self { stack_nodes, parents, trie: Arc::new(trie) }
+    }
+
+    /// The memory that it holds.
+    pub fn memory_bytes(&self) -> usize {
+        size_of_val(&self.stack_nodes[..]) + size_of_val(&self.parents[..]) + self.trie.memory_bytes()
+    }
+}
+
+/// The names of the frames, each stored once.
+#[derive(Default)]
+struct Names<'a> {
+    text: String,
+    ends: Vec<usize>,
+    ids: HashMap<Cow<'a, str>, u32, RandomState>,
+    of_functions: Vec<Option<u32>>,
+    /// Positions in `lists`.
+    of_locations: Vec<Option<Range<u32>>>,
+    lists: Vec<u32>,
+}
+
+impl<'a> Names<'a> {
+    fn of_location(&mut self, matcher: &LocationMatcher<'a>, location: u32) -> &[u32] {
+        let range = slot(&mut self.of_locations, location).clone().unwrap_or_else(|| {
+            let (start, frames) = (self.lists.len() as u32, matcher.frames_of(location));
+            for (at, frame) in frames.iter().enumerate() {
+                self.add_frame(matcher, location, *frame, frames.get(at + 1));
+            }
+            self.of_locations[location as usize].insert(start..self.lists.len() as u32).clone()
+        });
+        &self.lists[range.start as usize..range.end as usize]
+    }
+
+    fn add_frame(&mut self, matcher: &LocationMatcher<'a>, location: u32, frame: LineView, inlined: Option<&LineView>) {
+        if let Some(Some(known)) = self.of_functions.get(frame.function as usize) {
+            return self.lists.push(*known);
+        }
+        let (symbols, granularity) = (matcher.symbols, matcher.filter.granularity);
+        let (name, file, start_line): (Cow<'a, str>, _, _) = if frame.function == UNNAMED {
+            let LocationView { mapping, address, .. } = symbols.location(location);
+            (unnamed_frame(symbols.mapping(mapping).filename, address).into(), "", 0)
+        } else {
+            let view = symbols.function(frame.function);
+            (view.name.into(), view.filename, view.start_line)
+        };
+        let position = Position { function: &name, file, start_line, line: frame.line.max(0), inlined: "" };
+        let id = self.push(match granularity {
+            Granularity::Package => Symbol { name: &name, file, binary: "" }.package().into_owned().into(),
+            Granularity::File => (if file.is_empty() { NO_FILE } else { file }).into(),
+            Granularity::Line if frame.line > 0 => format!("{name} {file}:{}", frame.line).into(),
+            Granularity::Line if !file.is_empty() => format!("{name} {file}").into(),
+            Granularity::Line | Granularity::Function => name.clone(),
+            Granularity::Position => position.to_name().into(),
+        });
+        match (granularity, inlined) {
+            (Granularity::Position, Some(callee)) => {
+                self.push(Position { inlined: symbols.function(callee.function).name, ..position }.to_name().into());
+            }
+            (Granularity::Position | Granularity::Line, _) => {}
+            _ if frame.function == UNNAMED => {}
+            _ => *slot(&mut self.of_functions, frame.function) = Some(id),
+        }
+    }
+
+    fn push(&mut self, name: Cow<'a, str>) -> u32 {
+        let id = *self.ids.entry(name).or_insert_with_key(|name| {
+            self.text.push_str(name);
+            self.ends.push(self.text.len());
+            self.ends.len() as u32 - 1
+        });
+        self.lists.push(id);
+        id
+    }
+}
+
+struct Node {
+    parent: u32,
+    name: u32,
+    /// Most nodes have one child, which then needs no entry in a hash table. 0 if there is none.
+    first_child: u32,
+}
+
+/// A tree of names that grows.
+struct Paths {
+    nodes: Vec<Node>,
+    later_children: HashMap<(u32, u32), u32, RandomState>,
+}
+
+impl Paths {
+    fn new() -> Self {
+        Self { nodes: vec![Node { parent: 0, name: u32::MAX, first_child: 0 }], later_children: HashMap::default() }
+    }
+
+    fn child(&mut self, parent: u32, name: u32) -> u32 {
+        let new = self.nodes.len() as u32;
+        let child = match self.nodes[parent as usize].first_child {
+            0 => {
+                self.nodes[parent as usize].first_child = new;
+                new
+            }
+            first if self.nodes[first as usize].name == name => first,
+            _ => *self.later_children.entry((parent, name)).or_insert(new),
+        };
+        if child == new {
+            self.nodes.push(Node { parent, name, first_child: 0 });
+        }
+        child
+    }
+
+    /// Returns the new id of each node.
+    fn number_in_preorder(&self) -> Vec<u32> {
+        let mut sizes = vec![1_u32; self.nodes.len()];
+        for (at, node) in self.nodes.iter().enumerate().skip(1).rev() {
+            sizes[node.parent as usize] += sizes[at];
+        }
+        let (mut ids, mut next_ids) = (vec![0; sizes.len()], vec![1; sizes.len()]);
+        for (at, node) in self.nodes.iter().enumerate().skip(1) {
+            ids[at] = next_ids[node.parent as usize];
+            next_ids[node.parent as usize] += sizes[at];
+            next_ids[at] = ids[at] + 1;
+        }
+        ids
+    }
+}
+
+impl SymbolSource for FilteredSymbols {
+    fn stack_count(&self) -> u32 {
+        self.stack_nodes.len() as u32
+    }
+
+    fn function_node(&self, stack: u32) -> u32 {
+        self.stack_nodes[stack as usize]
+    }
+
+    fn function_node_count(&self) -> u32 {
+        self.parents.len() as u32
+    }
+
+    fn function_node_parent(&self, node: u32) -> u32 {
+        self.parents[node as usize]
+    }
+
+    fn function_node_name(&self, node: u32) -> u32 {
+        self.trie.name_of(node)
+    }
+
+    fn name_count(&self) -> u32 {
+        self.trie.name_count() as u32
+    }
+
+    fn name(&self, name: u32) -> &str {
+        self.trie.text(name)
+    }
+
+    fn trie(&self) -> Option<Arc<CallTrie>> {
+        Some(Arc::clone(&self.trie))
+    }
+
+    fn stack_parent(&self, _: u32) -> u32 {
+        unreachable!("{NO_LOCATIONS}")
+    }
+
+    fn stack_location(&self, _: u32) -> u32 {
+        unreachable!("{NO_LOCATIONS}")
+    }
+
+    fn location(&self, _: u32) -> LocationView<'_> {
+        unreachable!("{NO_LOCATIONS}")
+    }
+
+    fn function(&self, _: u32) -> FunctionView<'_> {
+        unreachable!("{NO_LOCATIONS}")
+    }
+
+    fn mapping(&self, _: u32) -> MappingView<'_> {
+        unreachable!("{NO_LOCATIONS}")
+    }
+}

@@ -1,0 +1,181 @@
+//! Tells a service's own code from that of its runtime and its libraries. Profiles do not state this, so names and paths decide.
+
+use super::{
+    INSTALL_FOLDERS, NO_PACKAGE, Symbol, is_script, known, package_of, script_in, standard_module, starts_with_digit,
+};
+
+/// Whose code a function is. A later origin is closer to the service's authors.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Origin {
+    /// The language's runtime or standard library, the operating system, or a frame that is not a function.
+    Runtime,
+    /// A widely used library, or an installed package of a scripting language.
+    Library,
+    /// Any other function.
+    Own,
+}
+
+impl Symbol<'_> {
+    /// Guesses whose code the function is.
+    pub fn origin(&self) -> Origin {
+        let (name, path) = (self.plain_name(), self.path());
+        if path.starts_with("node:")
+            || path.starts_with("<frozen")
+            || path.starts_with("<internal")
+            || name.contains("[c function]")
+        {
+            return Origin::Runtime;
+        }
+        if let Some(script) = Some(&*path).filter(|path| is_script(path)).or_else(|| script_in(name)) {
+            return origin_of_script(script);
+        }
+        let is_below = |folders: &[&str]| folders.iter().any(|folder| path.contains(folder));
+        let (package, binary) = (package_of(name), self.binary.rsplit('/').next().unwrap_or_default());
+        let is_native = package == NO_PACKAGE || name.contains("::");
+        let is_system = known::RUNTIME_BINARIES.iter().any(|start| binary.starts_with(start))
+            || ["java", "node", "ruby", "dotnet"].contains(&binary)
+            || (binary.contains(".so") && (self.binary.starts_with("/lib") || self.binary.starts_with("/usr/lib")));
+        if is_native && (is_system || is_below(known::RUNTIME_FOLDERS)) {
+            return Origin::Runtime;
+        }
+        // Go writes the version into the path of a module that it has downloaded.
+        let is_module = path.split_once("@v").is_some_and(|(_, version)| starts_with_digit(version));
+        match if package == NO_PACKAGE { self.origin_of_c() } else { self.origin_of_package(name, package) } {
+            Origin::Own if package != "main" && (is_module || is_below(known::LIBRARY_FOLDERS)) => Origin::Library,
+            origin => origin,
+        }
+    }
+
+    /// A function of C has no package. It is own code only if a source file or a binary says that it is part of the program.
+    fn origin_of_c(&self) -> Origin {
+        let is_in_program = match self.file.rsplit_once('.') {
+            Some((_, extension)) => ["c", "cc", "cpp", "cxx", "h", "hpp", "rs"].contains(&extension),
+            None => self.file.is_empty() && !self.binary.is_empty(),
+        };
+        if is_in_program && self.name.starts_with(char::is_alphabetic) { Origin::Own } else { Origin::Runtime }
+    }
+
+    fn origin_of_package(&self, function: &str, package: &str) -> Origin {
+        let is_bare_method = self.file.is_empty() && self.binary.is_empty() && function.contains("::");
+        if is_bare_method && known::JVM_CLASSES.iter().any(|start| function.starts_with(start)) {
+            return Origin::Runtime;
+        }
+        // Profilers of the JVM add native frames such as `.libmLog`, `libjvm.so.JVM_Clone` and the allocated class `byte[]`.
+        let is_native = function.starts_with(['.', '[', '<']) && !function.contains('/') && !function.contains("::")
+            || function.split(['/', ' ']).next().is_some_and(|first| first.contains(".so.") || first.ends_with(".so"))
+            || function.ends_with("[]");
+        if is_native || function.contains("<frozen") || function.starts_with(':') || self.file == "<cfunc>" {
+            return Origin::Runtime;
+        }
+        if known::LIBRARIES.iter().any(|library| starts_with_path(package, library)) {
+            return Origin::Library;
+        }
+        let root = package.split_inclusive(':').next().unwrap_or(package).split(['/', '.']).next().unwrap_or_default();
+        // Domains such as `go.acme.com/shop` and packages such as `io.acme.shop` start like packages of Go's standard library.
+        let after_root = &package[root.len()..];
+        let is_reversed_domain = matches!(root, "io" | "net") && !after_root.is_empty() && !is_go_package(package);
+        let is_domain = after_root.starts_with('.') && after_root.contains('/');
+        if known::RUNTIME_ROOTS.contains(&root) && !is_domain && !is_reversed_domain
+            || starts_with_path(package, "com/sun/")
+        {
+            return Origin::Runtime;
+        }
+        Origin::Own
+    }
+}
+
+fn origin_of_script(path: &str) -> Origin {
+    let module = path.split(['/', '.']).next().unwrap_or_default();
+    let (is_standard, is_library) = match path.rsplit('.').next() {
+        Some("py") => {
+            let is_private = module.starts_with('_') && !module.starts_with("__");
+            (
+                is_private || path.contains("/Lib/") || known::PYTHON_MODULES.contains(&module),
+                known::PYTHON_LIBRARIES.contains(&module),
+            )
+        }
+        Some("rb") => (known::RUBY_MODULES.contains(&module), false),
+        _ => (module == "internal", module == "vendor" || path.contains("/vendor/")),
+    };
+    if is_library || INSTALL_FOLDERS.iter().any(|folder| path.contains(folder)) {
+        Origin::Library
+    } else if is_standard || standard_module(path).is_some() {
+        Origin::Runtime
+    } else {
+        Origin::Own
+    }
+}
+
+/// Guesses the origin of a function of which only the name is known.
+pub fn origin_of(function: &str) -> Origin {
+    Symbol { name: function, ..Symbol::default() }.origin()
+}
+
+/// Whether a function seems to be written by the authors of the service.
+pub fn is_own_code(function: &str) -> bool {
+    origin_of(function) == Origin::Own
+}
+
+/// Whether a package below `io` or `net` is one of Go's.
+fn is_go_package(package: &str) -> bool {
+    let second = package.split('/').nth(1).unwrap_or_default();
+    ["fs", "http", "internal", "ioutil", "mail", "netip", "rpc", "smtp", "textproto", "url"].contains(&second)
+}
+
+fn starts_with_path(package: &str, start: &str) -> bool {
+    let mut own = package.bytes().chain([b'/']);
+    start.bytes().all(|wanted| own.next().is_some_and(|byte| byte == wanted || (byte, wanted) == (b'.', b'/')))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn check(origin: Origin, functions: &[&str]) {
+        functions.iter().for_each(|function| assert_eq!(origin_of(function), origin, "{function}"));
+    }
+
+    #[test]
+    fn files_and_binaries_tell_what_names_do_not() {
+        use Origin::{Library, Own, Runtime};
+        #[rustfmt::skip]
+        let cases = [
+            ("work", "core/views.py", "", Own), ("__enter__", "contextlib.py", "", Runtime), ("bind", "werkzeug/routing/map.py", "", Library),
+            ("get", r"C:\My venv\Lib\site-packages\acme\api.py", "", Library), ("_load", "<frozen importlib._bootstrap>", "", Runtime),
+            ("add", "file:///app/cart.js", "", Own), ("Writable.uncork", "node:internal/streams/writable", "", Runtime),
+            ("Cart#add", "app/models/cart.rb", "", Own), ("parse", "/usr/lib/ruby/3.1.0/json/common.rb", "", Runtime),
+            ("github.com/x/lru.Get", "github.com/x/lru@v1.2.0/lru.go", "shop", Library), ("aeshashbody", "runtime/asm_amd64.s", "shop", Runtime),
+            ("main.run", "/go/pkg/mod/acme.com/shop@v1.0.0/main.go", "shop", Own), ("main.runtime", "", "", Own), ("org.acme.Runtime.x", "", "", Own),
+            ("lru::get", "/root/.cargo/registry/src/lru/lib.rs", "shop", Library), ("main.rs:9 - <shop::Cart as core::Drop>::drop", "", "", Own),
+            ("price(int)", "", "/opt/shop", Own), ("malloc", "", "/lib/x86_64-linux-gnu/libc.so.6", Runtime), ("VMThread::loop", "", "", Runtime),
+            ("Shop.Controllers!Cart.Get", "Shop", "", Own), ("Swashbuckle.AspNetCore!Swagger.Invoke", "", "", Library),
+            ("com/acme/CartKt.total", "", "", Own), ("io/ktor/server/Engine.run", "", "", Library), ("runtime/debug.Stack", "", "", Runtime),
+        ];
+        for (name, file, binary, origin) in cases {
+            assert_eq!(Symbol { name, file, binary }.origin(), origin, "{name} in {file}");
+        }
+    }
+
+    #[test]
+    fn runtimes_libraries_and_own_code_are_told_apart() {
+        #[rustfmt::skip]
+        check(Origin::Runtime, &[
+            "runtime.mallocgc", "net/http.(*conn).serve", "io.Copy", "crypto/internal/fips140/sha256.block", "type:.eq.main.item",
+            "vendor/golang.org/x/net/http2/hpack.(*Decoder).Write", "java/util/HashMap.put", "java.lang.String.matches",
+            "com/sun/crypto/provider/AESCrypt.init", "byte[]", "java.lang.Object[]", ".libmLog", "libjvm.so.G1ParScanThreadState::trim",
+            "libc.so.6.start_thread", "memcpy", "[truncated]", "other", "std::vector<int>::push_back", "<alloc::vec::Vec<T> as Drop>::drop",
+            "io.discard.Write", ":Node.js:0", "oopDesc* PSPromotionManager::copy<false>",
+            "System.String.Concat", "node:fs:readFile:7", "decode (/usr/lib/python3.11/json/decoder.py:337)",
+        ]);
+        #[rustfmt::skip]
+        check(Origin::Library, &[
+            "github.com/gin-gonic/gin.(*Context).Next", "go.uber.org/zap.(*Logger).Info", "io/netty/channel/nio/NioEventLoop.run",
+            "org.springframework.web.servlet.DispatcherServlet.doDispatch", "tokio::runtime::park", "get (site-packages/requests/api.py:7)",
+        ]);
+        #[rustfmt::skip]
+        check(Origin::Own, &[
+            "main.applyDiscounts", "shop/pricing.Apply", "github.com/acme/shop/cart.(*Store).Load", "go.acme.com/shop.Run", "Shop.checkout",
+            "com/acme/Waste.sign", "io/acme/Cart.add", "net.acme.Cart.add", "shop::cart::add", "run (app/main.py:7)",
+        ]);
+    }
+}

@@ -1,0 +1,104 @@
+//! The frames that a rule of a filter matches.
+
+use regex_automata::meta::Regex;
+
+use crate::package::{Origin, Symbol};
+use crate::selector::compile_search;
+
+const REGEX_BYTES_MAX: usize = 4096;
+/// An expression runs on every function of a service, so its program must be smaller than that of a label matcher.
+const PROGRAM_BYTES_MAX: usize = 256 << 10;
+
+/// `name:…`, `package:…`, `file:…`, `origin:…`, or a regular expression.
+#[derive(Clone, Debug)]
+pub struct FrameMatch {
+    text: String,
+    test: Test,
+}
+
+#[derive(Clone, Debug)]
+enum Test {
+    Name(String),
+    Package(String),
+    /// The whole path, or its end after a slash.
+    File(String),
+    Origin(Origin),
+    /// Searches the name, the file and the binary.
+    Regex(Regex),
+}
+
+impl PartialEq for FrameMatch {
+    fn eq(&self, other: &Self) -> bool {
+        self.text == other.text
+    }
+}
+
+impl Eq for FrameMatch {}
+
+impl FrameMatch {
+    pub(super) fn parse(text: &str) -> Result<Self, String> {
+        let (kind, value) = text.split_once(':').unwrap_or_default();
+        let test = match kind.to_ascii_lowercase().as_str() {
+            _ if text.is_empty() => return Err("say what it matches".to_owned()),
+            "name" => Test::Name(value.to_owned()),
+            "regex" if !value.starts_with(':') => compile(value)?,
+            // `file::open` is a path of Rust or C++.
+            _ if value.starts_with(':') => compile(text)?,
+            "package" => Test::Package(value.to_owned()),
+            "file" => Test::File(Symbol { file: value, ..Symbol::default() }.path().into_owned()),
+            "origin" => Test::Origin(match value.to_ascii_lowercase().as_str() {
+                "runtime" => Origin::Runtime,
+                "library" => Origin::Library,
+                "own" => Origin::Own,
+                _ => return Err("an origin is runtime, library or own".to_owned()),
+            }),
+            _ => compile(text)?,
+        };
+        Ok(Self { text: text.to_owned(), test })
+    }
+
+    pub(super) fn as_str(&self) -> &str {
+        &self.text
+    }
+
+    pub(super) fn is_by_origin(&self) -> bool {
+        matches!(self.test, Test::Origin(_))
+    }
+
+    /// Whether a function of this origin matches.
+    pub fn matches(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
+        match &self.test {
+            Test::Name(name) => symbol.name == name,
+            Test::Package(package) => symbol.package() == *package,
+            Test::File(file) => {
+                symbol.path().strip_suffix(file).is_some_and(|folder| folder.is_empty() || folder.ends_with('/'))
+            }
+            Test::Origin(wanted) => origin == *wanted,
+            Test::Regex(regex) => [symbol.name, symbol.file, symbol.binary].iter().any(|text| regex.is_match(*text)),
+        }
+    }
+
+    /// Like [`matches`](Self::matches), for `prune_from`. There, pprof gives an expression only the name up to its arguments.
+    pub fn matches_for_pruning(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
+        let Test::Regex(regex) = &self.test else { return self.matches(symbol, origin) };
+        let name = symbol.name.strip_prefix('.').unwrap_or(symbol.name);
+        let is_part_of_name = |at: usize| {
+            name[at..].starts_with("(anonymous namespace)")
+                || (name[..at].ends_with("operator") && name[at..].starts_with("()"))
+        };
+        let end = name.match_indices('(').map(|(at, _)| at).find(|at| !is_part_of_name(*at));
+        regex.is_match(&name[..end.unwrap_or(name.len())])
+    }
+}
+
+fn compile(pattern: &str) -> Result<Test, String> {
+    if pattern.len() > REGEX_BYTES_MAX {
+        return Err(format!(
+            "a regular expression may have {REGEX_BYTES_MAX} bytes, and this one has {}",
+            pattern.len()
+        ));
+    }
+    let explain =
+        |cause| format!("the regular expression cannot be used ({cause}); for a function's exact name, write name:…");
+    compile_search(pattern, PROGRAM_BYTES_MAX).map(Test::Regex).map_err(explain)
+}

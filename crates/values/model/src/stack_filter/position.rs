@@ -1,0 +1,39 @@
+//! Names of frames that the querier can take apart again. With them, a table of functions is a table of lines.
+
+use crate::StatusError;
+use crate::function_regex::FunctionRegex;
+
+/// A line of a function, or one of the calls that are inlined there.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Position<'a> {
+    /// The name of the function.
+    pub function: &'a str,
+    /// Its source file.
+    pub file: &'a str,
+    /// Its first line, or 0.
+    pub start_line: i64,
+    /// The line, or 0.
+    pub line: i64,
+    /// The inlined function. It is empty for the line itself.
+    pub inlined: &'a str,
+}
+
+impl<'a> Position<'a> {
+    /// Joins the parts with a character that no language allows in a name.
+    pub fn to_name(self) -> String {
+        let Self { function, file, start_line, line, inlined } = self;
+        format!("{function}\0{file}\0{start_line}\0{line}\0{inlined}")
+    }
+
+    /// Reverses [`to_name`](Self::to_name).
+    pub fn from_name(name: &'a str) -> Option<Self> {
+        let mut parts = name.rsplitn(5, '\0');
+        let (inlined, line, start_line) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        Some(Self { inlined, line, start_line, file: parts.next()?, function: parts.next()? })
+    }
+
+    /// Matches the names of all positions in a function.
+    pub fn all_in(function: &str) -> Result<FunctionRegex, StatusError> {
+        FunctionRegex::new(&format!("{}\\x00.*", regex_syntax::escape(function)))
+    }
+}

@@ -1,0 +1,174 @@
+//! The text of a filter: terms such as `hide=runtime`, with spaces between them.
+//!
+//! A value with spaces stands in quotes, and a quote within it is doubled. A backslash is an ordinary character, so that a regular
+//! expression reads the same with and without quotes.
+
+use std::fmt;
+
+use super::{Action, FOCUS_RULES_MAX, FrameMatch, Granularity, StackFilter};
+use crate::StatusError;
+
+const TEXT_BYTES_MAX: usize = 64 << 10;
+const RULES_MAX: usize = 100;
+/// How many characters of a term a message repeats.
+const QUOTED_MAX: usize = 80;
+
+const ACTIONS: [(&str, Action); 8] = [
+    ("focus", Action::Focus),
+    ("ignore", Action::Ignore),
+    ("hide", Action::Hide),
+    ("show", Action::Show),
+    ("show_from", Action::ShowFrom),
+    ("prune_from", Action::PruneFrom),
+    ("as_own", Action::AsOwn),
+    ("as_library", Action::AsLibrary),
+];
+const GRANULARITIES: [(&str, Granularity); 4] = [
+    ("function", Granularity::Function),
+    ("package", Granularity::Package),
+    ("file", Granularity::File),
+    ("line", Granularity::Line),
+];
+
+/// Writes one term, with quotes if its value needs them.
+pub fn write_term(word: &str, value: &str) -> String {
+    if value.contains(char::is_whitespace) || value.starts_with(['"', '\'']) {
+        return format!("{word}=\"{}\"", value.replace('"', "\"\""));
+    }
+    format!("{word}={value}")
+}
+
+/// `show_from`, `show-from` and `showFrom` are one word.
+fn is_same_word(given: &str, word: &str) -> bool {
+    given.replace(['_', '-'], "").eq_ignore_ascii_case(&word.replace('_', ""))
+}
+
+/// Splits a text into the value at its start and the rest.
+fn split_value(text: &str) -> Result<(String, &str), String> {
+    let Some(quote) = text.chars().next().filter(|char| matches!(char, '"' | '\'')) else {
+        let (value, rest) = text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()));
+        return Ok((value.to_owned(), rest));
+    };
+    let (mut parts, mut rest) = (Vec::new(), text);
+    while let Some(inside) = rest.strip_prefix(quote) {
+        let (part, after) = inside.split_once(quote).ok_or("the closing quote is missing")?;
+        parts.push(part);
+        rest = after;
+    }
+    Ok((parts.join(&quote.to_string()), rest))
+}
+
+impl StackFilter {
+    /// Whether a term can begin with this word.
+    pub fn has_word(given: &str) -> bool {
+        ACTIONS.iter().map(|(word, _)| *word).chain(["own", "granularity"]).any(|word| is_same_word(given, word))
+    }
+
+    /// Parses a filter. The error names the term that is wrong.
+    pub fn parse(text: &str) -> Result<Self, StatusError> {
+        if text.len() > TEXT_BYTES_MAX {
+            return Err(StatusError::invalid_argument(format!("a filter of stacks may have {TEXT_BYTES_MAX} bytes")));
+        }
+        let (mut filter, mut rest) = (Self::default(), text.trim());
+        while !rest.is_empty() {
+            let refuse = |why| {
+                let term: String = rest.chars().take_while(|char| !char.is_whitespace()).take(QUOTED_MAX).collect();
+                StatusError::invalid_argument(format!("{term:?} in the filter of stacks: {why}"))
+            };
+            rest = filter.add_first_term(rest).map_err(refuse)?.trim_start();
+        }
+        Ok(filter)
+    }
+
+    /// Returns the text after the term.
+    fn add_first_term<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
+        let (word, rest) =
+            text.split_at(text.find(|char: char| char == '=' || char.is_whitespace()).unwrap_or(text.len()));
+        let (value, rest) = rest.strip_prefix('=').map_or(Ok((String::new(), rest)), split_value)?;
+        let lower = value.to_ascii_lowercase();
+        if is_same_word(word, "own") {
+            self.is_own_only = match lower.as_str() {
+                "" | "1" | "true" => true,
+                "0" | "false" => false,
+                _ => return Err("own has no value; as_own=… counts more as own code".to_owned()),
+            };
+        } else if is_same_word(word, "granularity") {
+            // pprof has these words in the plural.
+            let known = GRANULARITIES.iter().find(|(name, _)| *name == lower.trim_end_matches('s'));
+            self.granularity = known.ok_or("choose function, package, file or line")?.1;
+        } else {
+            let unknown =
+                || format!("write own, or WORD=VALUE with granularity, {}", ACTIONS.map(|(word, _)| word).join(", "));
+            let (_, action) = ACTIONS.iter().find(|(known, _)| is_same_word(word, known)).ok_or_else(unknown)?;
+            self.rules.push((*action, FrameMatch::parse(&value)?));
+            if self.rules.len() > RULES_MAX
+                || self.rules.iter().filter(|rule| rule.0 == Action::Focus).count() > FOCUS_RULES_MAX
+            {
+                return Err(format!("a filter may have {RULES_MAX} rules, of which {FOCUS_RULES_MAX} may be focus"));
+            }
+        }
+        Ok(rest)
+    }
+}
+
+impl Granularity {
+    /// Its word in a filter.
+    pub fn word(self) -> &'static str {
+        GRANULARITIES.iter().find(|(_, known)| *known == self).map_or("line", |(word, _)| word)
+    }
+}
+
+impl fmt::Display for StackFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut terms = Vec::from_iter(self.is_own_only.then(|| "own".to_owned()));
+        for (action, frames) in &self.rules {
+            terms.extend(
+                ACTIONS.iter().find(|(_, known)| known == action).map(|(word, _)| write_term(word, frames.as_str())),
+            );
+        }
+        terms.extend(
+            (self.granularity != Granularity::Function).then(|| write_term("granularity", self.granularity.word())),
+        );
+        f.write_str(&terms.join(" "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn other_spellings_mean_the_same() {
+        let filter =
+            StackFilter::parse(" Granularity=Lines\r\nshowFrom='a\\.b c'\tprune-from=file::open OWN=true ").unwrap();
+        assert_eq!(filter.to_string(), r#"own show_from="a\.b c" prune_from=file::open granularity=line"#);
+    }
+
+    #[test]
+    fn a_refusal_names_its_cause() {
+        for (text, cause) in [
+            ("own focs=a".to_owned(), "\"focs=a\""),
+            ("hide".to_owned(), "say what it matches"),
+            ("hide=\"a b".to_owned(), "closing quote"),
+            ("hide=main.(*Cart).Add".to_owned(), "write name:"),
+            (format!("hide={}", "a".repeat(5000)), "4096 bytes"),
+            (format!("hide={}", ".{1000}".repeat(20)), "cannot be used"),
+            ("focus=a ".repeat(25), "24 may be focus"),
+        ] {
+            let message = StackFilter::parse(&text).unwrap_err().message;
+            assert!(message.contains(cause) && message.len() < 400, "{message}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn any_name_stays_one_value(name in "[a\"' \n\\\\=ä:]{0,8}") {
+            let value = format!("name:{name}");
+            let filter = StackFilter::parse(&format!("{} own", write_term("hide", &value))).unwrap();
+            prop_assert!(filter.is_own_only && filter.rules.len() == 1 && filter.rules[0].1.as_str() == value);
+            prop_assert_eq!(StackFilter::parse(&filter.to_string()).unwrap(), filter);
+        }
+    }
+}
