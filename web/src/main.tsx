@@ -9,6 +9,7 @@ import './styles/compare.css';
 import './styles/cardinality.css';
 import './styles/refusals.css';
 import './styles/findings.css';
+import './styles/stacks.css';
 import { applyStoredTheme } from './ui/theme';
 
 applyStoredTheme();

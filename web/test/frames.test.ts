@@ -1,10 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { isNameless, parseProfile, places, scaledProfile, treeOf as treeOfProfile } from '../src/data/pprof';
+import { isNameless, parseProfile, scaledProfile, treeOf as treeOfProfile } from '../src/data/pprof';
 import { sourceLink } from '../src/data/sources';
 import { nameBuckets, packageHues, packages } from '../src/flame/color';
 import { leftHeavy } from '../src/flame/build';
 import { folded } from '../src/flame/folded';
-import { describeRule, formatRules, isRuntime, ofPackage, parseRules, reshape, RUNTIME, toggled } from '../src/flame/frames';
+import { formatTerms, granularityOf, NO_RUNTIME, parseTerms, toggled } from '../src/data/stacks';
+import { parse } from '../src/data/url';
 import { functions } from '../src/flame/functions';
 import { asRegex, matcher } from '../src/flame/search';
 import { timelines } from '../src/data/timeline';
@@ -13,32 +14,20 @@ import { treeOf } from './trees';
 
 const STACKS = 'main.run;runtime.mallocgc;runtime.scan 3\nmain.run;shop/cart.Add;runtime.memmove 2\nmain.run;shop/cart.Add;shop/cart.Load 4\nmain.idle 1\n';
 const tree = treeOf(STACKS);
-const after = (rules: string, unit?: Parameters<typeof reshape>[2], fileOf?: (name: string) => string) => folded(reshape(tree, parseRules(rules), unit, fileOf));
 
 describe('frames', () => {
-  it.each([
-    [`~${RUNTIME}`, 'main.idle 1\nmain.run 3\nmain.run;shop/cart.Add 2\nmain.run;shop/cart.Add;shop/cart.Load 4\n'],
-    ['~shop/cart.Add', 'main.idle 1\nmain.run;runtime.mallocgc;runtime.scan 3\nmain.run;runtime.memmove 2\nmain.run;shop/cart.Load 4\n'],
-    ['-shop/cart.Add', 'main.idle 1\nmain.run;runtime.mallocgc;runtime.scan 3\n'],
-    ['+shop/cart.Load', 'main.run;shop/cart.Add;shop/cart.Load 4\n'],
-    [`+shop/cart.Add\n~${RUNTIME}`, 'main.run;shop/cart.Add 2\nmain.run;shop/cart.Add;shop/cart.Load 4\n'],
-    ['~@package:shop/cart', 'main.idle 1\nmain.run 4\nmain.run;runtime.mallocgc;runtime.scan 3\nmain.run;runtime.memmove 2\n'],
-    ['', STACKS.split('\n').filter(Boolean).sort().join('\n') + '\n'],
-  ])('after %j', (rules, wanted) => expect(after(rules)).toBe(wanted));
-  it('stand for packages and files', () => {
-    expect(after('', 'package')).toBe('main 1\nmain;runtime 3\nmain;shop/cart 4\nmain;shop/cart;runtime 2\n');
-    expect(after('', 'file', (name) => (name.startsWith('shop') ? 'cart.go' : ''))).toBe('(no file) 4\n(no file);cart.go 4\n(no file);cart.go;(no file) 2\n');
+  it('are filtered by terms, which a second click removes', () => {
+    const term = { word: 'focus', value: 'name:say "a b"' };
+    const two = toggled(toggled('', NO_RUNTIME), term);
+    expect(two).toBe('hide=origin:runtime focus="name:say ""a b"""');
+    expect(parseTerms(toggled(two, NO_RUNTIME))).toEqual([term]);
+    expect(formatTerms(parseTerms(" OWN\nhide='a' "))).toBe('own hide=a');
+    expect(['', 'own granularity=Lines'].map((each) => granularityOf(each))).toEqual(['function', 'line']);
   });
-  it('are told and undone by rules', () => {
-    const one = toggled('', { how: 'merge', what: RUNTIME });
-    expect(one).toBe('~@runtime');
-    const two = toggled(one, { how: 'keep', what: 'f' });
-    expect(parseRules(two).map(describeRule)).toEqual(['Hidden: runtime', 'Only: f']);
-    expect(toggled(two, { how: 'merge', what: RUNTIME })).toBe('+f');
-    expect(formatRules(parseRules('?x\n~\n-a'))).toBe('-a');
-    expect(ofPackage('net/http.Get')).toBe('@package:net/http');
+  it('keep the rules of old links', () => {
+    const link = new URLSearchParams({ frames: '?x\n~\n~@runtime\n-@package:net/http\n+f', frame: 'file' });
+    expect(parse(String(link)).stacks).toBe('hide=origin:runtime ignore=package:net/http focus=name:f granularity=file');
   });
-  it.each([['runtime.mallocgc', true], ['runtime/debug.Stack', true], ['main.runtime', false], ['core::ptr::drop', true], ['java/lang/Thread.run', true], ['java.lang.Thread.run', true], ['org.acme.Runtime.x', false]])('%s is of the runtime: %s', (name, wanted) => expect(isRuntime(name)).toBe(wanted));
   it('in the table are those of the focused block', () => {
     const node = tree.names.indexOf('shop/cart.Add');
     const at = [...tree.name].indexOf(node);
@@ -104,7 +93,6 @@ describe('profiles', () => {
     ...field(5, [...field(1, 5), ...field(2, 1), ...field(4, 2), ...field(5, 40)]),
     ...strings,
   ]);
-  it('say where functions stand', () => expect([...places(parseProfile(named))]).toEqual([['work', { file: 'shop/cart.go', line: 42 }]]));
   it('have addresses where nobody uploaded names', () => {
     const found = treeOfProfile(parseProfile(named));
     // 100 in memory, where the binary's byte 16 lies at 64.
@@ -172,12 +160,10 @@ describe('packages of functions whose file is apart from their name', () => {
     }).map(([name, file]) => [name, { file }]),
   );
 
-  it('come from the file, for colours, search and rules', () => {
+  it('come from the file, for colours and search', () => {
     const tree = treeOf('main.run;decode 4\nSession.get 3\n_find_and_load 2\nmain.run 1');
-    expect(packages(tree, 'self', files).map(({ name }) => name)).toEqual(['/usr/lib/python3.11/json', 'requests', 'importlib', 'main']);
+    expect(packages(tree, 'self', files).map(({ name }) => name)).toEqual(['json', 'requests', 'importlib', 'main']);
     expect([undefined, files].map((known) => nameBuckets(['total', 'decode'], 'package', undefined, known)[1] >= 0)).toEqual([false, true]);
     expect(matcher('package:requests', files)?.('Session.get')).toBe(true);
-    const hidden = reshape(tree, [{ how: 'merge', what: ofPackage('Session.get', files) }], 'function', (name) => files.get(name)?.file ?? '');
-    expect(folded(hidden)).not.toContain('Session.get');
   });
 });

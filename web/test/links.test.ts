@@ -95,7 +95,7 @@ describe('ignored parameters', () => {
     ...['part=2-1', 'frames=main', 'group=stack:[', 'cell=x', 'thread=main', 'focus=main', 'zoomed=now'].map((query) => [query, `“${query}” cannot be read.`]),
   ])('%s is named', (query, sentence) => expect(ignoredParameters(query)).toEqual([sentence]));
   it('are not in a link that the page wrote, nor in an old one', () => {
-    const state = { ...DEFAULTS, sure: 99.9, heavy: true, part: '0.25-0.5', frames: '~@runtime\n-f', group: 'stack:["a"]', focus: '3.1z', cell: '17.2', zoomed: 'now-1h~now', left: { ...DEFAULTS.left, filter: 'a="1"' } };
+    const state = { ...DEFAULTS, sure: 99.9, heavy: true, part: '0.25-0.5', stacks: 'own ignore=f', group: 'stack:["a"]', focus: '3.1z', cell: '17.2', zoomed: 'now-1h~now', left: { ...DEFAULTS.left, filter: 'a="1"' } };
     expect(ignoredParameters(format(state))).toEqual([]);
     expect(ignoredParameters('view=heatmap&heat=spans&nodes=')).toEqual([]);
   });

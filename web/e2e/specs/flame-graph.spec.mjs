@@ -74,16 +74,16 @@ test('zooms by wheel and by keys, drags, and keeps it in the address', async ({ 
 test('hides the runtime, keeps the stacks of one function, and undoes both', async ({ open }) => {
   const page = await open();
   await drawn(page);
-  await page.getByRole('button', { name: 'Display' }).click();
+  await page.getByRole('button', { name: 'Stacks' }).click();
   await page.getByLabel('Hide runtime frames').check();
-  await page.waitForURL(/frames=/);
+  await page.waitForURL(/stacks=/);
   await page.keyboard.press('Escape');
   await drawn(page);
   expect((await functionNames(page)).filter((name) => name.startsWith('runtime.'))).toEqual([]);
   const box = await graph(page).boundingBox();
   await page.mouse.click(box.x + box.width / 2, box.y + 4 * 20 + 8, { button: 'right' });
   await page.getByRole('menuitem', { name: 'Show only its stacks' }).click();
-  const chips = page.getByRole('list', { name: 'Frame filters' }).getByRole('button');
+  const chips = page.getByRole('list', { name: 'Filter of stacks' }).getByRole('button');
   await chips.nth(1).waitFor();
   await page.reload();
   await drawn(page);
@@ -91,7 +91,7 @@ test('hides the runtime, keeps the stacks of one function, and undoes both', asy
   await chips.first().click();
   await expect(chips).toHaveCount(1);
   await chips.first().click();
-  await page.waitForURL((url) => !url.searchParams.has('frames'));
+  await page.waitForURL((url) => !url.searchParams.has('stacks'));
 });
 
 test('says where functions stand, and opens them where a person reads code', async ({ open }) => {

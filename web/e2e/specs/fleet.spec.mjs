@@ -87,7 +87,7 @@ test('the values of a label add up, and say how long each one ran', async ({ ope
   const page = await open(toQuery({ service: 'released', type: CPU }));
   await drawn(page);
   await page.keyboard.press('v');
-  await expect(page.getByRole('region', { name: 'version' }).locator('.value-button')).toHaveText([/^1\s+ran 40 min\s+0\.667 cores\s+66\.7 %$/, /^2\s+ran 20 min\s+0\.333 cores\s+33\.3 %$/], RENDERED);
+  await expect(page.getByRole('region', { name: 'version' }).locator('.value-button')).toHaveText([/^1\s+ran 40 min\s+0\.667 cores\s+66\.7 %\s+\$250 a year$/, /^2\s+ran 20 min\s+0\.333 cores\s+33\.3 %\s+\$120 a year$/], RENDERED);
 });
 
 test('the table, the search and the callers are exact in a graph that is cut', async ({ open }) => {
@@ -109,9 +109,11 @@ test('the table, the search and the callers are exact in a graph that is cut', a
   await page.mouse.click(box.x + box.width * 0.336, box.y + 48);
   await expect(page.locator('.table-row').first()).toHaveText(/^malloc[\s\S]*0\.0100 cores\s+66\.7 %/, RENDERED);
   expect(await functionNames(page)).not.toContain('main');
-  // With hidden frames only the graph is known, and the table says what it lacks.
+  // The table stays exact with a filter, here from a link of an earlier release.
   await page.goto(`/?${toQuery({ service: 'wide', type: CPU, nodes: 2048, frames: '~big' })}`);
-  await page.getByText(/ % is in blocks that are too small for this graph/).waitFor();
+  await drawn(page);
+  await expect(page.locator('.table-row').first()).toHaveText(/^malloc[\s\S]*1\.00 cores\s+44\.4 %/, RENDERED);
+  expect(await functionNames(page)).not.toContain('big');
   expect(await functionNames(page)).not.toContain('other');
 });
 

@@ -4,7 +4,6 @@ import { fromFlamebearer } from '../flame/flamebearer';
 import { quoteRegex } from '../flame/search';
 import type { FlameTree } from '../flame/tree';
 import { token } from './auth';
-import { pprofOf, stacktracesRequest } from './proto';
 import { timeText, type Instants } from './time';
 
 export class ApiError extends Error {
@@ -30,6 +29,8 @@ export interface Query extends Instants {
   /** The name of its kind, if that covers further stored types. Only readings use it. */
   kind?: string;
   selector: string;
+  /** The filter of stacks. */
+  stacks?: string;
 }
 
 /** The code of a 401 that wants a token; one that wants a tenant has that of the server, `unauthenticated`. */
@@ -81,7 +82,13 @@ async function bytesOf(response: Response, progress?: (bytes: number) => void): 
   return all;
 }
 
-async function rpc<T>(method: string, body: unknown, call: Call): Promise<T> {
+/** Refuses the answer of a server that has ignored the filter of stacks. */
+export function checkFiltered<T extends { stacks?: string }>(answer: T, stacks = ''): T {
+  if ((answer.stacks ?? '') !== stacks) throw new ApiError('unimplemented', 'The server runs an earlier release, which cannot filter stacks.');
+  return answer;
+}
+
+export async function rpc<T>(method: string, body: unknown, call: Call): Promise<T> {
   return json<T>(await send(method, body, call), call);
 }
 
@@ -268,16 +275,21 @@ export async function heatmap(query: Query, step: number, spans: boolean, call: 
   }));
 }
 
+/** The parameters for a selection. Those without a value are left out, and lists repeat. */
+export function parametersOf({ type, selector, start, end, stacks }: Query, { profileIds: profileId, spans: spanId, traces: traceId, ...rest }: Omit<Stacks, 'maxNodes'>): URLSearchParams {
+  const parameters = new URLSearchParams({ query: `${type}${selector}`, from: timeText(start), until: timeText(end) });
+  for (const [name, values] of Object.entries({ ...rest, profileId, spanId, traceId, stacks: stacks || undefined })) {
+    for (const value of [values ?? []].flat()) parameters.append(name, String(value));
+  }
+  return parameters;
+}
+
 /** The merged profile as pprof bytes. */
-export async function pprof(query: Query, { profileIds = [], spans = [], traces = [] }: Omit<Stacks, 'maxNodes'>, call: Call): Promise<Uint8Array<ArrayBuffer>> {
-  const response = await fetch('querier.v1.QuerierService/SelectMergeStacktraces', {
-    method: 'POST',
-    headers: headers(call.tenant, 'application/proto'),
-    body: stacktracesRequest({ ...query, profileIds, spans, traces }),
-    signal: call.signal,
-  });
+export async function pprof(query: Query, narrowed: Omit<Stacks, 'maxNodes'>, call: Call, withLabels = false): Promise<Uint8Array<ArrayBuffer>> {
+  const body = `${parametersOf(query, narrowed)}${withLabels ? '&label=*' : ''}`;
+  const response = await fetch('api/v1/pprof', { method: 'POST', headers: headers(call.tenant, 'application/x-www-form-urlencoded'), body, signal: call.signal });
   if (!response.ok) throw await failure(response);
-  return pprofOf(await bytesOf(response));
+  return bytesOf(response);
 }
 
 /** `POST /ingest`. */
@@ -322,6 +334,7 @@ interface WireFile {
   profileType?: string;
   profileTypes?: string[];
   flamebearerProfile?: string;
+  stacks?: string;
 }
 
 const ADHOC = 'adhocprofiles.v1.AdHocProfileService';
@@ -331,8 +344,8 @@ export async function files(call: Call): Promise<AdHocFile[]> {
   return (answer.profiles ?? []).map(fileOf).sort((a, b) => b.uploaded - a.uploaded);
 }
 
-export async function file(id: string, type: string, maxNodes: number, call: Call): Promise<AdHocGraph> {
-  const answer = await rpc<WireFile>(`${ADHOC}/Get`, { id, profileType: type || undefined, maxNodes }, call);
+export async function file(id: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<AdHocGraph> {
+  const answer = checkFiltered(await rpc<WireFile>(`${ADHOC}/Get`, { id, profileType: type || undefined, stacks, maxNodes }, call), stacks);
   const { tree, unit } = fromFlamebearer(answer.flamebearerProfile ?? '{}');
   return { ...fileOf(answer), tree, unit, type: answer.profileType ?? '', types: answer.profileTypes ?? [] };
 }
@@ -344,8 +357,8 @@ export async function fileAsSent(id: string, call: Call): Promise<ReadableStream
   return response.body;
 }
 
-export async function fileDiff(left: string, right: string, type: string, maxNodes: number, call: Call): Promise<Omit<AdHocGraph, keyof AdHocFile>> {
-  const answer = await rpc<WireFile>(`${ADHOC}/Diff`, { leftId: left, rightId: right, profileType: type || undefined, maxNodes }, call);
+export async function fileDiff(left: string, right: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<Omit<AdHocGraph, keyof AdHocFile>> {
+  const answer = checkFiltered(await rpc<WireFile>(`${ADHOC}/Diff`, { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes }, call), stacks);
   const types = answer.profileTypes ?? [];
   return { ...fromFlamebearer(answer.flamebearerProfile ?? '{}'), type: type || (types[0] ?? ''), types };
 }

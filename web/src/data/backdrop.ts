@@ -44,7 +44,7 @@ function useQuietly<T>(subject: string | null, range: string, run: Run<T>): { re
 /** The versions that ran in a selection. The result is null until they are known. */
 export function useVersions(query: Query | null): { result: Versions | null; isLoading: boolean } {
   const { tenant } = usePage().state;
-  const all = query?.type ? { ...query, selector: withAllVersions(query.selector) } : null;
+  const all = query?.type ? { ...query, selector: withAllVersions(query.selector), stacks: '' } : null;
   return useQuietly(all && `versions|${tenant}|${all.kind ?? all.type}|${all.selector}`, `${all?.start}|${all?.end}`, async (signal) => all && versionsOf(all, { tenant, signal }));
 }
 
@@ -54,7 +54,7 @@ export function useBackdrop(query: Query, { step, showsTotal, callSite }: Option
   const versions = useVersions(step ? query : null);
   const shift = query.end - daysBefore(query.end, 7);
   const isWanted = Boolean(step) && showsTotal && query.type !== '' && query.start >= shift;
-  const subject = isWanted ? `week|${tenant}|${query.kind ?? query.type}|${query.selector}|${JSON.stringify(callSite ?? [])}` : null;
+  const subject = isWanted ? `week|${tenant}|${query.kind ?? query.type}|${query.selector}|${query.stacks}|${JSON.stringify(callSite ?? [])}` : null;
   const earlier = useQuietly(subject, `${query.start}|${query.end}|${step}`, async (signal): Promise<EarlierLine | null> => {
     const report = await readings({ ...query, start: query.start - shift, end: query.end - shift }, { include: ['series'], step, callSite }, { tenant, signal });
     if (report.series.every((value) => value === null)) return null;

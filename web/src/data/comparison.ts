@@ -104,7 +104,7 @@ const COMPARE = 'api/v1/compare';
 
 function request(left: Query, right: Query, { by, confidence, least, limit, sameLoad }: CompareOptions): object {
   const side = ({ type, kind = type, selector, start, end }: Query) => ({ profile_type: kind, query: selector, from: timeText(start), until: timeText(end) });
-  return { profile_type: left.kind ?? left.type, baseline: side(left), candidate: side(right), by, confidence, min_change: least, limit, same_load: sameLoad };
+  return { profile_type: left.kind ?? left.type, baseline: side(left), candidate: side(right), by, confidence, min_change: least, limit, same_load: sameLoad, stacks: right.stacks || undefined };
 }
 
 /** The result as a table for a pull request. */

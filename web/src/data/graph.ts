@@ -4,7 +4,7 @@ import { fromLevels, isEmpty, scaled, type FlameTree } from '../flame/tree';
 import { pprof, type Call, type Query, type Stacks } from './api';
 import { isNameless, parseProfile, scaledProfile, treeOf } from './pprof';
 import { readings, type Note, type Reading } from './readings';
-import { tableOf, TABLE_ROWS, type Source, type Table } from './tables';
+import { functionTable, tableOf, TABLE_ROWS, type Source, type Table } from './tables';
 
 export interface Graph {
   tree: FlameTree;
@@ -20,6 +20,8 @@ export interface Graph {
   source: Source;
   /** The functions with the highest own cost; null if the server knows no names. */
   table: Table | null;
+  /** The same for own code, if that was requested and the service has both own and other code. */
+  ownTable?: Table;
   /** Most of it are addresses that nobody has uploaded names for. */
   nameless: boolean;
 }
@@ -39,9 +41,16 @@ export async function graphOf(query: Query, { maxNodes, ...narrowed }: Stacks, c
   return { ...about, tree: scaled(tree, report.tree?.scale ?? 1), table: tableOf([report], source), nameless: isNameless(tree) };
 }
 
+/** Like `graphOf`, with the table of own code. The page works without it, as it must during an upgrade. */
+export async function graphWithOwnCode(query: Query, { maxNodes, ...narrowed }: Stacks, call: Call): Promise<Graph> {
+  const asked = functionTable({ queries: [{ ...query, stacks: 'own' }], narrowed }, {}, call).catch(() => null);
+  const [graph, own] = await Promise.all([graphOf(query, { maxNodes, ...narrowed }, call), asked]);
+  return own?.found && graph.table && own.found < graph.table.found ? { ...graph, ownTable: own } : graph;
+}
+
 /** The pprof of one stored type. The API returns sums, so the sum of a state is scaled to its average. */
-export async function averagePprof({ type, selector, start, end }: Query, narrowed: Omit<Stacks, 'maxNodes'>, call: Call): Promise<Uint8Array<ArrayBuffer>> {
-  const query = { type, selector, start, end };
-  const [bytes, { total }] = await Promise.all([pprof(query, narrowed, call), readings(query, narrowed, call)]);
+export async function averagePprof({ type, selector, start, end, stacks }: Query, narrowed: Omit<Stacks, 'maxNodes'>, call: Call, withLabels = false): Promise<Uint8Array<ArrayBuffer>> {
+  const query = { type, selector, start, end, stacks };
+  const [bytes, { total }] = await Promise.all([pprof(query, narrowed, call, withLabels), readings(query, narrowed, call)]);
   return total.measure === 'average' && total.sum > 0 ? scaledProfile(bytes, total.value / total.sum) : bytes;
 }

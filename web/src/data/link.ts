@@ -1,8 +1,8 @@
 // Finds what a link says that the web UI cannot use, so that no parameter is replaced without a word.
 
-import { parseRules } from '../flame/frames';
 import { parseSpan } from '../flame/zoom';
 import { parseMatchers } from './selector';
+import { termsOfOldLink } from './stacks';
 import { parseTime, type Range } from './time';
 import { acceptedValues, isAccepted, isParameter, sideRangeOf, type State } from './url';
 
@@ -66,7 +66,7 @@ const SYNTAX: Partial<Record<string, (text: string) => boolean>> = {
   above: isBlockKey,
   below: isBlockKey,
   part: (text) => parseSpan(text, { from: 0, to: 1 }) !== null,
-  frames: (text) => parseRules(text).length === text.split('\n').length,
+  frames: (text) => termsOfOldLink(text).length === text.split('\n').length,
   group: (text) => !text.startsWith('stack:') || isCallSite(text.slice('stack:'.length)),
   cell: (text) => /^\d+\.\d+$/.test(text),
   thread: (text) => /^\d+$/.test(text),

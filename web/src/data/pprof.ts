@@ -1,4 +1,4 @@
-// The pprof of a query, as far as the page needs it: where functions stand in source code, stacks without names, and values that are means.
+// The pprof of a query, as far as the page needs it: stacks without names, and values that are means.
 
 import { Builder } from '../flame/build';
 import { allocate, type FlameTree } from '../flame/tree';
@@ -117,33 +117,6 @@ export function parseProfile(message: Bytes): Profile {
     functions: new Map([...functions].map(([id, each]) => [id, { name: text(each.name), file: text(each.file), start: each.start }])),
     mappings: new Map([...mappings].map(([id, each]) => [id, { name: text(each.file).split('/').pop() ?? '', start: each.start, offset: each.offset }])),
   };
-}
-
-export interface Place {
-  file: string;
-  /** The line that costs most, or where the function begins; 0 if nothing says it. */
-  line: number;
-}
-
-/** Where each function stands. */
-export function places({ samples, locations, functions }: Profile): Map<string, Place> {
-  const costs = new Map<number, Map<number, number>>();
-  for (const { locations: stack, value } of samples) {
-    for (const id of new Set(stack)) {
-      for (const { function: fn, line } of locations.get(id)?.lines ?? []) {
-        if (!line) continue;
-        const lines = costs.get(fn) ?? new Map<number, number>();
-        costs.set(fn, lines.set(line, (lines.get(line) ?? 0) + value));
-      }
-    }
-  }
-  const found = new Map<string, Place>();
-  for (const [id, { name, file, start }] of functions) {
-    if (!name || !file || found.has(name)) continue;
-    const [line] = [...(costs.get(id) ?? [])].reduce((most, each) => (each[1] > most[1] ? each : most), [start, -1]);
-    found.set(name, { file, line });
-  }
-  return found;
 }
 
 /** The flame graph of stacks of which some have no names: those are `binary!0x1234`. */

@@ -1,7 +1,6 @@
 // The client of `/api/v1/readings`. The server computes every rate, average and sum, and the web UI displays them. Fields keep their names on the wire.
 
-import { getOrPost, type Call, type Query } from './api';
-import { timeText } from './time';
+import { checkFiltered, getOrPost, parametersOf, type Call, type Query } from './api';
 
 /** What a value means: an amount per second, the average of a state, or a sum of profiles that have no duration. */
 export type Measure = 'rate' | 'average' | 'sum';
@@ -66,6 +65,21 @@ export interface PackageRow {
   services?: number;
 }
 
+export interface Place {
+  file: string;
+  /** 0 if the profile states none. */
+  line: number;
+}
+
+/** One line of a function. */
+export interface LineRow extends Place {
+  start_line: number;
+  self: Amount;
+  total: Amount;
+  /** The part of the total that each inlined function has. */
+  inlined?: Record<string, Amount>;
+}
+
 /** A row of callers or callees, in preorder. */
 export interface CallRow {
   depth: number;
@@ -103,6 +117,10 @@ export interface Report {
   packages_found: number;
   callers: CallRow[];
   callees: CallRow[];
+  lines?: LineRow[];
+  /** The costliest line of each function. */
+  places?: Record<string, Place>;
+  stacks?: string;
   /** A node's value multiplied by `scale` is in the `value_unit` of the total. */
   tree?: { flamebearer: { names?: string[]; levels?: number[][] }; scale: number };
   /** What the costs per year assume, such as `$0.0425 per core-hour`. */
@@ -113,7 +131,7 @@ export interface Report {
 /** `about $740 a year at an assumed $0.0425 per core-hour`, or '' without a price. */
 export const yearlyText = ({ total, prices }: Pick<Report, 'total' | 'prices'>): string => (prices && total.cost_per_year_text ? `about ${total.cost_per_year_text} a year at an assumed ${prices.text}` : '');
 
-export type Part = 'series' | 'functions' | 'function_series' | 'packages' | 'callers' | 'callees' | 'tree';
+export type Part = 'series' | 'functions' | 'function_series' | 'packages' | 'callers' | 'callees' | 'tree' | 'lines' | 'places';
 
 /** What a report holds besides the total. */
 export interface ReportOptions {
@@ -142,11 +160,7 @@ export const ROWS_MAX = 100_000;
 const NO_PARTS = { groups: [], groups_found: 0, step_ms: 0, timestamps: [], series: [], functions: [], functions_found: 0, packages: [], packages_found: 0, callers: [], callees: [], notes: [] };
 
 /** Reads all stored types of the query's kind, or its one type if it names no kind. */
-export async function readings({ type, kind = type, selector, start, end }: Query, options: ReportOptions, call: Call): Promise<Report> {
-  const { profileIds: profileId, spans: spanId, traces: traceId, ...rest } = options;
-  const parameters = new URLSearchParams({ query: `${kind}${selector}`, from: timeText(start), until: timeText(end) });
-  for (const [name, values] of Object.entries({ ...rest, profileId, spanId, traceId })) {
-    for (const value of [values ?? []].flat()) parameters.append(name, String(value));
-  }
-  return { ...NO_PARTS, ...(await getOrPost<Partial<Report>>('api/v1/readings', parameters, call)) } as Report;
+export async function readings(query: Query, options: ReportOptions, call: Call): Promise<Report> {
+  const report = await getOrPost<Partial<Report>>('api/v1/readings', parametersOf({ ...query, type: query.kind ?? query.type }, options), call);
+  return { ...NO_PARTS, ...checkFiltered(report, query.stacks) } as Report;
 }

@@ -1,23 +1,25 @@
-// Where functions stand in source code. A flame graph does not say it, the profiles themselves do: a short piece of them is asked for once the
-// graph is there.
+// Where functions stand in source code, and the way there.
 
-import { useMemo } from 'react';
-import { pprof, type Query } from './api';
-import { parseProfile, places, type Place } from './pprof';
+import type { Query } from './api';
+import { readings, type Place } from './readings';
+import { queryKey } from './selection';
 import { setting } from './settings';
+import { granularityOf } from './stacks';
+import { TABLE_ROWS } from './tables';
 import { useQuery } from './use-query';
 
-/** Code does not change with time: the last minutes have all that is worth a look. */
-const PIECE_MS = 3e5;
+/** A refresh within this time asks for nothing new. */
+const KEPT_MS = 3e5;
 const NONE: ReadonlyMap<string, Place> = new Map();
 
-/** Of the profiles up to the `last` one. `ready` when nothing more urgent is under way. */
-export function usePlaces(query: Query, last: number, tenant: string, ready: boolean): ReadonlyMap<string, Place> {
-  const start = Math.max(query.start, last - PIECE_MS);
-  // To the minute: a refresh asks for nothing new.
-  const about = `places|${tenant}|${query.type}|${query.selector}|${Math.floor(last / PIECE_MS)}`;
-  const answer = useQuery('', ready && query.type ? about : null, async (signal) => places(parseProfile(await pprof({ ...query, start, end: last }, {}, { tenant, signal }))));
-  return useMemo(() => answer.data ?? NONE, [answer.data]);
+/** The costliest line of each function. `ready` when nothing more urgent is under way. */
+export function usePlaces(query: Query, tenant: string, ready: boolean): ReadonlyMap<string, Place> {
+  const about = `places|${queryKey(tenant, { ...query, start: Math.floor(query.start / KEPT_MS), end: Math.floor(query.end / KEPT_MS) })}`;
+  const answer = useQuery('', ready && query.type && granularityOf(query.stacks) === 'function' ? about : null, async (signal) => {
+    const { places = {} } = await readings(query, { include: ['places'], limit: TABLE_ROWS }, { tenant, signal });
+    return new Map(Object.entries(places));
+  });
+  return answer.data ?? NONE;
 }
 
 /** The address of a line where the person has said how they look: `https://example.org/{file}#L{line}`. Null for what is no address of the web. */

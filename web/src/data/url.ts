@@ -1,12 +1,12 @@
 // The state of the page as a query string: all of it, so that a link shows what its sender saw.
 
-import type { FrameUnit } from '../flame/frames';
 import type { SortKey } from '../flame/functions';
 import type { Orientation } from '../flame/layout';
+import { formatTerms, termsOfOldLink, withGranularity } from './stacks';
 import type { Range } from './time';
 
 export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'finding';
-export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'trend' | 'changes';
+export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'lines' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
 export interface Side {
@@ -34,9 +34,10 @@ export interface State {
   collapse: boolean;
   /** Whether the heaviest of siblings stands on the left; else they stand by name, so that two graphs look alike. */
   heavy: boolean;
-  /** What is done with frames (`flame/frames.ts`), and what a block stands for. */
-  frames: string;
-  frame: FrameUnit;
+  /** The server's filter of stacks. */
+  stacks: string;
+  /** What a service's table lists while there is no such filter. */
+  rows: 'own' | 'all';
   search: string;
   /** Key of the focused node. */
   focus: string;
@@ -107,8 +108,8 @@ export const DEFAULTS: State = {
   color: 'package',
   collapse: false,
   heavy: false,
-  frames: '',
-  frame: 'function',
+  stacks: '',
+  rows: 'own',
   search: '',
   focus: '',
   part: '',
@@ -147,7 +148,7 @@ export const DEFAULTS: State = {
 const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
   view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'finding'],
   findings: ['open', 'all', 'releases'],
-  pane: ['both', 'flame', 'table', 'sandwich', 'trend', 'changes'],
+  pane: ['both', 'flame', 'table', 'sandwich', 'lines', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],
   color: ['package', 'function'],
   sort: ['name', 'self', 'total', 'left', 'right', 'change', 'p'],
@@ -158,7 +159,7 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
   load: ['any', 'same'],
   order: ['cost', 'change', 'name'],
   rank: ['functions', 'packages'],
-  frame: ['function', 'package', 'file'],
+  rows: ['own', 'all'],
 };
 
 /** Nodes that may be asked for, functions over time, how sure a change must be and how large. */
@@ -169,13 +170,13 @@ export const LEAST = [0, 0.1, 0.5, 1, 5];
 const NUMBERS: Partial<Record<keyof State, readonly number[]>> = { nodes: NODES, top: TOPS, sure: SURE, least: LEAST };
 
 /** What is said about the data of one service: gone when another one is chosen. */
-export const OF_SERVICE: Partial<State> = { type: '', filter: '', group: '', focus: '', func: '', frames: '', profile: '', span: '', trace: '', about: '', cell: '' };
+export const OF_SERVICE: Partial<State> = { type: '', filter: '', group: '', focus: '', func: '', stacks: '', profile: '', span: '', trace: '', about: '', cell: '' };
 
 /** The range of a side, or null if it has none of its own. A missing end is that of the common range. */
 export const sideRangeOf = (side: Range, whole: Range): Range | null => (side.from || side.until ? { from: side.from || whole.from, until: side.until || whole.until } : null);
 
-/** Old links have `heat`, and `parse` still reads it. */
-const PARAMETERS = new Set(['heat', ...Object.keys(DEFAULTS).flatMap((key) => (key === 'left' || key === 'right' ? FIELDS.map((field) => `${key}.${field}`) : [key]))]);
+/** Old links have `heat`, `frames` and `frame`, and `parse` still reads them. */
+const PARAMETERS = new Set(['heat', 'frames', 'frame', ...Object.keys(DEFAULTS).flatMap((key) => (key === 'left' || key === 'right' ? FIELDS.map((field) => `${key}.${field}`) : [key]))]);
 
 export const isParameter = (name: string): boolean => PARAMETERS.has(name);
 
@@ -203,6 +204,7 @@ export function parse(query: string): State {
   }
   // Links of before the spans had a view of their own.
   if (state.view === 'heatmap' && params.get('heat') === 'spans') state.view = 'spans';
+  state.stacks ||= withGranularity(formatTerms(termsOfOldLink(params.get('frames') ?? '')), params.get('frame') || 'function');
   return state;
 }
 

@@ -1,4 +1,4 @@
-// Derives the package of a function from its name, by the server's rules. Both are tested with `crates/values/analysis/testdata/packages.json`.
+// Derives the package of a function from its name, by the server's rules. Both are tested with `crates/values/model/testdata/packages.json`.
 
 /** What the server calls the package of names that show none. */
 export const NO_PACKAGE = '(no package)';
@@ -24,7 +24,7 @@ export function packageOf(name: string, files?: Files): string {
 
 /** Python's built-in modules have files such as `<frozen importlib._bootstrap>`. */
 function filePackage(file = ''): string | undefined {
-  return file.match(/^<frozen (\w+)/)?.[1] ?? scriptPackage(file.replace(/^\w+:\/\//, '').replaceAll('\\', '/').replaceAll(' ', '\u00a0'));
+  return file.match(/^<frozen (\w+)/)?.[1] ?? scriptPackage(file.replace(/^\w+:\/\//, '').replaceAll('\\', '/').replaceAll(' ', '\u00a0'))?.replaceAll('\u00a0', ' ');
 }
 
 /** Python, JavaScript, Ruby and PHP, whose names contain a file: `lib/json/decoder.py decode`, `run (app/main.py:7)`. */
@@ -39,7 +39,8 @@ function scriptPackage(name: string): string | undefined {
     return inside.split('/', inside.startsWith('@') ? 2 : 1).join('/');
   }
   const path = file.replace(/^(?:\.\/)+/, '');
-  return path.slice(0, Math.max(0, path.lastIndexOf('/'))) || path;
+  const standard = path.match(/.*lib\/(?:python|ruby\/)\d[^/]*\/([^/.]*)/)?.[1];
+  return standard ?? (path.slice(0, Math.max(0, path.lastIndexOf('/'))) || path);
 }
 
 /** Frames that are named after their binary: `libc.so.6+0x2a1ca`, `[vdso]`, `System.Private.CoreLib!System.String.Concat`. */

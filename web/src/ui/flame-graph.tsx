@@ -5,12 +5,11 @@ import { useCallback, useEffect, useId, useImperativeHandle, useLayoutEffect, us
 import { diffBuckets, diffPalette, nameBuckets, palette, type ColorBy, type Theme } from '../flame/color';
 import { draw, drawOver, type Look } from '../flame/draw';
 import { fullHeight, layout, levelTop, nodeAt, placeOf, rectangles, rows, type Orientation, type Viewport } from '../flame/layout';
-import { ofPackage, type FrameRule } from '../flame/frames';
 import { move, type Direction } from '../flame/move';
 import type { Found } from '../flame/search';
 import type { FlameTree } from '../flame/tree';
 import { between, formatSpan, pan, parseSpan, same, showing, spanOf, zoomAt, type Span } from '../flame/zoom';
-import type { Place } from '../data/pprof';
+import type { Place } from '../data/readings';
 import { copy } from '../data/share';
 import { Tooltip, describeNode } from './tooltip';
 
@@ -40,8 +39,8 @@ interface Props {
   onCallSite?: (node: number) => void;
   /** Looks for a function in all services. */
   onElsewhere?: (name: string) => void;
-  /** Leaves functions out, or keeps only the stacks of one. */
-  onFrames?: (rule: FrameRule) => void;
+  /** Further entries of a block's menu. */
+  actionsOf?: (name: string) => { text: string; run: () => void }[];
   /** Where functions stand in source code, and how one is opened there. */
   places?: ReadonlyMap<string, Place>;
   onSource?: (name: string) => void;
@@ -73,7 +72,7 @@ interface Menu {
 const still = () => matchMedia('(prefers-reduced-motion: reduce)').matches;
 
 export function FlameGraph(props: Props) {
-  const { tree, unit, label, theme, orientation, colorBy, found, zoom, setZoom, part = '', setPart, marked, onSandwich, onSearch, onCallSite, onElsewhere, onFrames, places, onSource, hues, ref } = props;
+  const { tree, unit, label, theme, orientation, colorBy, found, zoom, setZoom, part = '', setPart, marked, onSandwich, onSearch, onCallSite, onElsewhere, actionsOf, places, onSource, hues, ref } = props;
   const scroller = useRef<HTMLDivElement>(null);
   const canvas = useRef<HTMLCanvasElement>(null);
   const over = useRef<HTMLCanvasElement>(null);
@@ -407,14 +406,7 @@ export function FlameGraph(props: Props) {
       ...(onCallSite ? [{ text: 'This stack over time', run: () => onCallSite(node) }] : []),
       ...(onElsewhere ? [{ text: 'In which services?', run: () => onElsewhere(what) }] : []),
       ...(onSource && places?.has(what) ? [{ text: 'Open source', run: () => onSource(what) }] : []),
-      ...(onFrames && node > 0
-        ? [
-            { text: 'Show only its stacks', run: () => onFrames({ how: 'keep', what }) },
-            { text: 'Exclude its stacks', run: () => onFrames({ how: 'drop', what }) },
-            { text: 'Hide function', run: () => onFrames({ how: 'merge', what }) },
-            ...(ofPackage(what, places) === '@package:' ? [] : [{ text: 'Hide package', run: () => onFrames({ how: 'merge', what: ofPackage(what, places) }) }]),
-          ]
-        : []),
+      ...(actionsOf && node > 0 ? actionsOf(what) : []),
       { text: 'Copy name', run: () => void copy(what) },
     ];
   }

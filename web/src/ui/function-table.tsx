@@ -1,7 +1,7 @@
 // Functions with self and total: a real table for eyes and for screen readers, of which only visible rows exist.
 
 import { useLayoutEffect, useMemo, useRef, useState } from 'react';
-import type { Place } from '../data/pprof';
+import type { Place } from '../data/readings';
 import { columnFormat, columnName, formatChange, formatShare, formatValue } from '../data/units';
 import { confirmedChanges } from '../flame/color';
 import { change, sortRows, type FunctionRow, type SortKey } from '../flame/functions';
@@ -16,6 +16,8 @@ interface Props {
   /** Shares are of this node. */
   root: number;
   all: FunctionRow[];
+  /** What a row stands for. */
+  heading: string;
   stale: boolean;
   unit: string;
   /** Whether each value is written as the server writes it. Otherwise a column has one unit. */
@@ -48,7 +50,7 @@ const DOUBLE: { key: SortKey; text: string }[] = [
   { key: 'change', text: 'Change' },
 ];
 
-export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerProcess, isWide, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
+export function FunctionTable({ tree, root, all, heading, stale, unit, isReading, isPerProcess, isWide, search, sort, ascending, setSort, marked, places, choose, open }: Props) {
   const scroller = useRef<HTMLDivElement>(null);
   const sides = tree.sides;
   const confirmed = useMemo(() => confirmedChanges(tree), [tree]);
@@ -104,7 +106,7 @@ export function FunctionTable({ tree, root, all, stale, unit, isReading, isPerPr
         {columns.map((column) => (
           <div key={column.key} role="columnheader" aria-sort={key === column.key ? (ascending ? 'ascending' : 'descending') : 'none'} className={column.key === 'name' ? 'cell name' : 'cell number'}>
             <button type="button" tabIndex={-1} onClick={() => setSort(column.key, key === column.key ? !ascending : column.key === 'name')}>
-              {column.text}
+              {column.key === 'name' ? heading : column.text}
               {column.key === 'name' && sides && !sides.byShare && <span className="column-unit">in {columnName(Math.max(sides.leftTicks, sides.rightTicks), unit)}</span>}
               {column.key === 'name' && !sides && (unit === 'cores' || isPerProcess) && <span className="column-unit">{isPerProcess ? 'per process' : 'in cores'}</span>}
               <span className="sort" aria-hidden="true">{key === column.key ? (ascending ? '↑' : '↓') : ''}</span>
@@ -159,7 +161,7 @@ function Value({ value, whole, text, yearly }: { value: number; whole: number; t
     <div role="cell" className="cell number" title={yearly && `About ${yearly} a year`}>
       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, value / whole)})` }} aria-hidden="true" />
       <span className="value">
-        {shown}
+        {/^0\.000\d/.test(shown) ? <span title={text}>{shown.replace(/^[\d.]+/, '<0.001')}</span> : shown}
         {unit && <span className="said-above">{unit}</span>}
       </span>
       <span className="share">{formatShare(value, whole)}</span>

@@ -103,6 +103,7 @@ function Label({ name, query, picked, compare }: { name: string; query: Query; p
                 {partTime && <span className="part-time" title="The rate is spread over the time of all values, so that the rows add up">{partTime}</span>}
                 <span className="figure">{group ? formatValue(group.value, group.value_unit) : 'no profiles'}</span>
                 {group && group.measure !== 'average' && <span className="muted">{formatShare(group.share, 1)}</span>}
+                {group?.cost_per_year_text && <span className="value-yearly" title={`At an assumed ${report?.prices?.text}`}>{group.cost_per_year_text} a year</span>}
               </button>
               <button type="button" className="tiny" aria-pressed={not.includes(value)} aria-label={`Exclude ${text}`} title="Exclude" onClick={() => set({ only: without(only, value), not: toggle(not, value) })}>
                 ≠

@@ -1,12 +1,16 @@
 // The name of a function where there is little room: without its path, cut in the middle, whole when pointed at.
 
+import { useContext } from 'react';
+import { granularityOf } from '../data/stacks';
+import { PageContext } from '../data/state';
 import { shortName, withoutArguments } from '../flame/draw';
 
 /** So many letters at the end stay. */
 const TAIL = 14;
 
 export function Name({ of, file }: { of: string; file?: string }) {
-  const text = withoutArguments(shortName(of));
+  // Packages and files often differ only in their folders.
+  const text = granularityOf(useContext(PageContext)?.state.stacks) === 'function' ? withoutArguments(shortName(of)) : of;
   const cut = text.length > TAIL * 2 ? text.length - TAIL : text.length;
   return (
     <span className="name-parts" data-name={of}>

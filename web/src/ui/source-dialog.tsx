@@ -1,7 +1,7 @@
 // Where a function stands, and the way there: an address that the person's code view or editor understands.
 
 import { useState } from 'react';
-import type { Place } from '../data/pprof';
+import type { Place } from '../data/readings';
 import { setSetting } from '../data/settings';
 import { copy } from '../data/share';
 import { sourceLink, sourceTemplate } from '../data/sources';

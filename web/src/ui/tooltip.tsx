@@ -1,7 +1,7 @@
 // What a bar says when it is pointed at, and the same as a sentence.
 
 import { useLayoutEffect, useRef } from 'react';
-import type { Place } from '../data/pprof';
+import type { Place } from '../data/readings';
 import { formatChange, formatShare, formatValue } from '../data/units';
 import { wholes, type FlameTree } from '../flame/tree';
 import { formatRelative } from './change-table';

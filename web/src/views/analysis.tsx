@@ -3,11 +3,12 @@
 import { useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
 import type { Query } from '../data/api';
 import type { Graph } from '../data/graph';
-import type { Place } from '../data/pprof';
+import type { Place } from '../data/readings';
 import { regexProblem } from '../data/selector';
 import { setSetting, useSetting } from '../data/settings';
 import { save } from '../data/share';
 import { sourceLink, sourceTemplate } from '../data/sources';
+import { granularityOf, toggled } from '../data/stacks';
 import { usePage } from '../data/state';
 import type { Source } from '../data/tables';
 import { formatCount, formatShare, formatValue, isPerProcess } from '../data/units';
@@ -16,11 +17,11 @@ import { useRows } from '../data/use-rows';
 import { collapseRecursion, hasRecursion, leftHeavy } from '../flame/build';
 import { LEGEND_MAX, ownPackages, packageHues, packages, packagesOfRows, palette, type Theme } from '../flame/color';
 import { folded } from '../flame/folded';
-import { describeRule, formatRules, parseRules, reshape, RUNTIME, toggled, type FrameRule, type FrameUnit } from '../flame/frames';
 import { heaviestNode, sortRows, type FunctionRow } from '../flame/functions';
+import { packageOf } from '../flame/package';
 import { matcher, search as searchTree } from '../flame/search';
 import { svg } from '../flame/svg';
-import { callSite, findKey, isCut, isEmpty, nodeCount, nodeKey, pathOf, type FlameTree } from '../flame/tree';
+import { callSite, findKey, isCut, isEmpty, nodeCount, nodeKey, OTHER, pathOf, type FlameTree } from '../flame/tree';
 import { formatSpan, parseSpan, spanOf } from '../flame/zoom';
 import { ExportMenu, type ExportItem } from '../ui/export-menu';
 import { FlameGraph, type FlameHandle } from '../ui/flame-graph';
@@ -29,7 +30,9 @@ import { Icon } from '../ui/icons';
 import { Popover } from '../ui/popover';
 import { Segmented } from '../ui/segmented';
 import { SourceDialog } from '../ui/source-dialog';
+import { HEADINGS, StackTools } from '../ui/stack-filter';
 import { describeNode } from '../ui/tooltip';
+import { Lines } from './lines';
 import { Sandwich } from './sandwich';
 
 /** A graph of stored profiles, or any other tree with the unit of its values. */
@@ -51,8 +54,10 @@ interface Props {
   isOrdered?: boolean;
   /** Where functions stand in source code. */
   places?: ReadonlyMap<string, Place>;
+  /** The same for the graph's table of own code. */
+  ownPlaces?: ReadonlyMap<string, Place>;
   /** Saves the pprof of one of the graph's stored types. */
-  pprof?: (type: string) => Promise<void>;
+  pprof?: (type: string, withLabels: boolean) => Promise<void>;
   onCallSite?: (path: string[]) => void;
   /** The pane of functions over time; `open` shows a function in the graph. */
   trend?: (open: (name: string) => void) => ReactNode;
@@ -67,19 +72,16 @@ const PANES: { value: Pane; text: string; title: string }[] = [
   { value: 'sandwich', text: 'Sandwich', title: 'Callers and callees of one function' },
 ];
 
+const LINES = { value: 'lines' as Pane, text: 'Lines', title: 'The cost of each line of one function' };
 const TREND = { value: 'trend' as Pane, text: 'Trend', title: 'Top functions over time' };
 const CHANGES = { value: 'changes' as Pane, text: 'Changes', title: 'Which functions changed beyond the noise' };
 
 export function Analysis(props: Props & Shown) {
-  const { graph, sides, larger, theme, title, name, stale, second = false, isOrdered = false, places, pprof, onCallSite, trend, changes } = props;
+  const { graph, sides, larger, theme, title, name, stale, second = false, isOrdered = false, places, ownPlaces, pprof, onCallSite, trend, changes } = props;
   const { tree: original, unit } = props.graph ?? props;
   const { state, update, notify } = usePage();
   const [told, setTold] = useState<string | null>(null);
-  const isReshaped = parseRules(state.frames).length > 0 || state.frame !== 'function';
-  const shape = useCallback(
-    (of: FlameTree) => (isReshaped ? reshape(of, parseRules(state.frames), state.frame, (each) => places?.get(each)?.file ?? '') : of),
-    [isReshaped, state.frames, state.frame, places],
-  );
+  const granularity = granularityOf(state.stacks);
   const arrange = useCallback(
     (of: FlameTree) => {
       const collapsed = state.collapse && hasRecursion(of) ? collapseRecursion(of) : of;
@@ -87,26 +89,29 @@ export function Analysis(props: Props & Shown) {
     },
     [state.collapse, state.heavy],
   );
-  const whole = useMemo(() => shape(original), [shape, original]);
-  const recursive = useMemo(() => hasRecursion(whole), [whole]);
-  const tree = useMemo(() => arrange(whole), [arrange, whole]);
+  const recursive = useMemo(() => hasRecursion(original), [original]);
+  const tree = useMemo(() => arrange(original), [arrange, original]);
   const query = useDeferredValue(state.search);
   const found = useMemo(() => searchTree(tree, query, places), [tree, query, places]);
   const zoom = useMemo(() => (state.focus ? Math.max(0, findKey(tree, state.focus)) : 0), [tree, state.focus]);
   const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
   const flame = useRef<FlameHandle>(null);
-  const panes = [...PANES, ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
+  const stored = granularity === 'function' ? (graph?.source ?? (sides && { queries: sides, narrowed: {} })) : undefined;
+  const panes = [...PANES, ...(stored ? [LINES] : []), ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
   const pane = panes.some((each) => each.value === state.pane) ? state.pane : 'both';
 
   const wasCut = useMemo(() => !isOrdered && isCut(original, state.nodes), [isOrdered, original, state.nodes]);
-  // The server knows nothing of frames that the web UI has hidden or grouped.
-  const source = isReshaped ? null : graph?.table ? graph.source : sides && wasCut ? sourceOfDiff(sides, original) : null;
-  const largerTree = useMemo(() => larger && arrange(shape(larger.tree)), [larger, arrange, shape]);
+  const source = graph?.table ? graph.source : sides && wasCut ? sourceOfDiff(sides, original) : null;
+  const largerTree = useMemo(() => larger && arrange(larger.tree), [larger, arrange]);
   const listed = largerTree ?? tree;
-  const isFocused = pane !== 'sandwich' && zoom > 0;
+  const isOfOne = pane === 'sandwich' || pane === 'lines';
+  const isFocused = !isOfOne && zoom > 0;
   const root = useMemo(() => (isFocused ? Math.max(0, findKey(listed, state.focus)) : 0), [isFocused, listed, state.focus]);
   const { rows, missing, stale: rowsStale } = useRows({ tree: listed, root, isCut: larger ? isCut(larger.tree, larger.maxNodes) : wasCut, source, table: graph?.table ?? null, search: query });
-  const heaviest = useMemo(() => (pane === 'sandwich' ? (sortRows(rows, 'self', true)[0]?.label ?? '') : ''), [pane, rows]);
+  // A search, and the table below a block, must find every function.
+  const ownTable = root === 0 && !query ? graph?.ownTable : undefined;
+  const ownRows = state.rows === 'own' ? ownTable?.rows : undefined;
+  const heaviest = useMemo(() => (isOfOne ? (sortRows(ownRows ?? rows, 'self', true)[0]?.label ?? '') : ''), [isOfOne, ownRows, rows]);
   const halves = [useRef<FlameHandle>(null), useRef<FlameHandle>(null)];
   const setZoom = useCallback((node: number) => update(isOrdered ? { focus: '', part: node > 0 ? formatSpan(spanOf(tree, node), spanOf(tree, 0)) : '' } : { focus: node > 0 ? nodeKey(tree, node) : '' }), [tree, update, isOrdered]);
   const sandwich = useCallback((name: string) => update({ pane: 'sandwich', func: name }), [update]);
@@ -116,7 +121,18 @@ export function Analysis(props: Props & Shown) {
     if (node < 0) notify('The block is too small for this graph: increase the number of nodes (Display)');
     return { func: label, focus: node > 0 ? nodeKey(tree, node) : '' };
   };
-  const onFrames = (rule: FrameRule) => update({ frames: toggled(state.frames, rule), focus: '' });
+  const actionsOf = (label: string) => {
+    if (label === OTHER || granularity === 'line') return [];
+    const filter = (text: string, word: string, value = `${granularity === 'function' ? 'name' : granularity}:${label}`) => ({ text, run: () => update({ stacks: toggled(state.stacks, { word, value }), focus: '' }) });
+    const itsPackage = granularity === 'function' && packageOf(label, places);
+    return [
+      ...(stored ? [{ text: 'Show its lines', run: () => update({ pane: 'lines', func: label }) }] : []),
+      filter('Show only its stacks', 'focus'),
+      filter('Exclude its stacks', 'ignore'),
+      filter(`Hide ${granularity}`, 'hide'),
+      ...(itsPackage ? [filter('Hide package', 'hide', `package:${itsPackage}`)] : []),
+    ];
+  };
   const onSource = (label: string) => {
     const place = places?.get(label);
     const link = place && sourceLink(sourceTemplate(), label, place);
@@ -127,7 +143,7 @@ export function Analysis(props: Props & Shown) {
   const before = useRef<Map<string, number>>(new Map());
   const hues = useMemo(() => (before.current = tree.sides ? new Map() : packageHues(ownPackages(tree, places), before.current)), [tree, places]);
   // A block that is a package has its own name's colour.
-  const colorBy = state.frame === 'function' ? state.color : 'function';
+  const colorBy = granularity === 'function' ? state.color : 'function';
   const problem = query.length > 2 && query.startsWith('/') && query.endsWith('/') ? regexProblem(query.slice(1, -1)) : null;
   const split = useSetting('split');
   const types = graph?.types ?? [];
@@ -142,7 +158,8 @@ export function Analysis(props: Props & Shown) {
     },
     { text: 'Folded stacks', note: 'text', run: () => save(`${name}.folded`, folded(tree, graph && foldedCount(graph)), 'text/plain') },
     // A pprof file holds one stored type.
-    ...(pprof ? types.map((type) => ({ text: 'pprof', note: types.length > 1 ? type : 'gzipped', run: () => pprof(type) })) : []),
+    ...(pprof ? types.map((type) => ({ text: 'pprof', note: types.length > 1 ? type : 'gzipped', run: () => pprof(type, false) })) : []),
+    ...(pprof ? types.map((type) => ({ text: 'With labels', note: types.length > 1 ? type : 'the same, for -tags', run: () => pprof(type, true) })) : []),
   ];
 
   if (isEmpty(original)) return null;
@@ -151,19 +168,20 @@ export function Analysis(props: Props & Shown) {
     <FunctionTable
       tree={listed}
       root={root}
-      all={rows}
+      all={ownRows ?? rows}
+      heading={HEADINGS[granularity]}
       stale={rowsStale}
       isReading={graph !== undefined}
       isPerProcess={graph !== undefined && isPerProcess(graph.total)}
       isWide={pane === 'table'}
-      places={places}
+      places={ownRows ? ownPlaces : places}
       unit={unit}
       search={query}
       sort={state.sort === 'p' ? 'change' : state.sort}
       ascending={state.ascending}
       setSort={(sort, ascending) => update({ sort, ascending }, 'replace')}
       marked={state.func}
-      choose={(row) => update({ func: row.label === state.func && pane !== 'sandwich' ? '' : row.label }, 'replace')}
+      choose={(row) => update({ func: row.label === state.func && !isOfOne ? '' : row.label }, 'replace')}
       open={(row) => sandwich(row.label)}
     />
   );
@@ -203,9 +221,10 @@ export function Analysis(props: Props & Shown) {
           )}
         </div>
         <span className="spacer" />
+        {!second && <StackTools />}
         {pane !== 'trend' && (
           <>
-            <Options recursive={recursive} diff={tree.sides !== null} files={Boolean(places?.size)} nodes={nodeCount(tree)} />
+            <Options recursive={recursive} diff={tree.sides !== null} nodes={nodeCount(tree)} />
             <ExportMenu items={exports} fail={notify} />
           </>
         )}
@@ -214,20 +233,19 @@ export function Analysis(props: Props & Shown) {
         trend?.((label) => update({ ...focusOn(label), pane: 'both', search: '' }))
       ) : (
         <>
-          <Crumbs tree={tree} node={zoom} isPart={state.part !== ''} unit={unit} graph={graph} isWhole={!isReshaped} setZoom={setZoom} />
-          <Rules />
-          {isEmpty(tree) ? (
-            <p className="nothing">The frame filters exclude every stack.</p>
-          ) : (
-          <div className={`panes show-${pane}`} style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}>
+          <Crumbs tree={tree} node={zoom} isPart={state.part !== ''} unit={unit} graph={graph} setZoom={setZoom} />
+          <div className={`panes show-${isOfOne ? 'sandwich' : pane}`} style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}>
             {pane === 'changes' && <div className="pane">{changes?.((label) => update(focusOn(label)))}</div>}
             {pane !== 'flame' && pane !== 'changes' && (
               <div className="pane listing">
+                {ownTable && <RowsChoice own={ownRows} whole={listed.total[0]} />}
                 <div className="pane-table">{table}</div>
-                {missing && <p className="hint">{missing}</p>}
+                {missing && !ownRows && <p className="hint">{missing}</p>}
               </div>
             )}
-            {pane === 'sandwich' ? (
+            {pane === 'lines' && stored ? (
+              <Lines func={state.func || heaviest} source={ownRows?.some(({ label }) => label === (state.func || heaviest)) ? { ...stored, queries: stored.queries.map((each) => ({ ...each, stacks: 'own' })) } : stored} />
+            ) : pane === 'sandwich' ? (
               <Sandwich {...common} tree={listed} search={query} func={state.func || heaviest} source={source} arrange={arrange} handles={halves} />
             ) : (
               pane !== 'table' && (
@@ -244,7 +262,7 @@ export function Analysis(props: Props & Shown) {
                     part={state.part}
                     setPart={setPart}
                     marked={marked}
-                    onFrames={onFrames}
+                    actionsOf={actionsOf}
                     onSource={places && onSource}
                     onSearch={(text) => update({ search: text }, 'replace')}
                     onElsewhere={(text) => update({ view: 'functions', find: text })}
@@ -254,7 +272,6 @@ export function Analysis(props: Props & Shown) {
               )
             )}
           </div>
-          )}
         </>
       )}
       {told !== null && places?.has(told) && <SourceDialog name={told} place={places.get(told)!} close={() => setTold(null)} />}
@@ -279,21 +296,14 @@ function shareInCut(inTree: number, whole: number, search: string, rows: Functio
   return `≥ ${formatShare((found ?? []).reduce((most, { total }) => Math.max(most, total), inTree), whole)}`;
 }
 
-/** What is left out of the stacks, each with a way back. */
-function Rules() {
-  const { state, update } = usePage();
-  const rules = parseRules(state.frames);
-  if (!rules.length) return null;
+/** Says whether the table lists own code or all functions, and switches between them. */
+function RowsChoice({ own, whole }: { own: FunctionRow[] | undefined; whole: number }) {
+  const { update } = usePage();
   return (
-    <ul className="rules" aria-label="Frame filters">
-      {rules.map((rule) => (
-        <li key={rule.how + rule.what}>
-          <button type="button" className="chip" title={`${describeRule(rule)}. Click to undo`} onClick={() => update({ frames: formatRules(rules.filter((each) => each !== rule)), focus: '' })}>
-            <span className="legend-text">{describeRule(rule)}</span> ×
-          </button>
-        </li>
-      ))}
-    </ul>
+    <p className="rows-choice">
+      <span className="muted">{own ? `Own code with the libraries it calls: ${formatShare(own.reduce((sum, row) => sum + row.self, 0), whole)} of all` : 'All functions'}</span>
+      <button type="button" className="button small" onClick={() => update({ rows: own ? 'all' : 'own' })}>{own ? 'List all functions' : 'List own code'}</button>
+    </p>
   );
 }
 
@@ -372,7 +382,7 @@ async function savePng(parts: HTMLCanvasElement[], name: string): Promise<void> 
   if (blob) save(name, blob, 'image/png');
 }
 
-function Options({ recursive, diff, files, nodes }: { recursive: boolean; diff: boolean; files: boolean; nodes: number }) {
+function Options({ recursive, diff, nodes }: { recursive: boolean; diff: boolean; nodes: number }) {
   const { state, update } = usePage();
   return (
     <>
@@ -403,26 +413,9 @@ function Options({ recursive, diff, files, nodes }: { recursive: boolean; diff: 
               </div>
             )}
             {diff && <DiffLegend />}
-            <div className="form-row">
-              <span>Group frames by</span>
-              <Segmented
-                label="Group frames by"
-                value={state.frame}
-                options={[
-                  { value: 'function', text: 'Function' },
-                  { value: 'package', text: 'Package' },
-                  ...(files ? [{ value: 'file' as FrameUnit, text: 'File' }] : []),
-                ]}
-                choose={(frame) => update({ frame, focus: '', func: '' }, 'replace')}
-              />
-            </div>
             <label className="form-row">
               <span>Left-heavy order</span>
               <input type="checkbox" checked={state.heavy} onChange={(event) => update({ heavy: event.target.checked }, 'replace')} />
-            </label>
-            <label className="form-row">
-              <span>Hide runtime frames</span>
-              <input type="checkbox" checked={parseRules(state.frames).some(({ what }) => what === RUNTIME)} onChange={() => update({ frames: toggled(state.frames, { how: 'merge', what: RUNTIME }), focus: '' }, 'replace')} />
             </label>
             <label className="form-row">
               <span>Collapse recursion</span>
@@ -471,13 +464,11 @@ interface CrumbsProps {
   isPart: boolean;
   unit: string;
   graph?: Graph;
-  /** Whether the tree still has all stacks of the graph. */
-  isWhole: boolean;
   setZoom: (node: number) => void;
 }
 
-function Crumbs({ tree, node, isPart, unit, graph, isWhole, setZoom }: CrumbsProps) {
-  const beside = node > 0 ? formatShare(tree.total[node], tree.total[0]) : graph && isWhole ? basisOf(graph) : '';
+function Crumbs({ tree, node, isPart, unit, graph, setZoom }: CrumbsProps) {
+  const beside = node > 0 ? formatShare(tree.total[node], tree.total[0]) : graph ? basisOf(graph) : '';
   const path = pathOf(tree, node);
   const shown = path.length > 4 ? [path[0], ...path.slice(-3)] : path;
   return (

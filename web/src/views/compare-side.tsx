@@ -42,7 +42,7 @@ export function useSide(which: Which, whole: Instants): ChosenSide {
   }));
   // Without the kinds, the side still selects its one stored type.
   const kinds = !isOwn ? common : own.data?.service === service ? own.data.kinds : own.error || own.cancelled ? NO_KINDS : null;
-  const query = { ...range, service, ...typeFields(kinds ?? NO_KINDS, side.type || state.type), selector: selector(service, [state.filter, side.filter].filter(Boolean).join(', ')) };
+  const query = { ...range, service, stacks: state.stacks, ...typeFields(kinds ?? NO_KINDS, side.type || state.type), selector: selector(service, [state.filter, side.filter].filter(Boolean).join(', ')) };
   return { query, key: query.type && kinds ? queryKey(state.tenant, query) : null, kinds };
 }
 

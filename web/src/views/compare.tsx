@@ -25,6 +25,7 @@ import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { RefusedHint } from '../ui/refusals';
 import { Segmented } from '../ui/segmented';
+import { StackTerms } from '../ui/stack-filter';
 import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
 import { SidePanel, useSide } from './compare-side';
@@ -99,6 +100,7 @@ export function Compare({ theme, services }: Props) {
           />
         )}
       </div>
+      <StackTerms />
       {state.side === 'both' ? (
         <div className="twins">
           <Twin query={left} isReady={sides[0].key !== null} title="Baseline" theme={theme} />
@@ -116,7 +118,7 @@ export function Compare({ theme, services }: Props) {
                 <RefusedHint service={state.service} />
               </Notice>
             ) : isEmpty(scaled.tree) ? (
-              <Notice title="Nothing to compare">The profiles of both sides have no samples.</Notice>
+              <Notice title="Nothing to compare">The profiles of both sides have no samples{state.stacks && ' that pass the filter'}.</Notice>
             ) : (
               <>
                 <ScaleLegend scaled={scaled} result={ofSelf} />
@@ -250,7 +252,7 @@ function Twin({ query, isReady, title, theme }: { query: SideQuery; isReady: boo
           (isEmpty(graph.data.tree) ? (
             <Notice title="No profiles">This side has no profiles in its range.</Notice>
           ) : (
-            <Analysis graph={graph.data} theme={theme} title={`${service} · ${title}`} name={file} stale={graph.stale} second={title === 'Comparison'} pprof={(type) => savePprof(file, { ...query, type }, {}, state.tenant)} />
+            <Analysis graph={graph.data} theme={theme} title={`${service} · ${title}`} name={file} stale={graph.stale} second={title === 'Comparison'} pprof={(type, withLabels) => savePprof(file, { ...query, type }, {}, state.tenant, withLabels)} />
           ))}
       </GraphState>
     </div>

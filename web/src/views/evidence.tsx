@@ -20,6 +20,7 @@ import { GraphState } from '../ui/graph-state';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { lineColor, TimeChart } from '../ui/time-chart';
+import { StackTerms } from '../ui/stack-filter';
 import { Analysis } from './analysis';
 
 const POINTS = 240;
@@ -115,13 +116,14 @@ function Processes({ finding, theme }: { finding: Finding; theme: Theme }) {
 function Growth({ finding, theme }: { finding: Finding; theme: Theme }) {
   const { state, now } = usePage();
   const { evidence, service, profile_type: type } = finding;
-  const [early, late] = [evidence.baseline ?? evidence.candidate, evidence.candidate].map((scope) => queryOf(finding, scope));
+  const [early, late] = [evidence.baseline ?? evidence.candidate, evidence.candidate].map((scope) => ({ ...queryOf(finding, scope), stacks: state.stacks }));
   const answer = useQuery('the flame graph', `growth|${state.tenant}|${JSON.stringify([early, late])}|${state.nodes}`, (signal, progress) => diffOf(early, late, state.nodes, { tenant: state.tenant, signal, progress }));
   const diff = answer.data;
   const tree = useMemo(() => diff && growthOf(diff.tree), [diff]);
   const side = (query: Query, at: number) => diff && `${formatValue(diff.totals[at].value, diff.totals[at].value_unit)} (${describeRange(fixedRange(query), now)})`;
   return (
     <GraphState query={answer}>
+      <StackTerms />
       {diff && tree && (
         <>
           <p className="growth-legend">

@@ -3,7 +3,7 @@
 import { useMemo, useState } from 'react';
 import { labelNames, type Query, type Stacks } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
-import { averagePprof, graphOf } from '../data/graph';
+import { averagePprof, graphOf, graphWithOwnCode } from '../data/graph';
 import { chartOf, type Chart } from '../data/lines';
 import { yearlyText } from '../data/readings';
 import { useSelection } from '../data/selection';
@@ -23,6 +23,7 @@ import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { RefusedHint } from '../ui/refusals';
 import { Picker } from '../ui/picker';
+import { StackTerms } from '../ui/stack-filter';
 import { lineColor, TimeChart, type Line } from '../ui/time-chart';
 import { Analysis } from './analysis';
 import { Trend } from './trend';
@@ -37,13 +38,15 @@ export function Explore({ theme }: { theme: Theme }) {
   const narrowed = narrowedBy(state);
   const isNarrowed = Object.values(narrowed).some((ids) => ids.length > 0);
   const graph = useQuery('the flame graph', key && `graph|${key}|${state.nodes}|${state.profile}|${state.span}|${state.trace}`, (signal, progress) =>
-    graphOf(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
+    (state.stacks || state.service === ALL ? graphOf : graphWithOwnCode)(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
   );
   const series = useQuery('the time series', key && `series|${key}|${state.group}`, (signal, progress) =>
     chartOf(query, POINTS, { ...linesBy(state.group), limit: LINES_MAX }, now, { tenant: state.tenant, signal, progress }),
   );
-  // The profiles of all services are too large to download for their file names.
-  const places = usePlaces(query, graph.data?.total.last_ms || query.end, state.tenant, state.service !== ALL && graph.data !== undefined && !graph.stale && !isEmpty(graph.data.tree));
+  // The lines of all services are too many to read for their file names.
+  const isDrawn = state.service !== ALL && graph.data !== undefined && !graph.stale && !isEmpty(graph.data.tree);
+  const places = usePlaces(query, state.tenant, isDrawn);
+  const ownPlaces = usePlaces({ ...query, stacks: 'own' }, state.tenant, isDrawn && state.rows === 'own' && graph.data?.ownTable !== undefined);
   const service = serviceLabel(state.service);
   const title = `${service} · ${label} · ${describeRange(state, now)}`;
   const name = fileName(service, label);
@@ -54,6 +57,7 @@ export function Explore({ theme }: { theme: Theme }) {
       <SeriesCard theme={theme} query={query} label={label} answer={series} />
       <Notes notes={notes} />
       <Selection />
+      <StackTerms />
       <GraphState query={graph}>
         {graph.data && (
           <>
@@ -65,7 +69,8 @@ export function Explore({ theme }: { theme: Theme }) {
               name={name}
               stale={graph.stale}
               places={places}
-              pprof={(type) => savePprof(name, { ...query, type }, narrowed, state.tenant)}
+              ownPlaces={ownPlaces}
+              pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)}
               onCallSite={(path) => update({ group: `stack:${JSON.stringify(path)}` })}
               trend={isNarrowed ? undefined : (open) => <Trend theme={theme} open={open} />}
             />
@@ -73,7 +78,7 @@ export function Explore({ theme }: { theme: Theme }) {
         )}
       </GraphState>
       {graph.data && !graph.loading && isEmpty(graph.data.tree) && graph.data.total.profiles > 0 && !isNarrowed && (
-        <Notice title="The profiles are empty">The profiles in this range have no samples, so the value is 0.</Notice>
+        state.stacks ? <Notice title="No stack passes the filter" action={{ text: 'Show everything', run: () => update({ stacks: '' }) }}>Remove one of its terms above.</Notice> : <Notice title="The profiles are empty">The profiles in this range have no samples, so the value is 0.</Notice>
       )}
       {graph.data && !graph.loading && isEmpty(graph.data.tree) && (graph.data.total.profiles === 0 || isNarrowed) && (
         <Notice title="No profiles here" action={state.filter || isNarrowed ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) } : lastDay(state, update)}>
@@ -109,8 +114,8 @@ export function narrowedBy(state: State): Required<Omit<Stacks, 'maxNodes'>> {
 }
 
 /** The pprof of what is shown, as a file. */
-export async function savePprof(name: string, query: Query, narrowed: Omit<Stacks, 'maxNodes'>, tenant: string): Promise<void> {
-  const bytes = await averagePprof(query, narrowed, { tenant });
+export async function savePprof(name: string, query: Query, narrowed: Omit<Stacks, 'maxNodes'>, tenant: string, withLabels: boolean): Promise<void> {
+  const bytes = await averagePprof(query, narrowed, { tenant }, withLabels);
   save(`${name}.pb.gz`, await zip(bytes), 'application/gzip');
 }
 
@@ -233,7 +238,7 @@ function SeriesCard({ theme, query, label, answer }: { theme: Theme; query: Quer
                 <button type="button" title="Show only this" onFocus={() => setOver(i)} onBlur={() => setOver(-1)} onClick={() => update(groupBy[0] === 'service_name' && value ? { service: value, group: '', focus: '' } : { filter: withMatcher(state.filter, { name: groupBy[0], op: '=', value }) })}>
                   <i style={{ background: lineColor(i, lines.length, theme) }} />
                   {line.label}
-                  <span className="muted">{[formatValue(reading.value, reading.value_unit), partTimeText(reading, chart.total)].filter(Boolean).join(', ')}</span>
+                  <span className="muted">{[formatValue(reading.value, reading.value_unit), partTimeText(reading, chart.total), reading.cost_per_year_text && `${reading.cost_per_year_text} a year`].filter(Boolean).join(', ')}</span>
                 </button>
                 {lines.length > 1 && (
                   <button

@@ -15,6 +15,7 @@ import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
+import { StackTerms } from '../ui/stack-filter';
 import { Analysis, DiffLegend } from './analysis';
 
 const NONE: string[] = [];
@@ -33,22 +34,22 @@ export function Files({ theme, upload, barred }: Props) {
   const list = useQuery('the files', `files|${state.tenant}`, (signal) => files({ ...call, signal }));
   const known = useMemo(() => new Map<string, AdHocFile>((list.data ?? []).map((each) => [each.id, each])), [list.data]);
   const ids = useMemo<string[]>(() => [...known.keys()], [known]);
-  const one = useQuery('the file', state.file && !state.against ? `file|${state.tenant}|${state.file}|${state.kind}|${state.nodes}` : null, (signal, progress) => file(state.file, state.kind, state.nodes, { ...call, signal, progress }));
-  const both = useQuery('the comparison', state.file && state.against ? `files|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.nodes}` : null, (signal, progress) =>
-    fileDiff(state.file, state.against, state.kind, state.nodes, { ...call, signal, progress }),
+  const one = useQuery('the file', state.file && !state.against ? `file|${state.tenant}|${state.file}|${state.kind}|${state.stacks}|${state.nodes}` : null, (signal, progress) => file(state.file, state.kind, state.stacks, state.nodes, { ...call, signal, progress }));
+  const both = useQuery('the comparison', state.file && state.against ? `files|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}|${state.nodes}` : null, (signal, progress) =>
+    fileDiff(state.file, state.against, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
   );
   const shown = state.against ? both : one;
   const data = shown.data;
   // The table must not depend on the number of nodes that the graph shows.
   const needsLarger = data !== undefined && !shown.stale && state.nodes < NODES_MAX && isCut(data.tree, state.nodes);
-  const larger = useQuery('the table of functions', needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}` : null, async (signal, progress) => {
-    const { tree } = await (state.against ? fileDiff(state.file, state.against, state.kind, NODES_MAX, { ...call, signal, progress }) : file(state.file, state.kind, NODES_MAX, { ...call, signal, progress }));
+  const larger = useQuery('the table of functions', needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}` : null, async (signal, progress) => {
+    const { tree } = await (state.against ? fileDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }) : file(state.file, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }));
     return { tree, maxNodes: NODES_MAX };
   });
   // A kind of the file before, which this one has not: the server then says so; the page asks without.
   useEffect(() => {
-    if (shown.code === 'invalid_argument' && state.kind) update({ kind: '' }, 'replace');
-  }, [shown.code, state.kind, update]);
+    if (shown.code === 'invalid_argument' && state.kind && !shown.error?.includes('filter of stacks')) update({ kind: '' }, 'replace');
+  }, [shown.code, shown.error, state.kind, update]);
 
   const name = (id: string) => known.get(id)?.name ?? nameOf(id);
   const when = (id: string) => (known.get(id) ? dateTime(known.get(id)!.uploaded) : '');
@@ -56,7 +57,8 @@ export function Files({ theme, upload, barred }: Props) {
   const title = state.against ? `${name(state.file)} → ${name(state.against)}` : name(state.file);
   // The graph does not wait for it: the server merges stacks, and the file itself may be large.
   const order = useQuery('', one.data && !state.against ? `order|${state.tenant}|${state.file}` : null, async (signal) => timelines(await fileAsSent(state.file, { ...call, signal })));
-  const threads = (!order.stale && order.data) || [];
+  // The browser puts a file in order of time, so the server's filter cannot apply to that.
+  const threads = (!state.stacks && !order.stale && order.data) || [];
   const thread = threads[Number(state.thread || -1)];
   // A link to a thread opens on it, and not on all of the file first.
   const isComing = !!state.thread && !state.against && !order.data && !order.error;
@@ -80,6 +82,7 @@ export function Files({ theme, upload, barred }: Props) {
         </button>
       </div>
       <main id="content" className="explore files" aria-busy={list.loading || shown.loading} tabIndex={-1}>
+        {state.file && <StackTerms />}
         {refused ? (
           refused
         ) : list.error ? (
@@ -92,7 +95,7 @@ export function Files({ theme, upload, barred }: Props) {
           <GraphState query={shown}>
             {data &&
               (isEmpty(data.tree) ? (
-                <Notice title="An empty profile">{title} has no samples of this type.</Notice>
+                <Notice title="An empty profile">{title} has no samples of this type{state.stacks && ' that pass the filter'}.</Notice>
               ) : (
                 <>
                   <div className="file-head">

@@ -15,6 +15,7 @@ import { isEmpty } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { HeatGrid } from '../ui/heat-grid';
 import { Notice } from '../ui/notice';
+import { StackTerms } from '../ui/stack-filter';
 import { Analysis } from './analysis';
 import { narrowedBy, savePprof, Selection } from './explore';
 import { dots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
@@ -175,12 +176,13 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
           The {costliest.length === 1 ? 'costliest span' : `${costliest.length} costliest spans together`}. Choose spans to see what they did alone.
         </p>
       )}
+      <StackTerms />
       <GraphState query={graph}>
         {graph.data &&
           (isEmpty(graph.data.tree) ? (
             <Notice title="No matching samples">No sample in this selection has any of these ids.</Notice>
           ) : (
-            <Analysis graph={graph.data} theme={theme} title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`} name={name} stale={graph.stale} pprof={(type) => savePprof(name, { ...query, type }, narrowed, state.tenant)} />
+            <Analysis graph={graph.data} theme={theme} title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`} name={name} stale={graph.stale} pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)} />
           ))}
       </GraphState>
     </>
