@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use prost_types::{FileDescriptorSet, method_options::IdempotencyLevel};
 
-/// Written by hand in `src/stack_trace_selector.rs`.
+/// Written by hand in `src/generated/stack_trace_selector.rs`.
 const SELECTOR: &str = ".types.v1.StackTraceSelector";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;

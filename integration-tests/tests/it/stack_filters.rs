@@ -6,8 +6,8 @@ use std::process::Command;
 
 use anyhow::{Context as _, ensure};
 use flamelake_api::google::v1::Profile;
-use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::answers::CPU;
+use flamelake_integration_tests::pushes::push;
 use flamelake_integration_tests::server::binary;
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_request};
 use flamelake_testkit::{package_dir, rounds, seeded_rng, shared_path, tools};
@@ -116,7 +116,9 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
             let actions: Vec<&&str> = ACTIONS.choose_multiple(&mut rng, 1 + round as usize % 3).collect();
             let mut terms: Vec<String> = actions
                 .iter()
-                .map(|action| format!("{action}={}", words.choose_multiple(&mut rng, 2).copied().collect::<Vec<_>>().join("|")))
+                .map(|action| {
+                    format!("{action}={}", words.choose_multiple(&mut rng, 2).copied().collect::<Vec<_>>().join("|"))
+                })
                 .collect();
             let (stacks, granularity) = (terms.join(" "), if round % 2 == 0 { "functions" } else { "lines" });
             let what = format!("{} with {stacks} by {granularity}", file.display());
@@ -169,7 +171,7 @@ async fn random_filters_give_what_pprof_gives_for_the_corpus() -> anyhow::Result
     let Some(corpus) = shared_path(who, "corpus") else { return Ok(()) };
     let files = [
         "pprof/rust-cpu.pb.gz",
-        "pprof/dotnet-pprof-3.pb.gz",
+        "more/pprof/dotnet-pprof-211.pb.gz",
         "pprof/python-cpu.pb.gz",
         "pprof/nodejs-wall.pb.gz",
         "more/pprof/profile_ruby",

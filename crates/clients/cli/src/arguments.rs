@@ -1,7 +1,6 @@
 //! Arguments that several commands share: which series, the baseline of a comparison, numbers of rows and percentages.
 
 pub(crate) mod against;
-pub(crate) mod function;
 pub(crate) mod gate;
 pub(crate) mod selector;
 pub(crate) mod stacks;

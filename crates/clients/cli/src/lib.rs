@@ -15,6 +15,7 @@ mod output;
 mod pprof_endpoint;
 mod hints;
 mod view;
+mod function_choice;
 mod commands;
 
 pub use commands::{Commands, ServerCommand, sql};

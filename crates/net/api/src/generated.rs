@@ -10,6 +10,9 @@
     reason = "generated code; the documentation is in proto/"
 )]
 
+#[warn(clippy::all, reason = "it is written by hand")]
+mod stack_trace_selector;
+
 /// Packages `adhocprofiles.*`.
 pub mod adhocprofiles {
     /// Package `adhocprofiles.v1`.
@@ -138,7 +141,7 @@ pub mod status {
 pub mod types {
     /// Package `types.v1`.
     pub mod v1 {
-        pub use crate::stack_trace_selector::StackTraceSelector;
+        pub use crate::generated::stack_trace_selector::StackTraceSelector;
         include!(concat!(env!("OUT_DIR"), "/types.v1.rs"));
         include!(concat!(env!("OUT_DIR"), "/types.v1.serde.rs"));
     }

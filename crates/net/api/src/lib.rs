@@ -14,7 +14,6 @@ mod convert;
 pub mod flamebearer;
 mod go_pgo;
 pub mod roles;
-mod stack_trace_selector;
 mod stacktraces_answer;
 
 pub use convert::{AnswerAssembler, answer_chunks, label_pairs, labels_from_pairs, tenant};

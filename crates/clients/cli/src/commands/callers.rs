@@ -4,7 +4,7 @@ use clap::Args;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{Part, ReadingsRequest};
 
-use crate::arguments::function::FunctionArgs;
+use crate::function_choice::FunctionArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
 use crate::view::View;
 

@@ -7,9 +7,9 @@ use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_model::stack_filter::Granularity;
 
 use crate::arguments::against::BaselineArgs;
-use crate::arguments::function::FunctionArgs;
 use crate::checkout::read_source;
 use crate::exit::Exit;
+use crate::function_choice::FunctionArgs;
 use crate::hints::open_baseline;
 use crate::output::lines::Listing;
 use crate::view::View;

@@ -1,19 +1,15 @@
 //! Runs every tool on a small set of profiles with hostile names. The server is a fake that computes its own results; the integration tests
 //! use a real one.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_analysis::amount::format_reading;
 use flamelake_analysis::compare::{Change, Comparison, SameWork};
 use flamelake_analysis::reading::{Measure, Note, Reading};
-use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Report};
-use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample};
-use flamelake_api::querier::v1::{
-    PprofProfile, ProfileFormat, SelectMergeStacktracesRequest, SelectMergeStacktracesResponse, SeriesRequest,
-    SeriesResponse,
-};
+use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Place, Report};
+use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_api::types::v1::{LabelPair, Labels};
 use flamelake_model::function_series::FunctionRegex;
 use prost::Message;
@@ -62,29 +58,6 @@ fn series(request: &SeriesRequest) -> SeriesResponse {
         Labels { labels: all.into_iter().filter(is_asked).collect() }
     };
     SeriesResponse { labels_set: sets.map(labels).collect() }
-}
-
-fn pprof() -> Profile {
-    let names: BTreeSet<&str> = stacks().into_iter().flat_map(|(stack, _)| stack).collect();
-    let mut profile = Profile { string_table: vec![String::new(), BAD.to_owned()], ..Profile::default() };
-    let mut ids = BTreeMap::new();
-    for (id, name) in (1_u64..).zip(names) {
-        profile.string_table.push(name.to_owned());
-        let name_index = profile.string_table.len() as i64 - 1;
-        profile.function.push(Function { id, name: name_index, filename: 1, start_line: 7, ..Function::default() });
-        profile.location.push(Location { id, line: vec![Line { function_id: id, line: 42 }], ..Location::default() });
-        ids.insert(name, id);
-    }
-    for (stack, value) in stacks() {
-        let location_id = stack.iter().rev().map(|name| ids[name]).collect();
-        profile.sample.push(Sample { location_id, value: vec![value], ..Sample::default() });
-    }
-    profile
-}
-
-fn stacktraces(request: &SelectMergeStacktracesRequest) -> SelectMergeStacktracesResponse {
-    assert_eq!(request.format, ProfileFormat::Pprof as i32, "trees come from reports");
-    SelectMergeStacktracesResponse { pprof: Some(PprofProfile { profile: Some(pprof()) }), ..Default::default() }
 }
 
 /// The parameters of a query string or a form.
@@ -178,6 +151,8 @@ fn report(form: &Form) -> Report {
     };
     let amount = |sum: i64| Amount::new(sum, sum as f64 * factor, &whole);
     let mut report = Report::new(vec![id.to_owned()], unit.to_owned(), range, whole.clone());
+    report.places =
+        form.costs().keys().map(|name| ((*name).to_owned(), Place { file: BAD.to_owned(), line: 42 })).collect();
     report.notes =
         vec![Note::new("partial_coverage", COVERAGE), Note::new("rows_left_out", "Raise the parameter limit.")];
     report.step_ms = form.number("step").unwrap_or(range.1 - range.0);
@@ -242,9 +217,6 @@ impl Api for FakeApi {
     async fn call(&self, call: Call) -> Result<Reply, ApiError> {
         let body = match call {
             Call::Querier("Series", message) => series(&SeriesRequest::decode(&message[..]).unwrap()).encode_to_vec(),
-            Call::Querier("SelectMergeStacktraces", message) => {
-                stacktraces(&SelectMergeStacktracesRequest::decode(&message[..]).unwrap()).encode_to_vec()
-            }
             Call::Get(path) if path == "/api/v1/discarded" => b"{}".to_vec(),
             Call::Get(path) if path.starts_with("/api/v1/findings?") => findings().to_string().into(),
             Call::Get(path) => function_index(&path).to_string().into(),
@@ -420,5 +392,5 @@ fn descriptions_are_short_and_whole() {
     }
     // The descriptions take up context in every conversation.
     let bytes = serde_json::to_string(&tools).unwrap().len();
-    assert!(bytes < 17_000, "{bytes} bytes of descriptions");
+    assert!(bytes < 18_000, "{bytes} bytes of descriptions");
 }

@@ -182,6 +182,8 @@ proptest! {
     ) {
         let profiles: Vec<TestProfile> = pushes.into_iter().flatten().collect();
         let selection = Selection { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection().clone() };
+        // Filters of stacks have their own model in `stack_filter`.
+        let filter = SampleFilter { stacks: None, ..filter };
         let query = FunctionSeriesQuery { selection, filter, functions, group_by: vec!["pod".to_owned()], step_ms };
         prop_assert_eq!(lines(&answer(&profiles, query.clone())), brute_force(&profiles, &query));
     }

@@ -146,7 +146,7 @@ mod tests {
             ("Cart#add", "app/models/cart.rb", "", Own), ("parse", "/usr/lib/ruby/3.1.0/json/common.rb", "", Runtime),
             ("github.com/x/lru.Get", "github.com/x/lru@v1.2.0/lru.go", "shop", Library), ("aeshashbody", "runtime/asm_amd64.s", "shop", Runtime),
             ("main.run", "/go/pkg/mod/acme.com/shop@v1.0.0/main.go", "shop", Own), ("main.runtime", "", "", Own), ("org.acme.Runtime.x", "", "", Own),
-            ("lru::get", "/root/.cargo/registry/src/lru/lib.rs", "shop", Library), ("main.rs:9 - <shop::Cart as core::Drop>::drop", "", "", Own),
+            ("lru::get", "/build/.cargo/registry/src/lru/lib.rs", "shop", Library), ("main.rs:9 - <shop::Cart as core::Drop>::drop", "", "", Own),
             ("price(int)", "", "/opt/shop", Own), ("malloc", "", "/lib/x86_64-linux-gnu/libc.so.6", Runtime), ("VMThread::loop", "", "", Runtime),
             ("Shop.Controllers!Cart.Get", "Shop", "", Own), ("Swashbuckle.AspNetCore!Swagger.Invoke", "", "", Library),
             ("com/acme/CartKt.total", "", "", Own), ("io/ktor/server/Engine.run", "", "", Library), ("runtime/debug.Stack", "", "", Runtime),

@@ -7,7 +7,7 @@ use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use flamelake_model::function_series::FunctionValue;
 
-use super::SeriesArgs;
+use crate::arguments::SeriesArgs;
 use crate::exit::Exit;
 use crate::hints::{explain_empty, show_notes};
 use crate::time::show_range;
