@@ -9,7 +9,7 @@ use flamelake_model::recording_rule::StaticRules;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_model::usage_group::{Sampling, UsageGroups};
 
-use crate::RulesPosition;
+use crate::{RulesPosition, Secret};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -119,6 +119,8 @@ crate::section! {
         "findings.enabled" => pub findings_enabled: bool = true,
         /// Names of the services that are not watched. A name that ends with `*` stands for all names that begin with the rest.
         "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
+        /// Replaces `findings.webhook-url` for the tenant. It gets alerts if it ends with `/api/v2/alerts`, and otherwise messages for Slack.
+        "findings.tenant-webhook-url" => pub findings_webhook_url: Secret = Secret::default(),
         /// Labels whose new value is a release. For each service, the first label that its profiles have is used.
         "findings.version-labels" => pub findings_version_labels: Vec<String>
             = ["service.version", "service_version", "version", "service_git_ref"].map(str::to_owned).into(),

@@ -33,7 +33,7 @@ const NAME_CHARS_MIN: usize = 3;
 impl Querier {
     /// Compares the sides before and after. The ranges of a side must not overlap, and its profile type can be a name for people.
     ///
-    /// If the sides could be two versions of a service, it also returns what to ask about their history.
+    /// If the sides could be of one service, it also returns the question for the trial of their call paths.
     pub(crate) async fn compare(
         &self,
         caller: &Caller,
@@ -77,14 +77,19 @@ impl Querier {
         hold_until_sent(Charge::of(rows * ROW_BYTES).await);
         let question = match inputs {
             [[one], [other]]
-                if has_two_selections
+                if (has_two_selections || found.tested > 0)
                     && one.filter.stacks.is_empty()
-                    && !options.same_load
                     && before.profile_types == after.profile_types =>
             {
                 let (selectors, ranges) =
                     ([before.selector, after.selector], [one, other].map(|it| (it.start, it.end)));
-                Some(ReleaseQuestion { profile_types: after.profile_types, selectors, ranges, growths: Vec::new() })
+                Some(ReleaseQuestion {
+                    profile_types: after.profile_types,
+                    selectors,
+                    ranges,
+                    same_load: options.same_load,
+                    growths: Vec::new(),
+                })
             }
             _ => None,
         };

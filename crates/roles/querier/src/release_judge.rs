@@ -1,14 +1,14 @@
-//! Lets a comparison of two versions get the verdict of the watch for findings, on which this crate does not depend.
+//! Lets a comparison get the verdict of the watch for findings, on which this crate does not depend.
 
 use async_trait::async_trait;
 use flamelake_analysis::compare::{Comparison, ReleaseJudgement, ReleaseQuestion};
 use flamelake_analysis::reading::Note;
 use flamelake_model::{StatusError, TenantId};
 
-/// Judges two versions of a service by its history.
+/// Judges two sides of one service by their call paths.
 #[async_trait]
 pub trait ReleaseJudge: Send + Sync {
-    /// Returns `None` unless the sides are two versions of one service with enough history.
+    /// Returns `None` unless the sides are of one service, and the trial has a verdict.
     async fn judge(
         &self,
         tenant: &TenantId,
@@ -26,7 +26,13 @@ pub(crate) async fn add_verdict(
     let grown = found.changed.iter().filter(|change| change.same_work.change > 0.0);
     question.growths = grown.map(|change| (change.function.clone(), change.same_work.change)).collect();
     match judge.judge(tenant, &question).await {
-        Ok(release) => found.set_release(release),
+        Ok(mut release) => {
+            // Under the same load, a function whose neighbours became faster is no regression.
+            release.take_if(|it| {
+                found.same_load && found.total_change.is_none_or(|total| total < 0.0 && -total >= it.growth / 2.0)
+            });
+            found.set_release(release);
+        }
         Err(error) => {
             let text = format!("The history of the service could not be read, so it is not used: {}.", error.message);
             found.notes.push(Note::new("history_unread", text));

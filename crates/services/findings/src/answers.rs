@@ -104,10 +104,11 @@ impl Findings {
             releases.extend(self.explain_absence(tenant, service, version).await?);
         }
         let note = self.prices(tenant).assumption();
-        releases
-            .iter_mut()
-            .filter(|_| version.is_some())
-            .for_each(|release| release.markdown = release.to_markdown(&note));
+        for release in releases.iter_mut().filter(|_| version.is_some()) {
+            let link = release.finding.as_ref().and_then(|finding| self.webhook.link_to(tenant, finding));
+            release.markdown =
+                release.to_markdown(&note) + &link.map(|link| format!("\n[Evidence](<{link}>)\n")).unwrap_or_default();
+        }
         Ok(ReleaseList { total: matching().count().max(releases.len()), releases })
     }
 
@@ -139,13 +140,15 @@ impl Findings {
                 Verdict::NotJudged,
                 &format!("The service has no version label: add one of {labels} to its profiles."),
             ),
-            Some(inventory) if inventory.versions.is_empty() => {
+            Some(inventory) if inventory.rollouts.is_empty() => {
                 release(Verdict::NotJudged, "The service has no profiles of CPU time or allocations with a version.")
             }
-            Some(inventory) if version.is_some_and(|version| inventory.versions.contains(version)) => release(
-                Verdict::Pending,
-                "The watch has not checked this version yet. If it no longer runs, request a refresh.",
-            ),
+            Some(inventory) if version.is_some_and(|version| inventory.rollouts.iter().any(|it| it.0 == version)) => {
+                release(
+                    Verdict::Pending,
+                    "The watch has not checked this version yet. If it no longer runs, request a refresh.",
+                )
+            }
             Some(_) => release(Verdict::Pending, "No profile has this version yet."),
         };
         Ok(Some(found).filter(|found| version.is_some() || found.verdict == Verdict::NotJudged))

@@ -7,14 +7,15 @@ use flamelake_config::Secret;
 flamelake_config::section! {
     /// Findings: regressions, leaks and outliers that queriers find by themselves.
     pub struct FindingsConfig {
-        /// How often the watch checks for new releases. A release is judged at most this long after it has run for 71 minutes.
+        /// How often the watch checks new releases, and repeats open alerts.
         "findings.interval" => pub interval: Duration = Duration::from_secs(300),
-        /// URL to which new findings of all tenants are posted once. Advice is never posted. Empty: no webhook.
+        /// URL to which the findings of all tenants are posted, except advice. Separate the replicas of an Alertmanager with spaces. Empty:
+        /// no webhook.
         "findings.webhook-url" => pub webhook_url: Secret = Secret::default(),
         /// Body of the webhook: `slack` or `alertmanager`. Empty: `alertmanager` if the URL ends with `/api/v2/alerts`, and otherwise
         /// `slack`.
         "findings.webhook-format" => pub webhook_format: String = String::new(),
-        /// URL of the web UI, to which the webhook's messages link. Empty: no link.
+        /// URL of the web UI, to which the webhook's messages and the Markdown of failed releases link. Empty: no link.
         "findings.link-url" => pub link_url: String = String::new(),
     }
 }

@@ -3,10 +3,10 @@
 //! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and it is told once.
 
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, Verdict};
-use flamelake_analysis::watch::{HISTORY_MS, JUDGED_AFTER_MS};
+use flamelake_analysis::watch::{HISTORY_MS, JUDGED_AFTER_MS, Onset};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -50,10 +50,12 @@ pub(crate) struct Census {
 pub(crate) struct StoredFinding {
     /// Without prices.
     pub(crate) finding: Finding,
-    /// Set before the webhook is called.
+    /// Whether the webhook has got it.
     pub(crate) is_told: bool,
-    /// For a regression: the versions in which it was last seen.
-    pub(crate) versions: BTreeSet<String>,
+    /// The finding's labels while an Alertmanager has it as an open alert.
+    pub(crate) alerted: Option<BTreeMap<String, String>>,
+    /// How a regression began.
+    pub(crate) onset: Onset,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -123,6 +125,7 @@ impl StoredFinding {
         if old.state == FindingState::Dismissed {
             new.finding.state = FindingState::Dismissed;
         }
+        new.alerted = self.alerted.take();
         *self = new;
     }
 
@@ -160,12 +163,9 @@ impl Document {
 
     fn apply_release(&mut self, new: StoredRelease) {
         let Release { service, version, verdict, .. } = &new.release;
-        let is_verdict = |verdict: Verdict| matches!(verdict, Verdict::Pass | Verdict::Fail);
-        // A verdict outlives the profiles that it was based on.
-        if self
-            .find_release(service, version)
-            .is_some_and(|old| is_verdict(old.release.verdict) && !is_verdict(*verdict))
-        {
+        // A verdict outlives the profiles that it was based on, and a check that began before it.
+        let is_judged = |it: &Release| it.verdict.is_final() || it.environments.iter().any(|it| it.verdict.is_final());
+        if self.find_release(service, version).is_some_and(|old| is_judged(&old.release)) && !is_judged(&new.release) {
             return;
         }
         if *verdict == Verdict::Pass {
@@ -221,12 +221,12 @@ impl Document {
         self.releases.retain(|StoredRelease { release, .. }| {
             let judged_ms = release.evidence.as_ref().map_or(0, |evidence| evidence.candidate.until_ms);
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
+            let latest_ms = release.environments.last().map_or(release.since_ms, |it| it.since_ms);
             // The reason of a failed release names the function of its finding.
             let has_lost_finding = release.verdict == Verdict::Fail
                 && selector.admits(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);
-            !has_lost_finding
-                && !is_hit(&release.service, release.since_ms, judged_ms.max(release.since_ms + JUDGED_AFTER_MS))
+            !has_lost_finding && !is_hit(&release.service, release.since_ms, judged_ms.max(latest_ms + JUDGED_AFTER_MS))
         });
         self.erased.push(delete_id.to_owned());
         self.erased.drain(..self.erased.len().saturating_sub(ERASED_MAX));

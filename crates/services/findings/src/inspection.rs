@@ -1,17 +1,18 @@
 //! Checks one service. Each submodule fetches what one rule needs, and turns the rule's result into changes of the document.
 
-mod trial;
 mod releases;
+mod regressions;
 mod leaks;
 mod outliers;
 mod advice;
 
+use std::collections::BTreeMap;
+
 use flamelake_analysis::finding::{Finding, FindingKind, Scope};
-use flamelake_analysis::watch::{Part, Span, Subject};
-use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_analysis::watch::{ENVIRONMENT_LABELS, Part, Span, Subject};
+use flamelake_model::{HOUR_MS, Labels, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
-pub(crate) use self::trial::hold_trial;
 use crate::document::{Change, Document, StoredFinding, finding_id};
 use crate::reader::{Inventory, ProfiledFleet, Reader, select_service};
 
@@ -45,8 +46,7 @@ pub(crate) struct Inspection<'a> {
 impl Inspection<'_> {
     /// Runs the rules that are due. A failure of one does not keep the others from running, and the first failure is returned.
     pub(crate) async fn run(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
-        let mut results =
-            vec![Box::pin(self.judge_releases(changes)).await, Box::pin(self.follow_regressions(changes)).await];
+        let mut results = vec![Box::pin(self.find_regressions(changes)).await];
         if self.is_due(OUTLIERS_EVERY_MS) {
             results.push(Box::pin(self.find_outliers(changes)).await);
         }
@@ -86,6 +86,7 @@ impl Inspection<'_> {
             service: self.service.to_owned(),
             title: self.service.to_owned(),
             profile_type: profiled.profile_type.to_string(),
+            labels: route_by(&profiled.fleet.shared_labels()),
             found_ms: self.reader.now_ms,
             ..Finding::default()
         }
@@ -98,6 +99,12 @@ impl Inspection<'_> {
         changes.extend(gone.map(|old| Change::Gone(old.id.clone(), until_ms)));
         changes.extend(findings.into_iter().map(to_change));
     }
+}
+
+/// Returns the labels by which teams route alerts.
+fn route_by(labels: &Labels) -> BTreeMap<String, String> {
+    let names = ENVIRONMENT_LABELS.into_iter().chain(["team", "owner"]);
+    names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 
 fn to_change(finding: Finding) -> Change {

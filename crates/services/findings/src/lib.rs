@@ -1,5 +1,5 @@
 //! The watch: it looks for regressions, leaks, outliers and known waste in each tenant's profiles, stores what it finds, and tells
-//! people once (docs/design/findings.md).
+//! people (docs/design/findings.md).
 //!
 //! The rules are pure functions in `flamelake_analysis`. This crate does not depend on the querier: it reads profiles through
 //! [`ProfileReads`].
@@ -13,6 +13,7 @@ mod reader;
 mod inspection;
 mod webhook;
 mod service;
+mod delivery;
 mod round;
 mod watch;
 mod answers;

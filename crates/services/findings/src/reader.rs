@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_analysis::kind::supersedes;
 use flamelake_analysis::reading::{Readings, Scope, Steps};
-use flamelake_analysis::watch::{CELL_MS, Fleet, Part, Span, Subject};
+use flamelake_analysis::watch::{CELL_MS, ENVIRONMENT_LABELS, Fleet, Part, Span, Stacks, Subject, name_environment};
 use flamelake_api::roles::{ProfileReads, Urgency};
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
@@ -14,6 +14,7 @@ use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selectio
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_state, label_name};
+use tokio::sync::{mpsc, oneshot};
 
 /// What a service has pushed within a span.
 #[derive(Clone, Debug, Default)]
@@ -22,8 +23,8 @@ pub(crate) struct Inventory {
     pub(crate) types: BTreeMap<Subject, BTreeSet<String>>,
     /// The first of the tenant's version labels that the service has.
     pub(crate) version_label: Option<String>,
-    /// Its values in profiles of CPU time or allocations.
-    pub(crate) versions: BTreeSet<String>,
+    /// Its values in profiles of time or allocations, each with the name of an environment in which it runs.
+    pub(crate) rollouts: BTreeSet<(String, String)>,
 }
 
 /// The processes of a service with one profile type.
@@ -86,8 +87,11 @@ impl Reader {
     ) -> Result<BTreeMap<String, Inventory>, StatusError> {
         let Some(selection) = self.select(None, selector, span) else { return Ok(BTreeMap::new()) };
         let version_labels = &self.limits.findings_version_labels;
-        let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE].map(str::to_owned);
-        let label_names = own.into_iter().chain(version_labels.iter().cloned()).collect();
+        let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
+            .into_iter()
+            .chain(ENVIRONMENT_LABELS)
+            .map(str::to_owned);
+        let label_names = own.chain(version_labels.iter().cloned()).collect();
         let PartialResult::LabelSets(sets) = self.read(PartialQuery::Series { selection, label_names }).await? else {
             return Err(mismatch());
         };
@@ -139,10 +143,13 @@ impl Reader {
         let (coverage, sample_labels) =
             self.querier.read_pushes(&self.tenant, selection, CELL_MS, self.urgency).await?;
         compute(move || {
+            let factor = to_nanoseconds(&profile_type) as f64;
             let are_states = coverage.has_states || is_state(&profile_type.to_string());
             let readings =
                 Readings::new(vec![coverage], Scope { profile_type, steps, group_by: Vec::new(), sample_labels });
-            Fleet::of_readings(selector, &readings, are_states, &version_labels)
+            let mut fleet = Fleet::of_readings(selector, &readings, are_states, &version_labels);
+            fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
+            fleet
         })
         .await
     }
@@ -155,6 +162,32 @@ impl Reader {
             PartialResult::Tree(tree) => Ok(tree),
             _ => Err(mismatch()),
         }
+    }
+
+    /// Runs a rule that asks for stacks as it goes. After a failed query or a cancellation, it gets only empty trees, and is not waited for.
+    pub(crate) async fn with_stacks<T: Send + 'static>(
+        &self,
+        profile_type: &ProfileType,
+        rule: impl FnOnce(Stacks<'_>) -> T + Send + 'static,
+    ) -> Result<T, StatusError> {
+        let ((ask, mut requests), (finish, result)) = (mpsc::channel(1), oneshot::channel());
+        let factor = to_nanoseconds(profile_type);
+        let stacks = move |part: &Part| {
+            let (reply, tree) = oneshot::channel();
+            let tree = ask.blocking_send((part.clone(), reply)).ok().and_then(|()| tree.blocking_recv().ok());
+            scale(tree.unwrap_or_else(Tree::new), factor)
+        };
+        #[expect(
+            clippy::disallowed_methods,
+            reason = "the rule waits for queries, which need the blocking threads themselves"
+        )]
+        let thread =
+            std::thread::Builder::new().name("findings".to_owned()).spawn(move || drop(finish.send(rule(&stacks))));
+        thread.map_err(|error| StatusError::unavailable(format!("a check for findings cannot start: {error}")))?;
+        while let Some((part, reply)) = requests.recv().await {
+            drop(reply.send(Box::pin(self.read_tree(profile_type, &part)).await?));
+        }
+        result.await.map_err(|_| StatusError::internal("a check for findings ended unexpectedly"))
     }
 
     /// Reads the sum of each function with its callees, by the number of the cell.
@@ -199,11 +232,28 @@ impl Inventory {
             with_costs.extend(Subject::COSTS.contains(&subject).then_some(*set));
         }
         if let Some(name) = version_labels.iter().find(|name| sets.iter().any(|set| set.get(name).is_some())) {
-            inventory.versions = with_costs.iter().filter_map(|set| set.get(name)).map(str::to_owned).collect();
+            inventory.rollouts =
+                with_costs.iter().filter_map(|set| Some((set.get(name)?.to_owned(), name_environment(set)))).collect();
             inventory.version_label = Some(name.clone());
         }
         inventory
     }
+}
+
+/// The rules count time in nanoseconds, but some profilers of Node.js store microseconds.
+fn to_nanoseconds(profile_type: &ProfileType) -> i64 {
+    if profile_type.sample_unit == "microseconds" { 1000 } else { 1 }
+}
+
+fn scale(tree: Tree, factor: i64) -> Tree {
+    if factor == 1 {
+        return tree;
+    }
+    let mut scaled = Tree::new();
+    scaled.merge_nodes(
+        (1..).zip(tree.iter()).map(|(id, (parent, name, value))| (id, parent, name, value.saturating_mul(factor))),
+    );
+    scaled
 }
 
 fn mismatch() -> StatusError {

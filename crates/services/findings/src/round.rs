@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use flamelake_analysis::finding::{Finding, Verdict};
+use flamelake_analysis::finding::Verdict;
 use flamelake_analysis::watch::{Span, Subject};
 use flamelake_api::roles::Urgency;
 use flamelake_model::selector::Selector;
@@ -14,7 +14,6 @@ use crate::document::{Census, Change, Document};
 use crate::inspection::{Inspection, Occasion};
 use crate::reader::{Inventory, Reader, is_watched, oldest_ms, select_service};
 use crate::service::Findings;
-use crate::webhook::Undelivered;
 
 /// The watch stays this far behind the present, because the newest profiles are still on their way.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
@@ -23,8 +22,6 @@ const RECENT_MS: i64 = 15 * MINUTE_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
 /// Results are stored this often, so that a long pass loses little when its process is killed.
 const STORE_EVERY: Duration = Duration::from_secs(20);
-/// One request to the webhook has at most this many findings. The others follow in the next round.
-const TOLD_MAX: usize = 20;
 
 /// Marks a tenant as being refreshed until it is dropped.
 struct RefreshGuard<'a>(&'a Findings, &'a TenantId);
@@ -153,57 +150,6 @@ impl Findings {
         self.publish(tenant, &document);
         Ok(document)
     }
-
-    /// The findings that the webhook should get next.
-    pub(crate) fn list_news(&self, tenant: &TenantId, document: &Document) -> Vec<Finding> {
-        let (limits, now_ms) = (self.deps.limits.for_tenant(tenant), self.now_ms());
-        let news = document.findings.iter().filter(|stored| self.webhook.is_some() && stored.is_news(now_ms));
-        news.map(|stored| &stored.finding)
-            .filter(|finding| is_watched(&limits, &finding.service))
-            .take(TOLD_MAX)
-            .cloned()
-            .collect()
-    }
-
-    /// Posts new findings. They are marked first, so a kill can lose a message, but never repeat one.
-    async fn tell(&self, tenant: &TenantId, document: Document) -> Result<Document, StatusError> {
-        let Some(webhook) = self.webhook.as_ref().filter(|_| !self.list_news(tenant, &document).is_empty()) else {
-            return Ok(document);
-        };
-        let mark = |document: &mut Document, news: &[Finding], is_told: bool| {
-            let stored = document.findings.iter_mut().filter(|stored| news.iter().any(|it| it.id == stored.finding.id));
-            stored.for_each(|stored| stored.is_told = is_told);
-        };
-        let claim = |document: &mut Document| {
-            let news = self.list_news(tenant, document);
-            mark(document, &news, true);
-            Ok(news)
-        };
-        let (mut document, mut news) = self.store.change(tenant, claim).await?;
-        if news.is_empty() {
-            return Ok(document);
-        }
-        let prices = self.prices(tenant);
-        news.iter_mut().for_each(|finding| finding.set_price(&prices));
-        let outcome = match webhook.post(tenant, &news, self.now_ms()).await {
-            Ok(()) => "sent",
-            Err(Undelivered::Unknown(why)) => {
-                warn!(%tenant, why, "findings.webhook-url did not answer; the findings are not posted again");
-                "unknown"
-            }
-            Err(Undelivered::Failed(why)) => {
-                warn!(%tenant, why, "findings.webhook-url did not accept findings; they are posted again in the next round");
-                let release = |document: &mut Document| {
-                    mark(document, &news, false);
-                    Ok(())
-                };
-                document = self.store.change(tenant, release).await?.0;
-                "failed"
-            }
-        };
-        self.metrics.notifications.with_label_values(&[outcome]).inc_by(news.len() as u64);
-        Ok(document)
-    }
 }
 
 /// Returns `None` if no watched service has profiles.
@@ -214,7 +160,7 @@ fn count_services(reader: &Reader, services: &BTreeMap<String, Inventory>, until
     let census = Census {
         until_ms,
         services: watched().count(),
-        with_versions: watched().filter(|it| !it.versions.is_empty()).count(),
+        with_versions: watched().filter(|it| !it.rollouts.is_empty()).count(),
         with_memory: watched().filter(|it| it.types.keys().any(|subject| !Subject::COSTS.contains(subject))).count(),
     };
     (census.services > 0).then_some(census)

@@ -13,6 +13,7 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use prometheus::Registry;
+use tokio::sync::Semaphore;
 
 use crate::config::FindingsConfig;
 use crate::document::Document;
@@ -55,7 +56,9 @@ pub struct Findings {
     pub(crate) interval: Duration,
     pub(crate) store: FindingStore,
     pub(crate) metrics: Metrics,
-    pub(crate) webhook: Option<Arc<Webhook>>,
+    pub(crate) webhook: Arc<Webhook>,
+    /// One permit for each trial of a comparison that may run at once.
+    pub(crate) trials: Arc<Semaphore>,
     /// The tenants for which this process runs a refresh.
     pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
 }
@@ -67,7 +70,8 @@ impl Findings {
             interval: config.interval,
             store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
             metrics: Metrics::register(&deps.registry).started_at_zero(),
-            webhook: Webhook::new(config)?.map(Arc::new),
+            webhook: Arc::new(Webhook::new(config)?),
+            trials: Arc::new(Semaphore::new(2)),
             refreshing: Arc::default(),
             deps,
         })

@@ -157,22 +157,28 @@ async fn two_owners_tell_a_finding_once_and_names_stay_text() {
 }
 
 #[tokio::test]
-async fn an_alertmanager_gets_a_list_of_alerts() {
+async fn every_alertmanager_gets_an_alert_until_it_ends() {
     let (world, (url, bodies)) = (World::new(), start_receiver().await);
-    let findings = world.start(&format!("{url}/api/v2/alerts"), true);
+    let (replica, of_replica) = start_receiver().await;
+    let findings = world.start(&format!("{url}/api/v2/alerts, {replica}/api/v2/alerts"), true);
     world.store(&findings, &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
-    // The tenant is silent, but the watch goes on until the receiver has the finding.
-    let mut agenda = Agenda::default();
-    for _ in 0..4 {
+    // The tenant is silent, but the watch goes on until the receiver has the end of the alert.
+    let (mut agenda, id) = (Agenda::default(), finding_id(FindingKind::Outlier, "cart", "f"));
+    findings.visit_all(&mut agenda).await.unwrap();
+    for round in 0..6 {
+        findings.set_dismissed(&world.tenant, &id, round >= 3).await.unwrap();
         findings.visit_all(&mut agenda).await.unwrap();
+        world.clock.advance(Duration::from_secs(300));
     }
     let bodies = bodies.lock();
+    assert_eq!(*bodies, *of_replica.lock());
     let alert = &bodies[0][0];
     assert_eq!(
-        (bodies.len(), &alert["labels"]["kind"], &alert["labels"]["service"]),
-        (1, &"outlier".into(), &"cart".into())
+        [&alert["labels"]["kind"], &alert["labels"]["service"], &alert["startsAt"]],
+        ["outlier", "cart", "2027-01-15T08:00:00Z"]
     );
-    assert_eq!([&alert["startsAt"], &alert["endsAt"]], ["2027-01-15T08:00:00Z", "2027-01-16T08:00:00Z"]);
+    let ends: Vec<&Value> = bodies.iter().map(|body| &body[0]["endsAt"]).collect();
+    assert_eq!(ends, ["2027-01-15T09:05:00Z", "2027-01-15T09:10:00Z", "2027-01-15T08:15:00Z"]);
 }
 
 #[tokio::test]

@@ -129,7 +129,7 @@ impl Findings {
         let mut releases = document.releases.iter().map(|stored| &stored.release);
         let has_pending =
             releases.any(|release| release.verdict == Verdict::Pending && is_watched(&limits, &release.service));
-        notes.has_work = has_pending || !self.list_news(tenant, document).is_empty();
+        notes.has_work = has_pending || self.has_post(tenant, document);
         notes.has_open = document.count_open(|_| true) != OpenCounts::default();
         (notes.loaded_ms, notes.oldest_ms) = (Some(self.now_ms()), document.oldest_ms());
     }

@@ -1,14 +1,16 @@
 //! Posts findings to Slack or to an Alertmanager. Only the operator sets the URL, and names from profiles are sent as plain text.
 
 use std::fmt;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use chrono::{DateTime, SecondsFormat};
-use flamelake_analysis::finding::Finding;
-use flamelake_model::{DAY_MS, TenantId};
+use flamelake_analysis::finding::{Finding, FindingState};
+use flamelake_model::{HOUR_MS, TenantId};
 use flamelake_runtime::with_causes;
 use reqwest::Url;
 use serde_json::{Value, json};
+use tracing::warn;
 
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
@@ -17,71 +19,124 @@ const TIMEOUT: Duration = Duration::from_secs(15);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A longer line is cut, because generic types make names of many kilobytes.
 const LINE_CHARS_MAX: usize = 500;
+/// An open alert ends by itself after this many rounds, but at least an hour, so that it outlasts a change of the tenant's owner.
+const ALERT_ROUNDS: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Format {
+pub(crate) enum Format {
     Slack,
     Alertmanager,
 }
 
 /// Why findings may not have arrived.
-#[derive(Debug)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Undelivered {
-    /// The receiver has not accepted them, so they can be posted again.
-    Failed(String),
     /// The receiver may have accepted them.
-    Unknown(String),
+    Unknown,
+    /// The receiver has not accepted them, so they can be posted again.
+    Failed,
 }
 
-/// The client of the webhook.
+/// The replicas of a receiver.
+#[derive(Clone)]
+pub(crate) struct Destination {
+    urls: Vec<Url>,
+    pub(crate) format: Format,
+}
+
+impl Destination {
+    /// Returns `None` for an empty text. A comma separates only before another URL.
+    fn parse(key: &'static str, urls: &str, format: &str) -> Result<Option<Self>, FindingsConfigError> {
+        let urls = urls.replace(",http", " http").replace(", ", " ");
+        let urls: Vec<Url> =
+            urls.split_whitespace().filter_map(|url| parse_url(key, url).transpose()).collect::<Result<_, _>>()?;
+        let format = match &*format.trim().to_ascii_lowercase() {
+            "alertmanager" => Format::Alertmanager,
+            "" if urls.iter().any(|url| url.path().trim_end_matches('/').ends_with("/api/v2/alerts")) => {
+                Format::Alertmanager
+            }
+            "" | "slack" => Format::Slack,
+            _ => return Err(FindingsConfigError::Format { format: format.to_owned() }),
+        };
+        Ok((!urls.is_empty()).then_some(Self { urls, format }))
+    }
+}
+
+/// The client of all webhooks.
 pub(crate) struct Webhook {
-    http: reqwest::Client,
-    url: Url,
-    format: Format,
+    /// It is made at the first post, because that reads the system's certificates.
+    http: OnceLock<reqwest::Client>,
+    common: Option<Destination>,
     link: Option<Url>,
+    alert_ms: i64,
 }
 
 impl fmt::Debug for Webhook {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Webhook({})", self.url.host_str().unwrap_or_default())
+        f.debug_struct("Webhook").finish_non_exhaustive()
     }
 }
 
 impl Webhook {
-    /// Returns `None` if no URL is configured.
-    pub(crate) fn new(config: &FindingsConfig) -> Result<Option<Self>, FindingsConfigError> {
-        let link = parse_url("findings.link-url", &config.link_url)?;
-        let url = parse_url("findings.webhook-url", config.webhook_url.expose())?;
-        let is_alertmanager =
-            url.as_ref().is_some_and(|url| url.path().trim_end_matches('/').ends_with("/api/v2/alerts"));
-        let format = match &*config.webhook_format.trim().to_ascii_lowercase() {
-            "alertmanager" => Format::Alertmanager,
-            "" if is_alertmanager => Format::Alertmanager,
-            "" | "slack" => Format::Slack,
-            _ => return Err(FindingsConfigError::Format { format: config.webhook_format.clone() }),
+    pub(crate) fn new(config: &FindingsConfig) -> Result<Self, FindingsConfigError> {
+        let webhook = Self {
+            http: OnceLock::new(),
+            link: parse_url("findings.link-url", &config.link_url)?,
+            common: Destination::parse("findings.webhook-url", config.webhook_url.expose(), &config.webhook_format)?,
+            alert_ms: (config.interval.saturating_mul(ALERT_ROUNDS).as_millis() as i64).max(HOUR_MS),
         };
-        let Some(url) = url else { return Ok(None) };
-        // Redirects are not followed, so that names go only to the configured URL.
-        let builder = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-        let http =
-            builder.timeout(TIMEOUT).connect_timeout(CONNECT_TIMEOUT).build().map_err(FindingsConfigError::Client)?;
-        Ok(Some(Self { http, url, format, link }))
+        if webhook.common.is_some() {
+            webhook.client().map_err(FindingsConfigError::Client)?;
+        }
+        Ok(webhook)
     }
 
-    /// Posts the findings in one request.
-    pub(crate) async fn post(&self, tenant: &TenantId, findings: &[Finding], now_ms: i64) -> Result<(), Undelivered> {
-        let body = match self.format {
+    /// Returns a tenant's own destination, or else the common one.
+    pub(crate) fn choose(&self, own: &str) -> Result<Option<Destination>, FindingsConfigError> {
+        Ok(Destination::parse("findings.tenant-webhook-url", own, "")?.or_else(|| self.common.clone()))
+    }
+
+    fn client(&self) -> reqwest::Result<&reqwest::Client> {
+        if let Some(client) = self.http.get() {
+            return Ok(client);
+        }
+        // Redirects are not followed, so that names go only to the configured URL.
+        let builder = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
+        let client = builder.timeout(TIMEOUT).connect_timeout(CONNECT_TIMEOUT).build()?;
+        Ok(self.http.get_or_init(|| client))
+    }
+
+    /// Posts the findings in one request to each replica, and returns the best result.
+    pub(crate) async fn post(
+        &self,
+        to: &Destination,
+        tenant: &TenantId,
+        findings: &[Finding],
+        now_ms: i64,
+    ) -> Result<(), Undelivered> {
+        let body = match to.format {
             Format::Slack => self.to_message(tenant, findings),
             Format::Alertmanager => findings.iter().map(|finding| self.to_alert(tenant, finding, now_ms)).collect(),
         };
-        match self.http.post(self.url.clone()).json(&body).send().await {
-            Ok(response) if response.status().is_success() => Ok(()),
-            Ok(response) => {
-                Err(Undelivered::Failed(format!("the receiver answered with status {}", response.status())))
-            }
-            Err(error) if error.is_connect() => Err(Undelivered::Failed(with_causes(&error.without_url()))),
-            Err(error) => Err(Undelivered::Unknown(with_causes(&error.without_url()))),
+        let mut best = Err(Undelivered::Failed);
+        for url in &to.urls {
+            let (failure, why) = match async { self.client()?.post(url.clone()).json(&body).send().await }.await {
+                Ok(response) if response.status().is_success() => {
+                    best = Ok(());
+                    continue;
+                }
+                Ok(response) => {
+                    (Undelivered::Failed, format!("the receiver answered with status {}", response.status()))
+                }
+                Err(error) if error.is_connect() || error.is_builder() => {
+                    (Undelivered::Failed, with_causes(&error.without_url()))
+                }
+                Err(error) => (Undelivered::Unknown, with_causes(&error.without_url())),
+            };
+            warn!(%tenant, host = url.host_str(), why, "the webhook did not accept findings");
+            best = best.min(Err(failure));
         }
+        best
     }
 
     fn to_message(&self, tenant: &TenantId, findings: &[Finding]) -> Value {
@@ -97,7 +152,7 @@ impl Webhook {
     }
 
     /// The address of a finding's evidence in the web UI.
-    fn link_to(&self, tenant: &TenantId, finding: &Finding) -> Option<Url> {
+    pub(crate) fn link_to(&self, tenant: &TenantId, finding: &Finding) -> Option<Url> {
         let (mut link, tenant) = (self.link.clone()?, tenant.to_string());
         let pairs = [("view", "finding"), ("service", &finding.service), ("finding", &finding.id), ("tenant", &tenant)];
         link.query_pairs_mut().extend_pairs(pairs);
@@ -115,10 +170,12 @@ impl Webhook {
                 "finding": finding.id,
             },
             "annotations": {"summary": to_line(finding)},
-            "startsAt": format_time(now_ms),
-            // The alert is posted only once. Without an end, Alertmanager would resolve it after five minutes.
-            "endsAt": format_time(now_ms + DAY_MS),
+            "startsAt": format_time(finding.found_ms.min(now_ms)),
+            "endsAt": format_time(if finding.state == FindingState::Open { now_ms + self.alert_ms } else { now_ms }),
         });
+        for (name, value) in &finding.labels {
+            alert["labels"][name.replace('.', "_")] = value.as_str().into();
+        }
         if let Some(link) = self.link_to(tenant, finding) {
             alert["generatorURL"] = link.as_str().into();
         }

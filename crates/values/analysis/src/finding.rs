@@ -5,6 +5,8 @@
 
 mod text;
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::money::Prices;
@@ -14,7 +16,7 @@ use crate::waste::Waste;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
-    /// A release costs more than the version before it for the same work.
+    /// A function costs more than it did, for the same work.
     #[default]
     Regression,
     /// Memory or goroutines keep growing.
@@ -65,11 +67,13 @@ pub struct Finding {
     pub state: FindingState,
     /// The value of `service_name`.
     pub service: String,
-    /// The release of a regression, or the first version in which anything else was seen. Empty without a version label.
+    /// The release that brought a regression, or the first version in which anything else was seen. Empty without a version label.
     pub version: String,
     /// The ID of the profile type that shows it.
     pub profile_type: String,
-    /// The function that explains it best.
+    /// The labels by which teams route alerts, such as `namespace`, as far as the affected processes share them.
+    pub labels: BTreeMap<String, String>,
+    /// The function that explains it best. Empty if all code costs more alike.
     pub function: String,
     /// Further functions: those that explain the rest of a regression, or the callers of known waste.
     pub other_functions: Vec<String>,
@@ -88,7 +92,7 @@ pub struct Finding {
     pub waste: Option<Waste>,
     /// The additional cost in `unit`.
     pub amount: f64,
-    /// `cores`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The amounts of leaks per hour are those of one process.
+    /// `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The amounts of leaks per hour are those of one process.
     pub unit: String,
     /// The additional CPU use of all processes together.
     pub cores: f64,
@@ -192,7 +196,8 @@ pub struct Checked {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
-    /// The release has too few profiles so far. Every other verdict is final, unless the range is judged again.
+    /// The release has too few profiles so far. Every other verdict is final, unless the range is judged again or the release
+    /// reaches another environment.
     #[default]
     Pending,
     /// No function costs clearly more for the same work.
@@ -201,6 +206,29 @@ pub enum Verdict {
     Fail,
     /// The release cannot be compared with the version before it.
     NotJudged,
+}
+
+impl Verdict {
+    /// Whether it is a pass or a failure.
+    pub fn is_final(self) -> bool {
+        matches!(self, Self::Pass | Self::Fail)
+    }
+}
+
+/// What the server says about a release in one environment.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct EnvironmentVerdict {
+    /// The values of the labels of the environment, joined by `/`. It can be empty.
+    pub name: String,
+    /// When the release's first profile was taken there.
+    pub since_ms: i64,
+    /// The verdict.
+    pub verdict: Verdict,
+    /// As in [`Release::reason`].
+    pub reason: String,
+    /// After a pass: a regression of this fraction of the service's cost would have been seen in most functions.
+    pub detectable: Option<f64>,
 }
 
 /// A new value of a service's version label.
@@ -221,6 +249,8 @@ pub struct Release {
     pub verdict: Verdict,
     /// One sentence of plain text: the regression, what was compared, why the release was not judged, or what it is waiting for.
     pub reason: String,
+    /// The verdict in each environment that the release has reached.
+    pub environments: Vec<EnvironmentVerdict>,
     /// The IDs of the profile types that were compared.
     pub profile_types: Vec<String>,
     /// The two sides of the comparison, if there was one. They read the first of `profile_types`.

@@ -49,7 +49,7 @@ impl Comparison {
     /// Counts the changes: `2 of 50 functions changed their own cost for the same work`.
     pub fn headline(&self) -> String {
         if self.find_overruling_release().is_some() {
-            return "The service's history shows a regression".to_owned();
+            return "The call paths show a regression".to_owned();
         }
         if self.tested == 0 {
             return "No function could be judged".to_owned();

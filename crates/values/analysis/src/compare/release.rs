@@ -4,12 +4,12 @@ use flamelake_model::selector::Selector;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Verdict;
-use crate::watch::Trial;
+use crate::watch::{Fleet, Span, Stacks, Subject, try_sides};
 
 /// History explains a growth if it leaves less than this part of it.
 const LEFT: f64 = 1.0 / 3.0;
 
-/// A comparison whose sides may be two versions of one service.
+/// A comparison whose sides may be of one service.
 #[derive(Clone, Debug)]
 pub struct ReleaseQuestion {
     /// The IDs of the compared types.
@@ -18,6 +18,8 @@ pub struct ReleaseQuestion {
     pub selectors: [Selector; 2],
     /// Their ranges in Unix milliseconds, with both ends.
     pub ranges: [(i64, i64); 2],
+    /// Whether both sides are known to have done the same work.
+    pub same_load: bool,
     /// The functions that grew, each with its growth as a fraction of the total.
     pub growths: Vec<(String, f64)>,
 }
@@ -39,27 +41,35 @@ pub struct ReleaseJudgement {
 }
 
 impl ReleaseJudgement {
-    /// Returns `None` if the trial has no verdict.
-    pub fn new(trial: &Trial, growths: &[(String, f64)]) -> Option<Self> {
-        let lead = trial.judge().ok()?.lead;
-        let left = trial.measure_unexplained(&growths.iter().map(|(name, _)| name.as_str()).collect::<Vec<_>>());
-        let explained =
-            growths.iter().zip(left).filter(|((_, growth), left)| left.is_some_and(|left| left < LEFT * growth));
-        let pass = Self {
-            verdict: Verdict::Pass,
-            explained: explained.map(|((name, _), _)| name.clone()).collect(),
-            ..Self::default()
-        };
-        let (Some(lead), (subject, together)) = (lead, trial.scale()) else { return Some(pass) };
-        let (detail, growth) = (lead.describe(subject, together), lead.share / (1.0 - lead.share).max(0.001));
-        Some(Self { verdict: Verdict::Fail, function: lead.function, detail, growth, ..pass })
+    /// Returns `None` if the trial has no verdict. Only two versions with enough history can pass.
+    pub fn new(
+        subject: Subject,
+        sides: [(&Fleet, Span); 2],
+        are_versions: bool,
+        growths: &[(String, f64)],
+        stacks: Stacks<'_>,
+    ) -> Option<Self> {
+        try_sides(subject, sides, are_versions, stacks, |trial, is_release| {
+            let is_explained = |(name, growth): &&(String, f64)| {
+                is_release && trial.measure_unexplained(name).is_some_and(|left| left < LEFT * growth)
+            };
+            let explained = growths.iter().filter(is_explained).map(|(name, _)| name.clone()).collect();
+            let Some(lead) = trial.judge().ok()? else {
+                return is_release.then(|| Self { verdict: Verdict::Pass, explained, ..Self::default() });
+            };
+            let (detail, share) = (lead.growth.describe(subject), lead.growth.excess() / trial.total());
+            // Without a history, the trial adds nothing to a comparison that has found the same function.
+            let is_news = is_release || growths.first().is_none_or(|(name, _)| *name != lead.function);
+            let growth = share / (1.0 - share).max(0.001);
+            is_news.then_some(Self { verdict: Verdict::Fail, function: lead.function, detail, growth, explained })
+        })
     }
 
     /// States the verdict in a sentence. `quote` marks names as text.
     pub(super) fn summarise(&self, quote: impl Fn(&str) -> String) -> String {
         match (self.verdict, self.explained.first()) {
             (Verdict::Fail, _) => {
-                format!("By the service's history, this is a regression: {} {}.", quote(&self.function), self.detail)
+                format!("This is a regression: {} {}.", quote(&self.function), self.detail)
             }
             (_, Some(name)) => format!(
                 "By the service's history, this is not a regression: the growth of {} is moved cost or another mix of work.",

@@ -6,6 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::release::ReleaseJudgement;
 use crate::finding::Verdict;
 use crate::reading::{Note, Reading};
+use crate::watch::is_overhead;
 
 /// One side of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -146,7 +147,8 @@ pub struct Comparison {
     pub left_out: usize,
     /// If requested, all functions, largest difference first, truncated to the limit.
     pub functions: Vec<FunctionShares>,
-    /// If the sides are two versions of a service with enough history, the verdict that a release would get.
+    /// If the sides are two versions of a service with enough history, the verdict that a release would get. Other sides have it if
+    /// their call paths show a regression that `changed` does not begin with.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<ReleaseJudgement>,
     /// What a person must know to read the result.
@@ -188,8 +190,9 @@ impl Comparison {
     ) -> Option<Regression<'a>> {
         // The margin keeps a rounding error from failing a bound of 0.
         let exceeds = |regression: &Regression<'_>| regression.growth > bound + 1e-9;
-        let functions =
-            changes.map(|(function, change)| Regression { function: Some(function), growth: change.change });
+        let functions = changes
+            .filter(|(function, _)| !is_overhead(function))
+            .map(|(function, change)| Regression { function: Some(function), growth: change.change });
         let total = self.total_change.filter(|_| counts_total).map(|growth| Regression { function: None, growth });
         functions.max_by(|left, right| left.growth.total_cmp(&right.growth)).filter(exceeds).or(total.filter(exceeds))
     }

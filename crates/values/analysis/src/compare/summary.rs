@@ -42,7 +42,8 @@ impl Comparison {
             false => (format!(" Work {}.", format_change(self.work_change.unwrap_or_default())), "work"),
         };
         let caveat = if self.tested == 0 { " There are too few profiles to rule out chance." } else { "" };
-        if let Some(release) = self.find_overruling_release() {
+        // A regression is stated once, with one amount.
+        if let Some(release) = self.release.as_ref().filter(|release| release.verdict == Verdict::Fail) {
             return format!("{total} {}", release.summarise(&quote));
         }
         let verdict =

@@ -71,7 +71,8 @@ fn describe(finding: &Finding) -> String {
         FindingState::Resolved => " This cost has since gone away.",
         FindingState::Dismissed => " The finding was dismissed.",
     };
-    format!("{} {}.{state}", format_code(&finding.function), format_words(rest) + &cost)
+    let function = if finding.function.is_empty() { String::new() } else { format_code(&finding.function) + " " };
+    format!("{function}{}{cost}.{state}", format_words(rest))
 }
 
 #[cfg(test)]

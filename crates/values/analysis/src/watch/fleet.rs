@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::selector::Selector;
+use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
 use crate::reading::{ActivePeriod, Readings};
@@ -12,9 +13,9 @@ pub const CELL_MS: i64 = 10 * MINUTE_MS;
 /// New code is not judged for this long, because caches are cold and compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// A shorter time without profiles does not end a run.
-const PAUSE_MS: i64 = 15 * MINUTE_MS;
+pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 /// Processes that differ in one of these labels serve different traffic, so they are not compared.
-const ENVIRONMENT_LABELS: [&str; 13] = [
+pub const ENVIRONMENT_LABELS: [&str; 13] = [
     "env",
     "environment",
     "deployment.environment",
@@ -75,19 +76,27 @@ impl Span {
         Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
     }
 
+    /// The shortest span that contains both.
+    pub(super) fn join(self, other: Self) -> Self {
+        Self::new(self.from_ms.min(other.from_ms), self.until_ms.max(other.until_ms))
+    }
+
     pub(super) fn contains(self, at_ms: i64) -> bool {
         (self.from_ms..self.until_ms).contains(&at_ms)
     }
 }
 
 /// Profiles whose stacks a rule needs.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct Part {
     /// Selects their series.
     pub selector: Selector,
     /// When they began.
     pub span: Span,
 }
+
+/// Returns the merged stacks of a part.
+pub type Stacks<'a> = &'a dyn Fn(&Part) -> Tree;
 
 /// What a process pushed within one cell.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -122,6 +131,11 @@ impl Process {
     pub fn span(&self) -> Span {
         let ends = self.points.first().zip(self.points.last());
         ends.map_or_else(Span::default, |(first, last)| Span::new(first.span.from_ms, last.span.until_ms))
+    }
+
+    /// The stored amount that it used within `span`.
+    pub(super) fn amount_in(&self, span: Span) -> f64 {
+        self.points.iter().map(|point| point.span.within(span).length_ms() as f64 / 1000.0 * point.value).sum()
     }
 
     /// The time within `span` for which it has profiles.
@@ -194,7 +208,7 @@ impl Fleet {
     /// From the first profile to the end of the last. `None` without profiles.
     pub fn span(&self) -> Option<Span> {
         let spans = self.processes.iter().map(Process::span);
-        spans.reduce(|all, one| Span::new(all.from_ms.min(one.from_ms), all.until_ms.max(one.until_ms)))
+        spans.reduce(Span::join)
     }
 
     /// The version of a process, or an empty text.
@@ -229,12 +243,31 @@ impl Fleet {
         }
     }
 
-    /// The processes that match a selector that adds conditions of equality to the fleet's own.
-    #[must_use]
-    pub fn matching(&self, selector: &Selector) -> Self {
-        let own = self.selector.matchers();
-        let further = selector.matchers().iter().filter(|matcher| !own.contains(matcher));
-        further.fold(self.clone(), |fleet, matcher| fleet.having(matcher.name(), matcher.value()))
+    /// The processes of each environment with its name, the costliest first.
+    pub fn environments(&self) -> Vec<(String, Self)> {
+        let (names, mut groups) = (self.environment_labels(), BTreeMap::<Vec<&str>, Vec<Process>>::new());
+        for process in &self.processes {
+            let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
+            groups.entry(values).or_default().push(process.clone());
+        }
+        let environment = |(values, processes): (Vec<&str>, Vec<Process>)| {
+            let selector =
+                names.iter().zip(values).fold(self.selector.clone(), |all, (name, value)| all.with_equal(name, value));
+            (
+                name_environment(&processes[0].labels),
+                Self { selector, version_label: self.version_label.clone(), processes },
+            )
+        };
+        let mut all: Vec<(String, Self)> = groups.into_iter().map(environment).collect();
+        all.sort_by_cached_key(|(_, fleet)| -fleet.amount_in(fleet.span().unwrap_or_default()) as i64);
+        all
+    }
+
+    /// The labels that all processes have with the same value.
+    pub fn shared_labels(&self) -> Labels {
+        let (differing, first) = (self.differing_labels(), self.processes.iter().take(1));
+        let pairs = first.flat_map(|process| process.labels.iter()).map(|label| (&*label.name, &*label.value));
+        Labels::from_pairs(pairs.filter(|(name, _)| !differing.contains(name)))
     }
 
     /// The processes of one version.
@@ -265,10 +298,29 @@ impl Fleet {
         points.filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
-    /// The sum of the stored values in the cells that begin within a span.
-    pub(super) fn sum_in(&self, span: Span) -> f64 {
+    /// The stored amount that the processes used within a span.
+    pub(super) fn amount_in(&self, span: Span) -> f64 {
+        self.processes.iter().map(|process| process.amount_in(span)).sum()
+    }
+
+    /// The mean stored amount per second within a span. For a job, that includes its usual pauses.
+    pub fn mean_in(&self, span: Span) -> f64 {
         let points = self.processes.iter().flat_map(|process| &process.points);
-        points.filter(|point| span.contains(point.span.from_ms)).map(|point| point.sum).sum()
+        let runs = join_spans(points.map(|point| point.span).collect(), PAUSE_MS);
+        let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
+        // A single pause is an outage.
+        let duty = match runs[..] {
+            [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
+            _ => 1.0,
+        };
+        self.usage(span).together() * duty
+    }
+
+    /// If most processes at the end of a span began within it, returns when the first of them did.
+    pub(super) fn find_replacement(&self, span: Span) -> Option<i64> {
+        let running = || self.processes.iter().map(Process::span).filter(|life| life.contains(span.until_ms));
+        let starts = || running().map(|life| life.from_ms).filter(|at_ms| *at_ms >= span.from_ms - CELL_MS);
+        starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 
     /// The time within a span for which processes have profiles, added up over all of them.
@@ -285,7 +337,7 @@ impl Fleet {
     }
 
     /// The labels of an environment in which the processes differ.
-    pub(super) fn environment_labels(&self) -> Vec<&'static str> {
+    fn environment_labels(&self) -> Vec<&'static str> {
         let differing = self.differing_labels();
         ENVIRONMENT_LABELS.into_iter().filter(|name| differing.contains(name)).collect()
     }
@@ -311,6 +363,11 @@ impl Fleet {
         let with = |selector: Selector, name: &String| selector.with_equal(name, process.labels.value_or_empty(name));
         version.into_iter().chain(labels).fold(self.selector.clone(), with)
     }
+}
+
+/// Names the environment of a process, such as `prod/eu`. The name is empty without such labels.
+pub fn name_environment(labels: &Labels) -> String {
+    ENVIRONMENT_LABELS.iter().filter_map(|name| labels.get(name)).collect::<Vec<_>>().join("/")
 }
 
 /// Names a process by the values of some labels.

@@ -17,10 +17,12 @@ const KINDS_MAX: usize = 64;
 
 /// Slices of time, in samples.
 #[derive(Debug, Default)]
-pub(super) struct History {
-    pub(super) columns: Vec<Column>,
+pub(super) struct History<'a> {
+    pub(super) columns: Vec<&'a Column>,
+    /// For how many milliseconds processes ran in each column, added up.
+    times: Vec<f64>,
     /// The ranges of `columns` that have the same code.
-    pub(super) runs: Vec<Range<usize>>,
+    runs: Vec<Range<usize>>,
 }
 
 /// How much the ratio of two costs varies over time.
@@ -47,13 +49,29 @@ impl Scatter {
 
     /// Whether the ratio varies by more than `bound`, and not by chance.
     fn exceeds(self, bound: f64) -> bool {
-        self.chi_square > self.freedom + 3.0 * (2.0 * self.freedom).sqrt() + bound * bound * self.leverage
+        self.freedom > 0.0
+            && self.chi_square > self.freedom + 3.0 * (2.0 * self.freedom).sqrt() + bound * bound * self.leverage
     }
 }
 
-impl History {
+impl<'a> History<'a> {
+    /// Adds slices that have the same code, each with the time of its processes.
+    pub(super) fn add_run(&mut self, columns: impl IntoIterator<Item = (&'a Column, i64)>) {
+        let start = self.columns.len();
+        for (column, process_ms) in columns {
+            self.columns.push(column);
+            self.times.push(process_ms as f64);
+        }
+        self.runs.push(start..self.columns.len());
+    }
+
     pub(super) fn series(&self, paths: &[Range<usize>]) -> Vec<f64> {
         self.columns.iter().map(|column| column.of_all(paths)).collect()
+    }
+
+    /// Whether some paths cost about the same per process and second at all times.
+    pub(super) fn is_constant(&self, paths: &[Range<usize>]) -> bool {
+        !self.scatter(&self.series(paths), &self.times).exceeds(TOGETHER)
     }
 
     /// Number of slices that can be compared with another.
@@ -90,11 +108,13 @@ pub(super) struct Kind {
     pub(super) paths: Vec<Range<usize>>,
     /// The kinds that can testify for this one, the most similar first.
     pub(super) similar: Vec<usize>,
+    /// Whether it follows the sum of all other work, as a garbage collector does.
+    pub(super) follows_all: bool,
     series: Vec<f64>,
 }
 
 /// Returns the kinds. Paths without any history are in none of them.
-pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History) -> Vec<Kind> {
+pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History<'_>) -> Vec<Kind> {
     let nodes = 0..skeleton.count_nodes();
     let all = Column::of_nodes(nodes.map(|node| history.columns.iter().map(|column| column.own(node)).sum()));
     let least = all.total() * SHARE_MIN;
@@ -111,7 +131,7 @@ pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History) -> Vec<Kind> {
                 kinds[at].paths.push(piece);
                 kinds[at].series.iter_mut().zip(series).for_each(|(sum, count)| *sum += count);
             }
-            None => kinds.push(Kind { paths: vec![piece], similar: Vec::new(), series }),
+            None => kinds.push(Kind { paths: vec![piece], series, ..Kind::default() }),
         }
     }
     for at in 0..kinds.len() {
@@ -119,6 +139,10 @@ pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History) -> Vec<Kind> {
         let mut similar: Vec<_> = (0..kinds.len()).filter(|other| *other != at).map(variance).collect();
         similar.retain(|(_, variance)| *variance <= SIMILAR * SIMILAR);
         similar.sort_by(|left, right| left.1.total_cmp(&right.1));
+        let rest: Vec<f64> =
+            history.columns.iter().zip(&kinds[at].series).map(|(all, own)| all.total() - own).collect();
+        let of_all = history.scatter(&kinds[at].series, &rest).variance();
+        kinds[at].follows_all = of_all <= similar.first().map_or(f64::INFINITY, |best| best.1).min(TOGETHER * TOGETHER);
         kinds[at].similar = similar.into_iter().map(|(other, _)| other).collect();
         kinds[at].paths.sort_by_key(|path| path.start);
     }
@@ -126,7 +150,7 @@ pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History) -> Vec<Kind> {
 }
 
 /// Returns the outermost paths that are all of a piece, and the own cost of each node above them.
-fn cut(skeleton: &Skeleton, history: &History, all: &Column, least: f64) -> Vec<Range<usize>> {
+fn cut(skeleton: &Skeleton, history: &History<'_>, all: &Column, least: f64) -> Vec<Range<usize>> {
     let is_of_a_piece = |path: &Range<usize>| {
         let (whole, cost) = (history.series(std::slice::from_ref(path)), all.of(path));
         let differs = |inner: &Range<usize>| {

@@ -2,6 +2,8 @@
 
 use flamelake_model::package::is_own_code;
 
+use super::growth::Growth;
+
 /// Functions whose scores are within this part of the best explain the cost equally well.
 const ALIKE: f64 = 0.9;
 
@@ -10,18 +12,17 @@ const ALIKE: f64 = 0.9;
 pub(super) struct Suspect<'a> {
     pub(super) name: &'a str,
     pub(super) depth: usize,
-    pub(super) actual: f64,
-    pub(super) expected: f64,
+    pub(super) growth: Growth,
 }
 
 impl Suspect<'_> {
     pub(super) fn excess(&self) -> f64 {
-        self.actual - self.expected
+        self.growth.excess()
     }
 
     /// It is high if the function has much of the additional cost, and little else.
     fn score(&self) -> f64 {
-        self.excess().powi(2) / (self.actual + self.expected)
+        self.excess().powi(2) / (self.growth.actual + self.growth.expected)
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::HOUR_MS;
 use flamelake_model::tree::Tree;
 
-use super::fleet::{CELL_MS, Fleet, Part, Process, Span, join_spans, name_of};
+use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, join_spans, name_of, quantile};
 use super::life::{LIFE_MIN_MS, Level, Life, cut_lives};
 use super::subject::Subject;
 use crate::amount::format_reading;
@@ -17,7 +17,9 @@ use flamelake_model::package::is_own_code;
 
 /// A leak is judged by this much time, because memory that follows the load falls again within a day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
-const WINDOW_MIN_MS: i64 = 20 * HOUR_MS;
+/// A function that gains this many times all else that its process holds needs neither a day nor other processes, but only that long.
+const STEEP: f64 = 2.0;
+const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
 /// Lives in which the floor rises must cover this much of the window, and this part of the time of all lives.
 const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
@@ -145,9 +147,9 @@ pub struct LeakPlan {
 }
 
 impl LeakPlan {
-    /// Returns `None` if the fleet has less than most of a day of profiles, or no process lived for hours.
+    /// Returns `None` if the fleet has less than four hours of profiles, or no process lived for long enough.
     pub fn new(fleet: &Fleet, subject: Subject) -> Option<Self> {
-        let window = Some(fleet.span()?.last(LEAK_WINDOW_MS)).filter(|window| window.length_ms() >= WINDOW_MIN_MS)?;
+        let window = Some(fleet.span()?.last(LEAK_WINDOW_MS)).filter(|window| window.length_ms() >= STEEP_MIN_MS)?;
         let (mut fleet, process_labels) = (fleet.clone(), fleet.process_labels());
         fleet.processes.iter_mut().for_each(|it| it.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
@@ -163,7 +165,7 @@ impl LeakPlan {
         let mut lives = plan.cut(|_, process| totals(process));
         lives.retain(|(_, life)| life.is_long());
         // A leak that has just been released is only in the newest lives.
-        lives.sort_by_key(|(_, life)| std::cmp::Reverse((life.span.until_ms / LIFE_MIN_MS, life.span.length_ms())));
+        lives.sort_by_key(|(_, life)| (life.span.until_ms + STEEP_MIN_MS < window.until_ms, -life.rise() as i64));
         plan.probes = lives.iter().take(PROBES_MAX).map(|(at, life)| plan.snapshots(*at, life)).collect();
         (!plan.probes.is_empty()).then_some(plan)
     }
@@ -216,10 +218,11 @@ impl LeakPlan {
 
     /// Judges one function. `sums` has an entry for each of `processes`: the function's sum in each cell, by the number of the cell.
     pub fn judge(&self, sums: &[BTreeMap<i64, f64>]) -> LeakVerdict {
-        let mut lives = self.cut(|at, process| {
-            let sum = |cell: i64| sums.get(at).and_then(|sums| sums.get(&cell)).copied().unwrap_or_default();
-            process.points.iter().map(|point| (point.span, sum(point.cell()) / point.pushes.max(1) as f64)).collect()
-        });
+        let level = |at: usize, point: &Point| {
+            sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
+        };
+        let mut lives =
+            self.cut(|at, process| process.points.iter().map(|point| (point.span, level(at, point))).collect());
         let restart = |(at, life): &(usize, Life)| Restart {
             process: name_of(self.process(*at), &self.process_labels),
             at_ms: life.span.from_ms,
@@ -230,7 +233,15 @@ impl LeakPlan {
         lives.sort_by_key(|(_, life)| life.span);
         let usage = self.fleet.usage(self.window);
         let least = self.rise_min(usage.per_process);
-        let rising: Vec<&(usize, Life)> = lives.iter().filter(|(_, life)| life.keeps_rising(least)).collect();
+        let is_steep = |(at, life): &(usize, Life)| {
+            let points = self.process(*at).points.iter().filter(|point| life.span.contains(point.span.from_ms));
+            life.rise() >= STEEP * quantile(points.map(|point| point.value - level(*at, point)), 0.5)
+        };
+        // Under the same labels, a short life may as well be a buffer that is emptied.
+        let is_buffer =
+            |it: &(usize, Life)| it.1.restarts.contains(&true) && it.1.span.length_ms() < STEEP_MIN_MS && !is_steep(it);
+        let rising: Vec<&(usize, Life)> =
+            lives.iter().filter(|it| it.1.keeps_rising(least) && !is_buffer(it)).collect();
         let newest_ms = lives.iter().map(|(_, life)| life.span.until_ms).max().unwrap_or_default();
         let newest = || lives.iter().filter(|(_, life)| life.span.until_ms + HOUR_MS >= newest_ms);
         if !newest().any(|(_, life)| life.has_risen_lately(least)) {
@@ -238,12 +249,15 @@ impl LeakPlan {
         }
         let sum = |of: &dyn Fn(&Life) -> f64| rising.iter().map(|(_, life)| of(life)).sum::<f64>();
         let rising_ms = sum(&|life| life.span.length_ms() as f64);
-        let covered = join_spans(rising.iter().map(|(_, life)| life.span).collect(), 0);
-        let is_leak = rising_ms
-            >= RISING_PART * lives.iter().map(|(_, life)| life.span.length_ms() as f64).sum::<f64>()
-            && covered.iter().map(|span| span.length_ms()).sum::<i64>() >= RISING_MIN_MS
+        let covered_ms = |counts: &dyn Fn(&(usize, Life)) -> bool| -> i64 {
+            let spans = rising.iter().filter(|it| counts(it)).map(|(_, life)| life.span).collect();
+            join_spans(spans, 0).iter().map(|span| span.length_ms()).sum()
+        };
+        let is_common =
+            rising_ms >= RISING_PART * lives.iter().map(|(_, life)| life.span.length_ms() as f64).sum::<f64>();
+        let is_leak = (is_common && covered_ms(&|_| true) >= RISING_MIN_MS || covered_ms(&is_steep) >= STEEP_MIN_MS)
             && sum(&|life| life.late_rises()[0]) >= sum(&|life| life.late_rises()[1]);
-        let last = rising.iter().max_by_key(|(_, life)| (life.span.until_ms / LIFE_MIN_MS, life.span.length_ms()));
+        let last = rising.iter().max_by_key(|(_, life)| (life.span.until_ms / STEEP_MIN_MS, life.span.length_ms()));
         let (Some((first_at, first)), Some((last_at, last))) = (rising.first().filter(|_| is_leak), last) else {
             return LeakVerdict::Unclear;
         };

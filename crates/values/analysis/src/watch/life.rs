@@ -6,8 +6,8 @@ use flamelake_model::HOUR_MS;
 
 use super::fleet::{Span, quantile};
 
-/// In a shorter life, a cache that fills cannot be told from a leak, and neither can a buffer that is emptied.
-pub(super) const LIFE_MIN_MS: i64 = 4 * HOUR_MS;
+/// In a shorter life, a cache that fills cannot be told from a leak.
+pub(super) const LIFE_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const POINTS_MIN: usize = 7;
 /// A life has this many parts, each with its own floor.
 const PARTS: usize = 6;
@@ -29,6 +29,8 @@ pub(super) struct Life {
     pub(super) restarts: [bool; 2],
     /// The floor of each part. Empty if the life is too short.
     floors: Vec<f64>,
+    /// The length of the life as a multiple of the time between its first and its last floor.
+    stretch: f64,
     /// The usual change between two points.
     jitter: f64,
 }
@@ -61,7 +63,8 @@ impl Life {
             quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
         };
         let is_long = span.length_ms() >= LIFE_MIN_MS && levels.len() >= POINTS_MIN;
-        Self { span, restarts, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
+        let stretch = levels.len() as f64 / (warm.len() * (PARTS - 1) / PARTS).max(1) as f64;
+        Self { span, restarts, stretch, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
     }
 
     pub(super) fn is_long(&self) -> bool {
@@ -75,7 +78,7 @@ impl Life {
 
     /// How much the floor rose in the whole life.
     pub(super) fn rise(&self) -> f64 {
-        self.rise_between(0, PARTS - 1) * PARTS as f64 / (PARTS - 1) as f64
+        self.rise_between(0, PARTS - 1) * self.stretch
     }
 
     /// Whether the floor rose by `least`, never clearly fell, rose in most parts, and still rises at the end.

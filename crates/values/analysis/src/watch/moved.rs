@@ -25,7 +25,7 @@ pub(super) struct Shifts {
 }
 
 impl Shifts {
-    pub(super) fn new(skeleton: &Skeleton, kinds: &[Kind], sides: &[Column; 2]) -> Self {
+    pub(super) fn new(skeleton: &Skeleton, kinds: &[Kind], sides: [&Column; 2]) -> Self {
         let ([before, after], nodes) = (sides, skeleton.count_nodes());
         let overall = after.total() / before.total();
         let mut growths = vec![overall; nodes];
@@ -71,7 +71,11 @@ impl Shifts {
         let grown = || paths.iter().filter(|path| self.gains.of(path) > 0.0);
         let callers = join_ranges(grown().map(|path| skeleton.below(skeleton.parent(path.start))).collect());
         let nearby = self.losses.of_all(&intersect(&callers, &others));
-        let anywhere = self.losses.of_all(&others) - self.gains.of_all(&others);
+        // Work that moves far arrives in new call paths. If old ones grow, a saving elsewhere is a coincidence.
+        let nodes =
+            judged.iter().flat_map(Range::clone).filter(|node| self.expected.own(*node) * 10.0 < after.own(*node));
+        let anywhere =
+            (self.losses.of_all(&others) - self.gains.of_all(&others)).min(nodes.map(|node| after.own(node)).sum());
         let is_new = |path: &&Range<usize>| self.expected.of(path) * 10.0 < after.of(path);
         let of_caller =
             |path: &Range<usize>| after.of(path).min(UNNOTICED * self.expected.own(skeleton.parent(path.start)));

@@ -1,288 +1,193 @@
-//! Judges whether a release made a function more expensive for the same work.
-//!
-//! A function is a regression only if its additional cost passes every test: it is large enough to matter, beyond the noise, lasting,
-//! alike in the processes, not moved from elsewhere, and not better explained by its neighbours having become faster.
+//! A regression, and its course: where and until when it shows, and what it costs on average.
 
-use flamelake_model::common_divisor;
-use flamelake_model::tree::Tree;
+use flamelake_model::{DAY_MS, Labels};
+use serde::{Deserialize, Serialize};
 
-use super::fleet::Usage;
-use super::kinds::{History, Kind, learn_kinds};
-use super::lead::{Suspect, choose_lead};
-use super::moved::Shifts;
-use super::release::Obstacle;
-use super::skeleton::{Column, Function, Skeleton, intersect};
+use super::fleet::{Fleet, Part, Span};
+use super::growth::Growth;
+use super::kinds::learn_kinds;
 use super::subject::Subject;
+use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
+use super::trial::{FREEDOM_MIN, SAMPLES_MIN, SHOWN};
 use super::witnesses::Expectation;
-use crate::amount::format_reading;
-use crate::percent::format_change;
-use flamelake_model::package::is_own_code;
+use crate::percent::format_percent;
 
-/// Each side needs this many samples, and the history this many slices that can be compared with another.
-const SAMPLES_MIN: f64 = 500.0;
-const FREEDOM_MIN: usize = 4;
-/// A function must cost this much more than expected, and this many standard errors.
-const RELATIVE_MIN: f64 = 0.15;
-const ERRORS: f64 = 4.0;
-/// How much one function's cost differs between processes with the same code, because of machines, neighbours and compilers.
-const PROCESS_NOISE: f64 = 0.05;
-/// Half of the additional cost must remain if the work grew more than this part of the witnesses did.
-const GENEROUS: f64 = 0.8;
-/// Each period, and three of four processes, must show this part of the additional cost.
-const SHOWN: f64 = 1.0 / 3.0;
-/// Witnesses are not independent if one function has this part of their cost.
-const DOMINANT: f64 = 0.7;
-/// At most this many functions are tested, and this many are named besides the first.
-const FUNCTIONS_MAX: usize = 2000;
-const OTHERS_MAX: usize = 3;
+/// The size of a drift is that of this much time at its end.
+pub(super) const DRIFT_SIDE_MS: i64 = 3 * SIDE_MS;
+/// A release that has less than this part of the service's work is a canary or in staging.
+const CANARY_PART: f64 = 0.25;
 
-/// How much more a function costs for the same work.
-#[derive(Clone, Debug, PartialEq)]
-pub struct Growth {
-    /// The function.
+/// What coincides with the start of a regression.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Cause {
+    /// A new version.
+    #[default]
+    Release,
+    /// New processes with the same version, or without one.
+    Restart,
+    /// Nothing that the profiles show.
+    Unknown,
+    /// It has no single start.
+    Drift,
+}
+
+/// What must be stored with a finding to follow its regression later.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Onset {
+    /// What coincides with it.
+    pub cause: Cause,
+    /// Neighbouring releases that may have brought it instead.
+    pub other_versions: Vec<String>,
+    /// The additional cost as a part of the mean of the costs before and after. Findings of earlier releases have 0.
+    pub rise: f64,
+}
+
+/// A function that costs more than it did, for the same work.
+#[derive(Clone, Debug, Default)]
+pub struct Regression {
+    /// Empty if all code costs more alike.
     pub function: String,
-    /// The additional cost as a part of its expected cost, or `None` if the function is new.
-    pub relative: Option<f64>,
-    /// The additional cost as a part of the release's total.
-    pub share: f64,
-}
-
-impl Growth {
-    /// States the growth as the rest of a sentence that begins with the function. `together` is the stored amount per second of the whole
-    /// release.
-    pub fn describe(&self, subject: Subject, together: f64) -> String {
-        let (amount, unit) = subject.to_rate(self.share * together);
-        let (amount, verb) =
-            (format_reading(amount, unit), if subject == Subject::Cpu { "costs" } else { "allocates" });
-        match self.relative {
-            None => format!("is new and {verb} {amount}"),
-            Some(relative) if relative >= 2.0 => {
-                format!("{verb} {:.1} times as much for the same work, +{amount}", 1.0 + relative)
-            }
-            Some(relative) => {
-                let percent = format_change(relative);
-                format!("{verb} {} more for the same work, +{amount}", percent.trim_start_matches('+'))
-            }
-        }
-    }
-}
-
-/// The result of a trial.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Judgement {
-    /// The function that best explains the regression, or `None` if the release passes.
-    pub lead: Option<Growth>,
     /// Further functions that cost more.
     pub others: Vec<String>,
+    /// The versions before and after its start.
+    pub versions: [String; 2],
+    /// The profiles that were compared.
+    pub sides: [Part; 2],
+    /// When it first showed.
+    pub since_ms: i64,
+    /// How it began.
+    pub onset: Onset,
+    /// One for each environment in which it could be measured, the costliest first.
+    pub courses: Vec<Course>,
 }
 
-/// The evidence about one release. Create it from both sides of a [`ReleasePlan`](super::ReleasePlan), and then add the plan's other parts.
-#[derive(Debug)]
-pub struct Trial {
-    subject: Subject,
-    usage: [Usage; 2],
-    skeleton: Skeleton,
-    /// The stored value of one sample. All columns count samples.
-    sample: f64,
-    sides: [Column; 2],
-    history: History,
-    periods: Vec<Column>,
-    processes: Vec<Column>,
+/// How a regression went on in one environment.
+#[derive(Clone, Debug, Default)]
+pub struct Course {
+    /// The labels that all processes of the environment share.
+    pub labels: Labels,
+    /// The end of the last profiles that show it, if any do.
+    pub seen_ms: Option<i64>,
+    /// Whether it is still there.
+    pub is_open: bool,
+    /// In stored amounts per second.
+    pub(super) growth: Growth,
+    /// The whole cost of the affected processes, in the same unit.
+    pub(super) affected: f64,
 }
 
-impl Trial {
-    /// Begins a trial with the trees of the version before and of the release.
-    pub fn new(subject: Subject, trees: [&Tree; 2], usage: [Usage; 2]) -> Result<Self, Obstacle> {
-        let skeleton = Skeleton::new(trees);
-        let sample = trees.map(|tree| estimate_sample(tree, subject)).into_iter().fold(1.0, f64::max);
-        let sides = trees.map(|tree| skeleton.lay_over(tree, sample));
-        if sides.iter().any(|side| side.total() < SAMPLES_MIN) {
-            return Err(Obstacle::TooFewSamples);
-        }
-        let (history, periods, processes) = Default::default();
-        Ok(Self { subject, usage, skeleton, sample, sides, history, periods, processes })
+impl Regression {
+    /// Whether it is still there in any environment.
+    pub fn is_open(&self) -> bool {
+        self.courses.iter().any(|course| course.is_open)
     }
 
-    /// Adds a slice of the history. `is_first` says that it begins another list of the plan.
-    pub fn add_slice(&mut self, tree: &Tree, is_first: bool) {
-        let History { columns, runs } = &mut self.history;
-        if is_first || runs.is_empty() {
-            runs.push(columns.len()..columns.len());
-        }
-        if let Some(run) = runs.last_mut().filter(|_| !tree.is_empty()) {
-            columns.push(self.skeleton.lay_over(tree, self.sample));
-            run.end += 1;
-        }
-    }
-
-    /// Adds one of the plan's periods.
-    pub fn add_period(&mut self, tree: &Tree) {
-        self.periods.push(self.skeleton.lay_over(tree, self.sample));
-    }
-
-    /// Adds one of the plan's processes.
-    pub fn add_process(&mut self, tree: &Tree) {
-        self.processes.extend(Some(self.skeleton.lay_over(tree, self.sample)).filter(|column| column.total() > 0.0));
-    }
-
-    /// Judges the release.
-    pub fn judge(&self) -> Result<Judgement, Obstacle> {
-        if self.history.count_freedom() < FREEDOM_MIN || self.periods.iter().any(|period| period.total() == 0.0) {
-            return Err(Obstacle::TooFewSamples);
-        }
-        let kinds = learn_kinds(&self.skeleton, &self.history);
-        let shifts = Shifts::new(&self.skeleton, &kinds, &self.sides);
-        if shifts.vanished > 0.5 {
-            return Err(Obstacle::OtherNames);
-        }
-        let after = &self.sides[1];
-        let share_min = self.subject.share_min().max(self.subject.rate_min() / self.usage[1].together());
-        let least = share_min * after.total();
-        let mut large: Vec<&Function> =
-            self.skeleton.functions.iter().filter(|it| after.of_all(&it.paths) >= least).collect();
-        large.sort_by(|left, right| after.of_all(&right.paths).total_cmp(&after.of_all(&left.paths)));
-        let test = |function| Some((function, self.test(function, &kinds, &shifts, least)?));
-        let mut guilty: Vec<(&Function, Suspect<'_>)> =
-            large.into_iter().take(FUNCTIONS_MAX).filter_map(test).collect();
-        let mut judgement = Judgement::default();
-        while judgement.others.len() < OTHERS_MAX
-            && let Some(at) = choose_lead(&guilty.iter().map(|(_, suspect)| *suspect).collect::<Vec<_>>())
-        {
-            let (function, suspect) = self.find_own_caller(guilty[at], &guilty).unwrap_or(guilty[at]);
-            match judgement.lead {
-                None => judgement.lead = Some(to_growth(&suspect, after)),
-                Some(_) => judgement.others.push(suspect.name.to_owned()),
-            }
-            if suspect.name != guilty[at].1.name {
-                judgement.others.push(guilty[at].1.name.to_owned());
-            }
-            guilty.retain(|(other, _)| intersect(&other.paths, &function.paths).is_empty());
-        }
-        Ok(judgement)
-    }
-
-    /// Measures how much more a function costs in later profiles than the version before the release would. The share is 0 if most of
-    /// the release's additional cost has gone. Returns `None` if there are too few samples.
-    pub fn measure(&self, function: &str, later: &Tree) -> Option<Growth> {
-        let column = Some(self.skeleton.lay_over(later, self.sample)).filter(|column| column.total() >= SAMPLES_MIN)?;
-        let (function, kinds) = (self.skeleton.find(function)?, learn_kinds(&self.skeleton, &self.history));
-        let expectation = self.expect(function, &kinds);
-        let [now, then] = [&column, &self.sides[1]].map(|column| to_suspect(function, &expectation, column));
-        let growth = to_growth(&now, &column);
-        let is_gone = now.excess() / now.actual.max(1.0) < SHOWN * then.excess() / then.actual.max(1.0)
-            || growth.share < SHOWN * SHOWN * self.subject.share_min();
-        Some(if is_gone { Growth { share: 0.0, ..growth } } else { growth })
-    }
-
-    /// Returns, for each function, the part of the release's total by which it exceeds its expected cost, without cost that has only moved.
-    /// It is `None` if the history cannot speak for most of the function.
-    pub fn measure_unexplained(&self, functions: &[&str]) -> Vec<Option<f64>> {
-        let (after, kinds) = (&self.sides[1], learn_kinds(&self.skeleton, &self.history));
-        let shifts = Shifts::new(&self.skeleton, &kinds, &self.sides);
-        let measure = |name: &&str| {
-            let function = self.skeleton.find(name)?;
-            let expectation = self.expect(function, &kinds);
-            let is_judged = after.of_all(&expectation.judged) * 2.0 >= after.of_all(&function.paths);
-            let moved = shifts.moved_into(&self.skeleton, function, &expectation.judged, after);
-            is_judged.then(|| (to_suspect(function, &expectation, after).excess() - moved) / after.total())
+    /// Returns its growth in stored amounts per second, and a sentence that states it. `total` is the cost of the whole service.
+    pub fn describe(&self, subject: Subject, total: f64) -> (Growth, String) {
+        let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
+        let part = courses().map(|course| course.affected).sum::<f64>() / total;
+        let is_projected = self.is_open() && self.onset.cause == Cause::Release && 0.0 < part && part < CANARY_PART;
+        let growth = courses().map(|course| course.growth).fold(Growth::default(), Growth::plus);
+        let growth = if is_projected { growth.times(1.0 / part) } else { growth };
+        let mut text = match &*self.function {
+            "" => format!("If old and new pods get the same traffic, all code {}", growth.describe(subject)),
+            function => format!("{function} {}", growth.describe(subject)),
         };
-        functions.iter().map(measure).collect()
-    }
-
-    /// What the trial measures, and the stored amount per second of the whole release.
-    pub fn scale(&self) -> (Subject, f64) {
-        (self.subject, self.usage[1].together())
-    }
-
-    fn expect(&self, function: &Function, kinds: &[Kind]) -> Expectation {
-        Expectation::new(&function.paths, kinds, &self.sides, self.skeleton.count_nodes())
-    }
-
-    /// Returns the function as a suspect if it passes all tests. `least` is the smallest additional cost that matters.
-    fn test<'a>(&self, function: &'a Function, kinds: &[Kind], shifts: &Shifts, least: f64) -> Option<Suspect<'a>> {
-        let (after, expectation) = (&self.sides[1], self.expect(function, kinds));
-        let (actual, expected) = (after.of_all(&expectation.judged), expectation.cost_in(after, 0.5));
-        let (excess, size) = (actual - expected, f64::midpoint(actual, expected));
-        let is_beyond_noise = || {
-            let of_processes: f64 = self.usage.iter().map(|side| PROCESS_NOISE.powi(2) / side.processes.max(1.0)).sum();
-            // The function and its witnesses are each counted on both sides, whose lengths can differ.
-            let witnesses = expectation.main_testimony().map_or(f64::INFINITY, |(_, witnesses)| witnesses.cost());
-            let growth = after.total() / self.sides[0].total();
-            let of_samples = (1.0 + growth) / size + (1.0 + 1.0 / growth) / witnesses;
-            excess >= ERRORS * size * (expectation.variance_in(&self.history) + of_processes + of_samples).sqrt()
+        if is_projected {
+            text += &format!(" once it runs everywhere (so far it has {} of the work)", format_percent(part));
+        }
+        if !self.onset.other_versions.is_empty() {
+            text += &format!(", since this release or {}", self.onset.other_versions.join(" or "));
+        }
+        text += match self.onset.cause {
+            Cause::Release => "",
+            Cause::Restart => ", since its pods were replaced",
+            Cause::Unknown => ", without a release (a flag, a setting or other input?)",
+            Cause::Drift => ", after it grew little by little",
         };
-        let shows = |column: &&Column| {
-            let own = column.of_all(&expectation.judged);
-            let (due, share) = (expectation.cost_in(column, 0.5), own / column.total());
-            // The second test is for new functions, which are expected to cost nothing.
-            own - due >= SHOWN * excess / size * f64::midpoint(own, due) && share * 10.0 >= actual / after.total()
-        };
-        let is_guilty = excess >= least.max(RELATIVE_MIN * expected)
-            && actual - expectation.cost_in(after, GENEROUS) >= excess / 2.0
-            && self.periods.iter().all(|period| shows(&period))
-            && self.processes.iter().filter(shows).count() * 4 >= self.processes.len() * 3
-            && shifts.moved_into(&self.skeleton, function, &expectation.judged, after) <= excess / 2.0
-            && is_beyond_noise()
-            && !self.have_witnesses_sped_up(function, &expectation, actual / expected);
-        is_guilty.then(|| to_suspect(function, &expectation, after))
+        (growth, text)
     }
 
-    /// If the witnesses are in effect one function, it may have become faster instead. Then the more plausible load decides.
-    fn have_witnesses_sped_up(&self, function: &Function, expectation: &Expectation, factor: f64) -> bool {
-        let Some((cost, witnesses)) = expectation.main_testimony() else { return false };
-        let ([before, after], paths) = (&self.sides, witnesses.paths());
-        let per_sample = |side: usize| self.usage[side].per_process / self.sides[side].total();
-        // The load per process changed by this factor if the witnesses are unchanged, and by `load * factor` if the function is.
-        let load = witnesses.growth(after, 0.5) * per_sample(1) / per_sample(0);
-        let is_dominant = |other: &Function| {
-            let shared = |paths: &[_]| before.of_all(&intersect(&other.paths, paths));
-            before.of_all(&other.paths) >= DOMINANT * witnesses.cost()
-                && shared(&paths) >= DOMINANT * witnesses.cost()
-                && shared(&function.paths) < cost / 2.0
-        };
-        load < factor.powf(-1.0 / 3.0) && self.skeleton.functions.iter().any(is_dominant)
-    }
-
-    /// A library function is slow because of how it is used. So its nearest caller in the service's own code leads, if it is not much
-    /// larger.
-    fn find_own_caller<'a>(
+    /// Measures the regression in each slice since `since_ms`. Without a `baseline` from this environment, it reads the time before the start.
+    pub(super) fn follow(
         &self,
-        (function, suspect): (&Function, Suspect<'_>),
-        guilty: &[(&'a Function, Suspect<'a>)],
-    ) -> Option<(&'a Function, Suspect<'a>)> {
-        let after = &self.sides[1];
-        let is_caller = |(other, its): &&(&Function, Suspect<'_>)| {
-            is_own_code(its.name)
-                && its.excess() >= 0.8 * suspect.excess()
-                && its.expected <= 3.0 * its.excess()
-                && after.of_all(&intersect(&other.paths, &function.paths)) >= 0.8 * suspect.excess()
+        timeline: &Timeline<'_>,
+        fleet: &Fleet,
+        baseline: Option<&[&Slice]>,
+        since_ms: i64,
+    ) -> Option<Course> {
+        let mut later: Vec<&Slice> = timeline.slices.iter().filter(|slice| slice.span.from_ms >= since_ms).collect();
+        later.sort_by_key(|slice| slice.span);
+        let growths = self.measure(timeline, fleet, baseline, &later)?;
+        let (mut affected, mut seen_ms, mut clear_ms) = (Vec::new(), None, 0);
+        for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
+            let matters = growth.excess() >= SHOWN * SHOWN * timeline.subject.share_min() * slice.column.total();
+            if matters && growth.rise() >= (self.onset.rise / 2.0).max(SHOWN * SHOWN) {
+                (seen_ms, clear_ms) = (seen_ms.max(Some(slice.span.until_ms)), 0);
+                affected.push((slice, growth));
+            } else {
+                clear_ms += slice.span.within(Span::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
+            }
+            // What comes back after hours is another regression.
+            if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != Cause::Drift {
+                break;
+            }
+        }
+        let (is_open, labels) = (clear_ms * 2 < SIDE_MS, fleet.shared_labels());
+        let Some(until_ms) = seen_ms else { return (!is_open).then(Course::default) };
+        let length_ms = if self.onset.cause == Cause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
+        affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
+        let (slices, growths): (Vec<&Slice>, Vec<Growth>) = affected.into_iter().unzip();
+        let mut stages: Vec<&str> = slices.iter().map(|slice| &*timeline.stages[slice.stage].version).collect();
+        stages.sort_unstable();
+        stages.dedup();
+        // The part of the processes that has it at the end counts, so that the hours of a canary do not lower the mean.
+        let end = span_of(&slices).last(SIDE_MS);
+        let reach = stages.iter().map(|version| fleet.of_version(version).amount_in(end)).sum::<f64>()
+            / fleet.amount_in(end).max(1.0);
+        let affected = reach * fleet.mean_in(span_of(&slices));
+        let growth =
+            growths.into_iter().fold(Growth::default(), Growth::plus).times(affected / add_up(&slices).total());
+        Some(Course { labels, seen_ms, is_open, growth, affected })
+    }
+
+    /// Returns the growth in samples for each slice in which the function can be judged.
+    fn measure(
+        &self,
+        timeline: &Timeline<'_>,
+        fleet: &Fleet,
+        baseline: Option<&[&Slice]>,
+        later: &[&Slice],
+    ) -> Option<Vec<Option<Growth>>> {
+        let Timeline { skeleton, stages, .. } = timeline;
+        if self.function.is_empty() {
+            let growth = Growth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
+            let of_slice = |slice: &&Slice| {
+                let side = self.versions.iter().position(|version| *version == stages[slice.stage].version)?;
+                Some(growth.times(side as f64 * slice.column.total()))
+            };
+            return Some(later.iter().map(of_slice).collect());
+        }
+        let span = Span::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms);
+        let before = baseline.map_or_else(|| timeline.read_column(&fleet.part(span)), add_up);
+        if before.total() < SAMPLES_MIN || later.is_empty() {
+            return None;
+        }
+        let mut history = timeline.history(later[0].span.from_ms, &[self.since_ms]);
+        if self.onset.cause == Cause::Drift {
+            history = timeline.history_for_drift();
+        } else if history.count_freedom() < 3 * FREEDOM_MIN {
+            history = timeline.history(later[later.len() / 2].span.until_ms, &[self.since_ms]);
+        }
+        let (kinds, paths) =
+            (learn_kinds(skeleton, &history), skeleton.find(&self.function).map_or(&[][..], |it| &it.paths));
+        let of_slice = |slice: &&Slice| {
+            let expectation = Expectation::new(paths, &kinds, [&before, &slice.column], true);
+            let is_judged = slice.column.of_all(&expectation.judged) * 3.0 >= slice.column.of_all(paths);
+            is_judged.then(|| expectation.growth_in(paths, &slice.column))
         };
-        let callers = guilty.iter().filter(|_| !is_own_code(suspect.name)).filter(is_caller);
-        callers.max_by_key(|(_, its)| its.depth).copied()
+        Some(later.iter().map(of_slice).collect())
     }
-}
-
-/// Paths that cannot be judged are taken to cost what they should.
-fn to_suspect<'a>(function: &'a Function, expectation: &Expectation, column: &Column) -> Suspect<'a> {
-    let (actual, judged) = (column.of_all(&function.paths), column.of_all(&expectation.judged));
-    let expected = actual - judged + expectation.cost_in(column, 0.5);
-    Suspect { name: &function.name, depth: function.depth, actual, expected }
-}
-
-fn to_growth(suspect: &Suspect<'_>, after: &Column) -> Growth {
-    let is_new = suspect.expected * 100.0 < suspect.actual;
-    Growth {
-        function: suspect.name.to_owned(),
-        relative: (!is_new).then(|| suspect.excess() / suspect.expected),
-        share: suspect.excess() / after.total(),
-    }
-}
-
-/// Profiles store time or bytes, but their noise depends on the number of samples. All values are usually multiples of one sample.
-fn estimate_sample(tree: &Tree, subject: Subject) -> f64 {
-    let values = || tree.iter().map(|(_, _, value)| value).filter(|value| *value > 0);
-    let (common, smallest) = (common_divisor(values()) as f64, values().min().unwrap_or(1) as f64);
-    let usual = subject.usual_sample();
-    // With few stacks, the common divisor can be many samples by chance. No profiler in use samples less often than ten times a second.
-    if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }

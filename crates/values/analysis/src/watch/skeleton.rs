@@ -3,27 +3,32 @@
 //! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference
 //! of two running sums.
 
+use std::cell::RefCell;
 use std::collections::HashMap;
 use std::ops::Range;
 
+use flamelake_model::common_divisor;
 use flamelake_model::tree::Tree;
+
+use super::names::{is_overhead, stable_name};
+use super::subject::Subject;
 
 /// A path is kept if it has this part of either tree. The cost of smaller paths counts as their caller's own.
 const SHARE_MIN: f64 = 2e-4;
-const NODES_MAX: usize = 30_000;
-/// What follows one of these in a name differs between processes or builds.
-const UNSTABLE_AFTER: [&str; 4] = ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$"];
-/// The length of the hash that ends a Rust symbol, with its `::h`.
-const RUST_HASH_BYTES: usize = 19;
+const NODES_MAX: usize = 12_000;
 
 /// The call paths. Node 0 is the root.
 #[derive(Debug, Default)]
 pub(super) struct Skeleton {
+    /// The stored value of one sample. All columns count samples.
+    sample: f64,
     parents: Vec<usize>,
     /// One more than the last node below each node.
     ends: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
+    /// For each name that was laid over: whether it counts, and the number of its function.
+    known: RefCell<HashMap<String, (bool, Option<usize>)>>,
     pub(super) functions: Vec<Function>,
 }
 
@@ -50,6 +55,20 @@ impl Column {
         Self(std::iter::once(0.0).chain(sums).collect())
     }
 
+    /// Adds up columns, of which there is at least one.
+    pub(super) fn sum<'a>(columns: impl IntoIterator<Item = &'a Self>) -> Self {
+        let mut sums = Vec::new();
+        for Self(column) in columns {
+            sums.resize(column.len(), 0.0);
+            sums.iter_mut().zip(column).for_each(|(sum, cost)| *sum += cost);
+        }
+        Self(sums)
+    }
+
+    pub(super) fn count_nodes(&self) -> usize {
+        self.0.len() - 1
+    }
+
     pub(super) fn of(&self, nodes: &Range<usize>) -> f64 {
         self.0[nodes.end] - self.0[nodes.start]
     }
@@ -68,15 +87,19 @@ impl Column {
 }
 
 impl Skeleton {
-    pub(super) fn new(trees: [&Tree; 2]) -> Self {
+    pub(super) fn new(subject: Subject, trees: [&Tree; 2]) -> Self {
         // The union holds the sum of both trees' shares, in fixed point.
         const ONE: f64 = (1_u64 << 40) as f64;
         let mut union = Tree::new();
         for tree in trees {
             let scale = ONE / tree.iter().map(|(_, _, value)| value.max(0) as f64).sum::<f64>().max(1.0);
             let share = |value: i64| (value.max(0) as f64 * scale) as i64;
+            let mut names = HashMap::new();
+            for (_, name, _) in tree.iter() {
+                names.entry(name).or_insert_with(|| stable_name(name));
+            }
             let nodes = (1..).zip(tree.iter());
-            union.merge_nodes(nodes.map(|(id, (parent, name, value))| (id, parent, stable_name(name), share(value))));
+            union.merge_nodes(nodes.map(|(id, (parent, name, value))| (id, parent, &*names[name], share(value))));
         }
         let nodes: Vec<(u32, &str, i64)> = std::iter::once((0, "", 0)).chain(union.iter()).collect();
         let mut totals: Vec<i64> = nodes.iter().map(|node| node.2).collect();
@@ -93,7 +116,8 @@ impl Skeleton {
         let mut below: HashMap<usize, Vec<usize>> = HashMap::new();
         kept.into_iter().for_each(|at| below.entry(nodes[at].0 as usize).or_default().push(at));
 
-        let (mut skeleton, mut names) = (Self::default(), Vec::new());
+        let sample = trees.map(|tree| estimate_sample(tree, subject)).into_iter().fold(1.0, f64::max);
+        let (mut skeleton, mut names) = (Self { sample, ..Self::default() }, Vec::new());
         let mut pending = vec![(0, 0, 0)];
         while let Some((at, parent, depth)) = pending.pop() {
             let node = skeleton.parents.len();
@@ -124,17 +148,24 @@ impl Skeleton {
         }
     }
 
-    /// Returns the costs of a tree in multiples of `unit`.
-    pub(super) fn lay_over(&self, tree: &Tree, unit: f64) -> Column {
-        let mut costs = vec![0.0; self.count_nodes()];
-        // For each node of the tree: the nearest node of the skeleton, and whether it is the same path.
-        let mut places = vec![(0, true)];
+    /// Returns the samples of a tree, without the profiler's overhead.
+    pub(super) fn lay_over(&self, tree: &Tree) -> Column {
+        let (mut costs, mut known) = (vec![0.0; self.count_nodes()], self.known.borrow_mut());
+        // For each node of the tree that counts: the nearest node of the skeleton, and whether it is the same path.
+        let mut places = vec![Some((0, true))];
         for (parent, name, value) in tree.iter() {
-            let (above, is_same) = places[parent as usize];
-            let number = is_same.then(|| self.numbers.get(stable_name(name))).flatten();
-            let own = number.and_then(|number| self.children.get(&(above, *number)));
-            let place = own.map_or((above, false), |node| (*node, true));
-            costs[place.0] += value.max(0) as f64 / unit;
+            let place = places[parent as usize].and_then(|(above, is_same)| {
+                if !is_same {
+                    return Some((above, false));
+                }
+                let (counts, number) = known.get(name).copied().unwrap_or_else(|| {
+                    let number = self.numbers.get(&*stable_name(name)).copied();
+                    *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
+                });
+                let own = number.and_then(|number| self.children.get(&(above, number)));
+                counts.then(|| own.map_or((above, false), |node| (*node, true)))
+            });
+            place.into_iter().for_each(|(node, _)| costs[node] += value.max(0) as f64 / self.sample);
             places.push(place);
         }
         Column::of_nodes(costs)
@@ -154,7 +185,7 @@ impl Skeleton {
     }
 
     pub(super) fn find(&self, name: &str) -> Option<&Function> {
-        self.numbers.get(name).map(|number| &self.functions[*number])
+        self.numbers.get(&*stable_name(name)).map(|number| &self.functions[*number])
     }
 }
 
@@ -188,15 +219,13 @@ pub(super) fn join_ranges(mut paths: Vec<Range<usize>>) -> Vec<Range<usize>> {
     paths
 }
 
-fn stable_name(name: &str) -> &str {
-    if name.contains(['$', 'G'])
-        && let Some(end) = UNSTABLE_AFTER.iter().find_map(|mark| Some(name.find(mark)? + mark.len()))
-    {
-        return &name[..end];
-    }
-    let is_hash = |end: &str| end.strip_prefix("::h").is_some_and(|hash| hash.bytes().all(|it| it.is_ascii_hexdigit()));
-    let parts = name.len().checked_sub(RUST_HASH_BYTES).and_then(|at| name.split_at_checked(at));
-    parts.filter(|(_, end)| is_hash(end)).map_or(name, |(start, _)| start)
+/// Profiles store time or bytes, but their noise depends on the number of samples. All values are usually multiples of one sample.
+fn estimate_sample(tree: &Tree, subject: Subject) -> f64 {
+    let values = || tree.iter().map(|(_, _, value)| value).filter(|value| *value > 0);
+    let (common, smallest) = (common_divisor(values()) as f64, values().min().unwrap_or(1) as f64);
+    let usual = subject.usual_sample();
+    // With few stacks, the common divisor can be many samples by chance. No profiler in use samples less often than ten times a second.
+    if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }
 
 #[cfg(test)]
@@ -212,16 +241,15 @@ mod tests {
     #[test]
     fn recursion_counts_once_and_unknown_paths_count_for_their_caller() {
         let known = tree(&[("main;a;b;a", 3), ("main;c;a", 4), ("main;c", 5)]);
-        let skeleton = Skeleton::new([&known, &known]);
-        let column = skeleton.lay_over(&tree(&[("main;a;b;a", 1), ("main;c;x;a", 2), ("main;c;a", 4), ("y", 8)]), 1.0);
+        let skeleton = Skeleton { sample: 1.0, ..Skeleton::new(Subject::Cpu, [&known, &known]) };
+        let column = skeleton.lay_over(&tree(&[
+            ("main;a;b;a", 1),
+            ("main;c;x;a", 2),
+            ("main;c;a", 4),
+            ("y", 8),
+            ("main;(idle)", 9),
+        ]));
         let cost = |name| column.of_all(&skeleton.find(name).unwrap().paths);
         assert_eq!([cost("a"), cost("b"), cost("c"), cost("main"), column.total()], [5.0, 1.0, 6.0, 7.0, 15.0]);
-    }
-
-    #[test]
-    fn generated_names_lose_their_numbers() {
-        assert_eq!(stable_name("shop/Cart$$Lambda$12/0x0000000800c0.apply"), "shop/Cart$$Lambda");
-        assert_eq!(stable_name("shop::cart::total::h0123456789abcdef"), "shop::cart::total");
-        assert_eq!(stable_name("größer.äöüäöüäöüäöü"), "größer.äöüäöüäöüäöü");
     }
 }

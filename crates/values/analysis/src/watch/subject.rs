@@ -11,6 +11,8 @@ const MIB: f64 = 1_048_576.0;
 pub enum Subject {
     /// CPU time in nanoseconds.
     Cpu,
+    /// Elapsed time in nanoseconds. It is judged only in services without CPU time.
+    Wall,
     /// Allocated bytes.
     Allocations,
     /// Bytes in use.
@@ -25,7 +27,7 @@ pub enum Subject {
 
 impl Subject {
     /// The subjects in which a release is judged, in the order of their importance.
-    pub const COSTS: [Self; 2] = [Self::Cpu, Self::Allocations];
+    pub const COSTS: [Self; 3] = [Self::Cpu, Self::Wall, Self::Allocations];
 
     /// Returns `None` for a type that is not watched.
     pub fn of(profile_type: &str) -> Option<Self> {
@@ -37,6 +39,7 @@ impl Subject {
                 Some(Self::LeakedGoroutines)
             }
             () if is("cpu") => Some(Self::Cpu),
+            () if is("wall") || profile_type.starts_with("wall:wall:microseconds:") => Some(Self::Wall),
             () if is("alloc") => Some(Self::Allocations),
             () if is("memory") => Some(Self::Memory),
             () if is("goroutines") => Some(Self::Goroutines),
@@ -46,22 +49,26 @@ impl Subject {
 
     /// Turns a stored amount per second into the unit that people read, which is also returned.
     pub fn to_rate(self, per_second: f64) -> (f64, &'static str) {
-        if self == Self::Cpu { (per_second / 1e9, "cores") } else { (per_second, "bytes/s") }
+        match self {
+            Self::Cpu => (per_second / 1e9, "cores"),
+            Self::Wall => (per_second / 1e9, "seconds/s"),
+            _ => (per_second, "bytes/s"),
+        }
     }
 
     /// What one sample usually stands for: 10 ms, or Go's 512 KiB between sampled allocations.
     pub(super) fn usual_sample(self) -> f64 {
-        if self == Self::Cpu { 1e7 } else { MIB / 2.0 }
+        if matches!(self, Self::Cpu | Self::Wall) { 1e7 } else { MIB / 2.0 }
     }
 
     /// A regression must add this part of the service's total.
     pub(super) fn share_min(self) -> f64 {
-        if self == Self::Cpu { 0.0075 } else { 0.03 }
+        if matches!(self, Self::Cpu | Self::Wall) { 0.0075 } else { 0.03 }
     }
 
     /// A regression must add this stored amount per second, in all processes together.
     pub(super) fn rate_min(self) -> f64 {
-        if self == Self::Cpu { 0.005 * 1e9 } else { MIB / 4.0 }
+        if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }
 
     /// A leak must add this much within one life of a process.
@@ -70,7 +77,7 @@ impl Subject {
             Self::Goroutines => 30.0,
             Self::LeakedGoroutines => 0.5,
             Self::SampledMemory => MIB / 4.0,
-            Self::Cpu | Self::Allocations | Self::Memory => 8.0 * MIB,
+            Self::Cpu | Self::Wall | Self::Allocations | Self::Memory => 8.0 * MIB,
         }
     }
 }
@@ -84,7 +91,7 @@ mod tests {
         for (id, expected) in [
             ("process_cpu:cpu:nanoseconds:cpu:nanoseconds", Some(Subject::Cpu)),
             ("process_cpu:samples:count:cpu:nanoseconds", None),
-            ("wall:wall:nanoseconds:wall:nanoseconds", None),
+            ("wall:wall:nanoseconds:wall:nanoseconds", Some(Subject::Wall)),
             ("memory:alloc_in_new_tlab_bytes:bytes:space:bytes", Some(Subject::Allocations)),
             ("memory:inuse_space:bytes:space:bytes", Some(Subject::Memory)),
             ("memory:live_bytes:bytes:space:bytes", Some(Subject::SampledMemory)),

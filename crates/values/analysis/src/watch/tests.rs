@@ -1,6 +1,7 @@
 //! Tests the rules against simulated services whose truth is known. The simulation answers each [`Part`] as the storage would.
 
 mod releases;
+mod deployments;
 mod leaks;
 mod outliers;
 

@@ -2,6 +2,7 @@
 
 use std::ops::Range;
 
+use super::growth::Growth;
 use super::kinds::{History, Kind};
 use super::skeleton::{Column, complement, intersect};
 
@@ -10,7 +11,7 @@ const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
 /// Witnesses must have this many samples, and this part of the cost that they speak about.
 const SAMPLES_MIN: f64 = 50.0;
-const PART_MIN: f64 = 0.2;
+const PART_MIN: f64 = 0.15;
 
 /// Stacks that show how much work of one kind was done.
 #[derive(Debug, Default)]
@@ -21,7 +22,7 @@ pub(super) struct Witnesses {
 
 impl Witnesses {
     /// Adds some paths. Those that have vanished were renamed or removed, and say nothing about the work.
-    pub(super) fn add(&mut self, paths: &[Range<usize>], [before, after]: &[Column; 2]) {
+    pub(super) fn add(&mut self, paths: &[Range<usize>], [before, after]: [&Column; 2]) {
         let size = (before.of_all(paths) / BUNDLES_MAX).max(BUNDLE_SAMPLES);
         let (mut bundle, mut cost): (Vec<Range<usize>>, f64) = (Vec::new(), 0.0);
         let mut nodes = paths.iter().flat_map(Range::clone).peekable();
@@ -80,7 +81,9 @@ pub(super) struct Expectation {
 }
 
 impl Expectation {
-    pub(super) fn new(paths: &[Range<usize>], kinds: &[Kind], sides: &[Column; 2], nodes: usize) -> Self {
+    /// With `may_borrow`, similar kinds testify for a kind that has too few witnesses.
+    pub(super) fn new(paths: &[Range<usize>], kinds: &[Kind], sides: [&Column; 2], may_borrow: bool) -> Self {
+        let nodes = sides[0].count_nodes();
         let (others, mut testimonies, mut unjudged) = (complement(paths, nodes), Vec::new(), Vec::new());
         for kind in kinds {
             let own = intersect(paths, &kind.paths);
@@ -89,12 +92,16 @@ impl Expectation {
                 continue;
             }
             let mut witnesses = Witnesses::default();
-            let mut sources = std::iter::once(kind).chain(kind.similar.iter().map(|at| &kinds[*at]));
+            let mut sources = std::iter::once(kind)
+                .chain(kind.similar.iter().filter(|_| may_borrow && !kind.follows_all).map(|at| &kinds[*at]));
             let has_enough = sources.any(|source| {
                 witnesses.add(&intersect(&others, &source.paths), sides);
                 witnesses.suffice_for(cost)
             });
-            if has_enough {
+            if !has_enough && may_borrow && kind.follows_all {
+                witnesses.bundles = vec![(others.clone(), sides[0].of_all(&others))];
+            }
+            if witnesses.suffice_for(cost) {
                 testimonies.push((cost, witnesses));
             } else {
                 unjudged.extend(own);
@@ -109,8 +116,14 @@ impl Expectation {
         self.testimonies.iter().map(|(cost, witnesses)| cost * witnesses.growth(column, part)).sum()
     }
 
+    /// The growth of all `paths` of the function. Those that cannot be judged are taken to cost what they should.
+    pub(super) fn growth_in(&self, paths: &[Range<usize>], column: &Column) -> Growth {
+        let actual = column.of_all(paths);
+        Growth { actual, expected: (actual - column.of_all(&self.judged)).max(0.0) + self.cost_in(column, 0.5) }
+    }
+
     /// The relative variance of the error that this expectation made in the history.
-    pub(super) fn variance_in(&self, history: &History) -> f64 {
+    pub(super) fn variance_in(&self, history: &History<'_>) -> f64 {
         let whole: f64 = self.testimonies.iter().map(|(_, witnesses)| witnesses.cost()).sum();
         let cost: f64 = self.testimonies.iter().map(|(cost, _)| cost).sum();
         let mut reference = vec![0.0; history.columns.len()];
@@ -121,7 +134,7 @@ impl Expectation {
         }
         if self.testimonies.is_empty() {
             // A function that is not in the baseline may be a job that runs now and then.
-            reference = history.columns.iter().map(Column::total).collect();
+            reference = history.columns.iter().map(|column| column.total()).collect();
         }
         history.scatter(&history.series(&self.judged), &reference).cautious_variance()
     }

@@ -59,7 +59,9 @@ fn find_leaks(seed: u64, life_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
 
 #[test]
 fn leaks_are_found_and_the_cache_beside_them_is_not_named() {
-    let cases: [(&str, i64, Habit); 3] = [
+    let cases: [(&str, i64, Habit); 5] = [
+        ("killed every two hours", 2, |age| 200.0 * age.cells),
+        ("steep in one pod", 1000, |age| if age.pod == 0 { 15.0 * age.served } else { 0.0 }),
         ("steady", 1000, |age| 3.0 * age.served),
         ("killed", 8, |age| 12.0 * age.served),
         ("two of three pods", 1000, |age| if age.pod > 0 { 3.0 * age.served } else { 0.0 }),

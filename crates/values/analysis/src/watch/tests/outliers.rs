@@ -24,16 +24,13 @@ fn find_outliers(seed: u64, pods: usize, oddity: Oddity) -> Vec<(String, String)
             );
         }
     }
-    let explain = |episode: Episode| {
-        let trees = episode.sides.each_ref().map(|side| storage.tree(side));
-        Some((episode.process.clone(), episode.explain(trees.each_ref())?))
-    };
-    find_episodes(&storage.fleet(600.0)).into_iter().filter_map(explain).collect()
+    let outliers = super::find_outliers(&storage.fleet(600.0), &|part| storage.tree(part));
+    outliers.into_iter().map(|outlier| (outlier.process, outlier.function)).collect()
 }
 
 #[test]
 fn a_pod_that_differs_in_a_function_for_an_hour_is_named() {
-    let expected = [("search-0".to_owned(), "regexp.MustCompile".to_owned())];
+    let expected = [("search-0".to_owned(), "search.find".to_owned())];
     let seeds =
         seeds_where(20, |seed| find_outliers(seed, 5, |cell| [1.0, if cell > 24 { 11.0 } else { 1.0 }]) != expected);
     assert!(seeds.is_empty(), "missed with the seeds {seeds:?}");

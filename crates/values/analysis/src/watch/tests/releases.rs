@@ -4,7 +4,7 @@ use super::*;
 
 const RELEASE_CELL: i64 = 12 * CELLS_PER_HOUR;
 const CELLS: i64 = RELEASE_CELL + 2 * CELLS_PER_HOUR;
-const STEPS: [(&str, f64); 6] = [
+pub(super) const STEPS: [(&str, f64); 6] = [
     ("decode;encoding/json.Unmarshal", 3.0),
     ("decode", 1.0),
     ("price", 2.0),
@@ -52,25 +52,22 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
     storage
 }
 
-fn plan(storage: &Storage, now_cell: i64) -> Result<ReleasePlan, Obstacle> {
-    let fleet = storage.fleet(600.0);
-    ReleasePlan::new(Subject::Cpu, &fleet, fleet.versions().last().unwrap(), now_cell * CELL_MS, true)
+/// Judges all versions, and looks for changes in all profiles.
+pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> Search {
+    let (fleet, span) = (storage.fleet(600.0), Span::new(0, now_cell * CELL_MS));
+    let due =
+        fleet.processes.iter().map(|it| (fleet.version_of(it).to_owned(), name_environment(&it.labels))).collect();
+    let mut search = Search { subject: Subject::Cpu, span, due, may_wait: true, regressions, rollouts: Vec::new() };
+    search.run(&fleet, &|part| storage.tree(part));
+    search
 }
 
-fn hold_trial(storage: &Storage) -> Result<Trial, Obstacle> {
-    let plan = plan(storage, CELLS)?;
-    let mut trial =
-        Trial::new(Subject::Cpu, plan.sides.each_ref().map(|side| storage.tree(side)).each_ref(), plan.usage)?;
-    for run in &plan.history {
-        run.iter().enumerate().for_each(|(at, slice)| trial.add_slice(&storage.tree(slice), at == 0));
-    }
-    plan.periods.iter().for_each(|part| trial.add_period(&storage.tree(part)));
-    plan.processes.iter().for_each(|part| trial.add_process(&storage.tree(part)));
-    Ok(trial)
+fn rollout(storage: &Storage, now_cell: i64) -> Rollout {
+    search(storage, now_cell, Vec::new()).rollouts.into_iter().find(|it| it.version == "2").unwrap()
 }
 
-fn lead(seed: u64, pods: usize, samples: f64, edit: Edit) -> Option<Growth> {
-    hold_trial(&simulate(seed, pods, samples, edit)).unwrap().judge().unwrap().lead
+fn lead(seed: u64, pods: usize, samples: f64, edit: Edit) -> Option<Regression> {
+    search(&simulate(seed, pods, samples, edit), CELLS, Vec::new()).regressions.pop()
 }
 
 #[test]
@@ -120,35 +117,35 @@ fn regressions_are_led_by_their_function() {
 
 #[test]
 fn the_size_is_measured_and_goes_away_with_the_cost() {
-    let storage = simulate(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0));
-    let (trial, fleet) = (hold_trial(&storage).unwrap(), storage.fleet(600.0));
-    let lead = trial.judge().unwrap().lead.unwrap();
-    assert!(lead.relative.is_some_and(|relative| (relative - 1.0).abs() < 0.15), "{lead:?}");
-    let share_in = |from: i64, until: i64| {
-        let span = Span::new((RELEASE_CELL + from) * CELL_MS, (RELEASE_CELL + until) * CELL_MS);
-        trial.measure(&lead.function, &storage.tree(&fleet.part(span))).unwrap().share
-    };
-    assert!(share_in(5, 8) > lead.share / 2.0 && share_in(8, 12) == 0.0);
-    let growth = Growth { function: String::new(), relative: Some(0.3), share: 0.1 };
-    assert_eq!(growth.describe(Subject::Cpu, 1.3e9), "costs 30 % more for the same work, +0.130 cores");
+    let lasting = lead(1, 6, 30_000.0, |stack, _, _| scale(stack, stack == TARGET, 2.0)).unwrap();
+    let (growth, _) = lasting.describe(Subject::Cpu, 1.0);
+    assert!(lasting.is_open() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
+    let gone = lead(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0)).unwrap();
+    assert!(!gone.is_open(), "{gone:?}");
+    let growth = Growth { actual: 1.3, expected: 1.0 }.times(0.13e9 / 0.3);
+    assert_eq!(growth.describe(Subject::Cpu), "costs 30 % more for the same work, +0.130 cores");
 }
 
 #[test]
 fn a_release_without_evidence_says_why() {
     let same: Edit = |stack, _, _| scale(stack, false, 1.0);
+    let explain = |storage: &Storage, now_cell| match rollout(storage, now_cell).outcome {
+        Outcome::Open(obstacle) => Some(obstacle),
+        _ => None,
+    };
     let obstacle = |keep: &dyn Fn(i64) -> bool, now_cell: i64| {
         let mut storage = simulate(1, 2, 30_000.0, same);
         storage.profiles.retain(|profile| keep(profile.cell));
-        plan(&storage, now_cell).err()
+        explain(&storage, now_cell)
     };
     assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 6, RELEASE_CELL + 6), Some(Obstacle::TooYoung));
     assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 7, RELEASE_CELL + 7), None);
     assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 3, CELLS), Some(Obstacle::TooShort));
     assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL, CELLS), Some(Obstacle::NoPredecessor));
     assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL - 5, CELLS), Some(Obstacle::TooLittleHistory));
-    assert_eq!(hold_trial(&simulate(1, 1, 20.0, same)).err(), Some(Obstacle::TooFewSamples));
+    assert_eq!(explain(&simulate(1, 1, 20.0, same), CELLS), Some(Obstacle::TooFewSamples));
     let stripped = simulate(1, 2, 30_000.0, |stack, _, _| vec![(stack.replace("shop.", "0x"), 1.0)]);
-    assert_eq!(hold_trial(&stripped).unwrap().judge().err(), Some(Obstacle::OtherNames));
+    assert_eq!(explain(&stripped, CELLS), Some(Obstacle::OtherNames));
 }
 
 #[test]
@@ -156,9 +153,10 @@ fn a_canary_is_compared_with_its_own_environment_at_the_same_time() {
     let mut storage = Storage::default();
     for (env, version, cells) in [("prod", "1", 0..CELLS), ("test", "0", 0..CELLS), ("test", "2", RELEASE_CELL..CELLS)]
     {
-        cells.for_each(|cell| storage.push(&[("env", env), ("version", version)], cell, vec![("main".to_owned(), 1)]));
+        let stacks = || STEPS.map(|(step, cost)| (step.to_owned(), (cost * 3e10) as i64)).into();
+        cells.for_each(|cell| storage.push(&[("env", env), ("version", version)], cell, stacks()));
     }
-    let plan = plan(&storage, CELLS).unwrap();
-    assert_eq!(plan.sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
-    assert_eq!(plan.sides[0].span, plan.sides[1].span);
+    let (_, sides) = rollout(&storage, CELLS).compared.unwrap();
+    assert_eq!(sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
+    assert!(sides[0].span.within(sides[1].span).length_ms() * 2 > HOUR_MS, "{sides:?}");
 }

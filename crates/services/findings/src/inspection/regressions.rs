@@ -1,0 +1,156 @@
+//! Runs the search for regressions, and turns its results into findings.
+
+use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState, Scope};
+use flamelake_analysis::watch::{Cause, HISTORY_MS, Obstacle, Outcome, Part, Regression, Search, Span, Subject};
+use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
+
+use super::releases::{Due, Judged};
+use super::{Inspection, Occasion, route_by, to_scope};
+use crate::document::{Change, StoredFinding};
+use crate::reader::{ProfiledFleet, select_service};
+
+/// Changes without a release are looked for this often. Open regressions are measured every hour.
+const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
+/// The history before a change, and the time in which a predecessor may have ended.
+const LOOK_BACK_MS: i64 = HISTORY_MS + 2 * HOUR_MS;
+/// Once a day, the search reaches this far back, to find drifts.
+const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
+
+impl Inspection<'_> {
+    pub(super) async fn find_regressions(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let mut due = self.list_due();
+        let result = self.search_all(&mut due, changes).await;
+        if result.is_ok() || self.occasion != Occasion::Refresh {
+            changes.extend(self.give_verdicts(&due, result.as_ref().err()));
+        }
+        result
+    }
+
+    async fn search_all(&self, due: &mut Due, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+        let is_periodic = self.is_due(SEARCH_EVERY_MS);
+        let is_followed = |subject: Subject| {
+            let mut open = self.unresolved(FindingKind::Regression);
+            self.is_due(HOUR_MS) && open.any(|stored| Subject::of(&stored.finding.profile_type) == Some(subject))
+        };
+        let (selector, until_ms) = (select_service(self.service), self.span.until_ms);
+        let is_daily = self.occasion == Occasion::Round && self.is_due(DAY_MS);
+        let window = Span::new(
+            self.find_oldest_pending_ms() - if is_daily { DRIFT_LOOK_BACK_MS } else { LOOK_BACK_MS },
+            until_ms,
+        );
+        // A version that waits for its verdict may have stopped, and its whole service too.
+        let inventory = match due.keys().all(|rollout| self.inventory.rollouts.contains(rollout)) {
+            true => self.inventory.clone(),
+            false => self.reader.list_services(&selector, window).await?.remove(self.service).unwrap_or_default(),
+        };
+        let time = if inventory.types.contains_key(&Subject::Cpu) { Subject::Cpu } else { Subject::Wall };
+        for subject in [time, Subject::Allocations] {
+            // Time comes first, and a verdict without it would be premature.
+            let is_settled =
+                |it: &Judged| matches!(it.rollout.outcome, Outcome::Fail(_) | Outcome::Open(Obstacle::TooYoung));
+            let open: Vec<_> =
+                due.iter().filter(|(_, judged)| !judged.iter().any(is_settled)).map(|it| it.0.clone()).collect();
+            let is_searched = is_periodic && subject == time;
+            if open.is_empty() && !is_searched && !is_followed(subject) {
+                continue;
+            }
+            let Some(profiled) = self.reader.read_subject(&selector, &inventory, subject, window).await? else {
+                continue;
+            };
+            let is_known = |it: &Finding| {
+                (it.kind, &*it.service, Subject::of(&it.profile_type))
+                    == (FindingKind::Regression, self.service, Some(subject))
+                    && (it.resolved_ms.is_none() || it.seen_ms > window.from_ms)
+            };
+            let known: Vec<&StoredFinding> = self.known.findings.iter().filter(|it| is_known(&it.finding)).collect();
+            let from_ms = if is_searched { self.span.from_ms - SEARCH_EVERY_MS - HOUR_MS } else { until_ms };
+            let mut search = Search {
+                subject,
+                span: Span::new(from_ms, until_ms),
+                due: open,
+                may_wait: self.occasion != Occasion::Refresh,
+                regressions: known.iter().copied().map(to_regression).collect(),
+                rollouts: Vec::new(),
+            };
+            let fleet = profiled.fleet.clone();
+            let search = self.reader.with_stacks(&profiled.profile_type, move |stacks| {
+                search.run(&fleet, stacks);
+                search
+            });
+            let Search { regressions, rollouts, .. } = search.await?;
+            let describe = |(at, regression)| self.describe(&profiled, regression, known.get(at).copied());
+            let found: Vec<StoredFinding> = regressions.iter().enumerate().map(describe).collect();
+            for rollout in rollouts {
+                let summary = if let Outcome::Fail(at) = rollout.outcome {
+                    found[at].finding.summary.clone()
+                } else {
+                    String::new()
+                };
+                let (key, profile_type) =
+                    ((rollout.version.clone(), rollout.environment.clone()), profiled.profile_type.to_string());
+                due.entry(key).or_default().push(Judged { subject, profile_type, rollout, summary });
+            }
+            changes
+                .extend(found.into_iter().filter(|new| !known.contains(&new)).map(|new| Change::Found(Box::new(new))));
+        }
+        Ok(())
+    }
+
+    /// Makes the finding of a new regression, or renews the size and the state of a known one.
+    fn describe(
+        &self,
+        profiled: &ProfiledFleet,
+        regression: &Regression,
+        known: Option<&StoredFinding>,
+    ) -> StoredFinding {
+        let mut stored = known.cloned().unwrap_or_else(|| self.begin_finding(profiled, regression));
+        let (finding, ProfiledFleet { subject, fleet, .. }) = (&mut stored.finding, profiled);
+        // Judging an earlier range again says nothing about the present.
+        if regression.courses.is_empty() || finding.seen_ms > self.span.until_ms {
+            return stored;
+        }
+        if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
+            let total = fleet.mean_in(Span::new(regression.since_ms, seen_ms).last(DAY_MS));
+            let (growth, summary) = regression.describe(*subject, total);
+            let (amount, unit) = subject.to_rate(growth.excess());
+            (finding.summary, finding.amount, finding.unit) = (summary, amount, unit.to_owned());
+            finding.cores = if *subject == Subject::Cpu { amount } else { 0.0 };
+            finding.seen_ms = seen_ms.clamp(finding.seen_ms, self.span.until_ms);
+        }
+        if let Some(course) = regression.courses.iter().find(|course| course.is_open) {
+            finding.labels = route_by(&course.labels);
+        }
+        finding.resolved_ms = (!regression.is_open()).then_some(finding.seen_ms);
+        finding.state = if regression.is_open() { FindingState::Open } else { FindingState::Resolved };
+        stored
+    }
+
+    fn begin_finding(&self, profiled: &ProfiledFleet, regression: &Regression) -> StoredFinding {
+        let Regression { function, others, versions: [previous, version], sides, since_ms, onset, .. } =
+            regression.clone();
+        let (subject, title, names) = match onset.cause {
+            Cause::Release => (version.clone(), format!("{} {version}", self.service), [&*previous, &version]),
+            _ => (format!("{function} {}", since_ms / SEARCH_EVERY_MS), self.service.to_owned(), ["before", "after"]),
+        };
+        let (baseline, candidate) = (Some(to_scope(names[0], &sides[0])), to_scope(names[1], &sides[1]));
+        let (evidence, new) = (
+            Evidence { baseline, candidate, ..Evidence::default() },
+            self.new_finding(FindingKind::Regression, &subject, profiled),
+        );
+        let finding = Finding { version, title, function, other_functions: others, since_ms, evidence, ..new };
+        StoredFinding { finding, onset, ..StoredFinding::default() }
+    }
+}
+
+/// Returns what the search needs to follow a stored finding.
+fn to_regression(StoredFinding { finding, onset, .. }: &StoredFinding) -> Regression {
+    let Scope { name, from_ms, until_ms, .. } = finding.evidence.baseline.clone().unwrap_or_default();
+    Regression {
+        function: finding.function.clone(),
+        versions: [name, finding.version.clone()],
+        sides: [Part { span: Span::new(from_ms, until_ms), ..Part::default() }, Part::default()],
+        since_ms: finding.since_ms,
+        onset: onset.clone(),
+        ..Regression::default()
+    }
+}

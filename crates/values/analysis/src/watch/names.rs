@@ -1,0 +1,63 @@
+//! Gives a function the same name in every build and process.
+
+use std::borrow::Cow;
+
+/// What follows one of these in a name differs between processes or builds.
+const UNSTABLE_AFTER: [&str; 6] = ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ":L#"];
+/// The length of the hash that ends a Rust symbol, with its `::h`.
+const RUST_HASH_BYTES: usize = 19;
+/// Parts of the names of profilers' functions. `runtime/pprof.Do` and its like are not among them, because they call the service's code.
+const PROFILERS: [&str; 9] = [
+    "runtime/pprof.profileWriter",
+    "runtime/pprof.(*profileBuilder)",
+    "runtime/pprof.(*Profile)",
+    "pyroscope-go.(*Session)",
+    "pyroscope-go/upstream",
+    "pyroscope-go/godeltaprof",
+    "io/pyroscope/javaagent",
+    "@datadog/pprof/out/src/profile-",
+    "jdk/jfr/internal",
+];
+
+/// Removes hashes, addresses and line numbers.
+pub(super) fn stable_name(name: &str) -> Cow<'_, str> {
+    if let Some(end) = UNSTABLE_AFTER.iter().find_map(|mark| Some(name.find(mark)? + mark.len())) {
+        return name[..end].trim_end_matches("+0x").into();
+    }
+    let is_hash = |end: &str| end.strip_prefix("::h").is_some_and(|hash| hash.bytes().all(|it| it.is_ascii_hexdigit()));
+    let parts = name.len().checked_sub(RUST_HASH_BYTES).and_then(|at| name.split_at_checked(at));
+    let name = parts.filter(|(_, end)| is_hash(end)).map_or(name, |(start, _)| start);
+    let mut parts = name.split(':');
+    let mut stable = parts.next().unwrap_or_default().to_owned();
+    for part in parts {
+        let rest = part.trim_start_matches(|char: char| char.is_ascii_digit());
+        let is_line = rest.len() < part.len() && (rest.is_empty() || rest.starts_with([' ', ')']));
+        stable.extend(if is_line { ["", rest] } else { [":", part] });
+    }
+    stable.into()
+}
+
+/// Whether a frame is the profiler's own work, or stands for a program that has nothing to do.
+pub(crate) fn is_overhead(name: &str) -> bool {
+    name.contains("(idle)") || PROFILERS.iter().any(|part| name.contains(part))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn names_lose_their_numbers() {
+        for (name, stable) in [
+            ("shop/Cart$$Lambda$12/0x0000000800c0.apply", "shop/Cart$$Lambda"),
+            ("shop::cart::total::h0123456789abcdef", "shop::cart::total"),
+            ("größer.äöüäöüäöüäöü", "größer.äöüäöüäöüäöü"),
+            ("./index.js:search2:44", "./index.js:search2"),
+            ("run (app/main.py:7)", "run (app/main.py)"),
+            ("main.rs:90 - shop::main", "main.rs - shop::main"),
+            ("price+0x2a", "price"),
+        ] {
+            assert_eq!(stable_name(name), stable);
+        }
+    }
+}

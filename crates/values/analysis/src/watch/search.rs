@@ -1,0 +1,336 @@
+//! Looks for the moments at which a function of a service became more expensive, in each environment, and says what coincides with them.
+//!
+//! Every boundary between two slices gets a trial. A boundary at which a version begins also gives that release its verdict.
+
+use flamelake_model::{DAY_MS, HOUR_MS};
+
+use super::beside;
+use super::fleet::{CELL_MS, Fleet, PAUSE_MS, Part, Span, Stacks, WARM_UP_MS};
+use super::growth::Obstacle;
+use super::regression::{Cause, Course, DRIFT_SIDE_MS, Onset, Regression};
+use super::skeleton::intersect;
+use super::subject::Subject;
+use super::timeline::{SIDE_MS, Slice, Stage, Timeline, add_up, span_of};
+use super::trial::{Bar, Judgement, PERIODS, Trial};
+
+/// How far the history of a trial reaches back.
+pub const HISTORY_MS: i64 = DAY_MS;
+/// A release that keeps running can pass this long after its first profile.
+pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
+/// Only this many of the costliest environments are searched.
+const ENVIRONMENTS_MAX: usize = 32;
+/// A baseline with fewer samples than this reaches further back, by up to that long.
+const BASELINE_SAMPLES: f64 = 20_000.0;
+const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
+/// A pass would mislead if a regression of more than this part of the service could have been missed.
+const UNSEEN_MAX: f64 = 0.25;
+
+/// What a trial says about a release in one environment.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub enum Outcome {
+    /// A regression of this part of the service's cost would have been seen.
+    Pass(f64),
+    /// It brought the regression at this position.
+    Fail(usize),
+    /// It has no verdict.
+    Open(Obstacle),
+}
+
+/// The arrival of a version in one environment.
+#[derive(Clone, Debug)]
+pub struct Rollout {
+    /// The version.
+    pub version: String,
+    /// The name of the environment.
+    pub environment: String,
+    /// When its first profile was taken there.
+    pub since_ms: i64,
+    /// The version before it and both sides, if they were compared.
+    pub compared: Option<(String, [Part; 2])>,
+    /// The verdict.
+    pub outcome: Outcome,
+}
+
+/// The search of one service.
+#[derive(Debug)]
+pub struct Search {
+    /// What is measured.
+    pub subject: Subject,
+    /// Changes without a release are looked for within this span. Its end is the present.
+    pub span: Span,
+    /// The versions to judge, each with the name of its environment.
+    pub due: Vec<(String, String)>,
+    /// If false, half an hour of a running release is enough for a pass.
+    pub may_wait: bool,
+    /// Begins with the known regressions. The search adds new ones, and the courses of all.
+    pub regressions: Vec<Regression>,
+    /// The result for each due version that has profiles.
+    pub rollouts: Vec<Rollout>,
+}
+
+impl Search {
+    /// Searches the environments one after the other, so that only one timeline is in memory.
+    pub fn run(&mut self, fleet: &Fleet, stacks: Stacks<'_>) {
+        for (name, fleet) in fleet.environments().into_iter().take(ENVIRONMENTS_MAX) {
+            let is_due =
+                self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|it| it.1 == name);
+            let Some(span) = fleet.span().filter(|_| is_due) else { continue };
+            let timeline = Timeline::read(self.subject, Stage::list(&fleet), &fleet.part(span), stacks);
+            let courses = self.regressions.iter().map(|it| it.follow(&timeline, &fleet, None, it.since_ms)).collect();
+            let cuts_ms = self.regressions.iter().map(|regression| regression.since_ms).collect();
+            let mut scan = Scan { search: self, timeline: &timeline, fleet: &fleet, courses, cuts_ms };
+            for stage in 0..timeline.stages.len() {
+                scan.judge_release(stage, &name);
+                scan.find_steps(stage);
+            }
+            scan.find_drift();
+            let courses = scan.courses;
+            self.regressions.iter_mut().zip(courses).for_each(|(regression, course)| regression.courses.extend(course));
+        }
+    }
+}
+
+/// The search of one environment.
+struct Scan<'a> {
+    search: &'a mut Search,
+    timeline: &'a Timeline<'a>,
+    fleet: &'a Fleet,
+    /// The course of each regression here.
+    courses: Vec<Option<Course>>,
+    /// When regressions began. No baseline reaches across these.
+    cuts_ms: Vec<i64>,
+}
+
+impl<'a> Scan<'a> {
+    fn judge_release(&mut self, stage: usize, environment: &str) {
+        let own = &self.timeline.stages[stage];
+        let (version, environment) = (own.version.clone(), environment.to_owned());
+        let is_same = |it: &Rollout| it.version == version && it.environment == environment;
+        // A rollback is not a new release, but a second attempt after an aborted one is.
+        self.search.rollouts.retain(|it| !is_same(it) || it.outcome != Outcome::Open(Obstacle::TooShort));
+        if self.search.rollouts.iter().any(is_same)
+            || !self.search.due.contains(&(version.clone(), environment.clone()))
+        {
+            return;
+        }
+        let mut compared = None;
+        let outcome = self.try_release(stage, &mut compared).unwrap_or_else(Outcome::Open);
+        self.search.rollouts.push(Rollout { version, environment, since_ms: own.span().from_ms, compared, outcome });
+    }
+
+    fn try_release(&mut self, stage: usize, compared: &mut Option<(String, [Part; 2])>) -> Result<Outcome, Obstacle> {
+        let timeline = self.timeline;
+        let (previous, since_ms) =
+            (timeline.find_predecessor(stage).ok_or(Obstacle::NoPredecessor)?, timeline.stages[stage].span().from_ms);
+        let after = self.choose_candidate(stage);
+        let last = &timeline.stages[after.last().map_or(stage, |slice| slice.stage)];
+        let (span, is_running) = (span_of(&after), last.span().until_ms + PAUSE_MS > self.search.span.until_ms);
+        let is_young = is_running && self.search.may_wait && self.search.span.until_ms < since_ms + JUDGED_AFTER_MS;
+        let is_short = span.length_ms() * 2 < SIDE_MS;
+        let obstacle = match () {
+            () if is_young || is_short && is_running && self.search.span.until_ms < since_ms + JUDGED_AFTER_MS => {
+                Some(Obstacle::TooYoung)
+            }
+            () if is_short => {
+                Some(if after.is_empty() && is_running { Obstacle::TooFewSamples } else { Obstacle::TooShort })
+            }
+            () => (since_ms - timeline.slices[0].span.from_ms < SIDE_MS).then_some(Obstacle::TooLittleHistory),
+        };
+        if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS) {
+            return Err(obstacle);
+        }
+        // Beside a canary, the old version serves the same mix of requests. A few stragglers do not.
+        let old = &timeline.stages[previous];
+        let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
+            && old.fleet.time_in(span) * 4 >= old.fleet.time_in(Span::new(since_ms - span.length_ms(), since_ms));
+        let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
+        let (history, bar) =
+            (timeline.history(span_of(&before).until_ms, &self.cuts_ms), obstacle.map_or(Bar::RELEASE, |_| Bar::EARLY));
+        let trial = timeline.prepare([&before, &after], history, bar);
+        let judged = trial.check_history().and_then(|()| trial.judge()).map_err(|own| obstacle.unwrap_or(own))?;
+        let mut found = judged.and_then(|judged| self.blame_release(&trial, judged, [&before, &after]));
+        if found.is_none() && is_beside && obstacle.is_none() {
+            let growth = beside::compare_processes([&old.fleet, &timeline.stages[stage].fleet], since_ms, span);
+            found = growth.map(|growth| {
+                self.describe(Judgement { growth, ..Judgement::default() }, [&before, &after], Cause::Release)
+            });
+        }
+        let outcome = match (found, obstacle) {
+            (Some(found), _) => Outcome::Fail(self.add(Regression { since_ms, ..found }, &before)),
+            (None, Some(obstacle)) => return Err(obstacle),
+            (None, None) => {
+                Outcome::Pass(trial.estimate_unseen().filter(|it| *it <= UNSEEN_MAX).ok_or(Obstacle::TooNoisy)?)
+            }
+        };
+        *compared = Some((old.version.clone(), [timeline.part(previous, &before), timeline.part(stage, &after)]));
+        Ok(outcome)
+    }
+
+    /// The first hour of a stage. If it is short, its successors have its code too.
+    fn choose_candidate(&self, stage: usize) -> Vec<&'a Slice> {
+        let (mut slices, mut last) = (Vec::new(), stage);
+        for slice in self.timeline.slices.iter().filter(|slice| slice.stage >= stage) {
+            let (length_ms, stages) = (span_of(&slices).length_ms(), &self.timeline.stages);
+            let is_successor = || {
+                stages[..stage].iter().all(|old| old.version != stages[slice.stage].version)
+                    && self.timeline.find_predecessor(slice.stage) == Some(last)
+            };
+            if length_ms >= SIDE_MS && slices.len() >= PERIODS
+                || slice.stage != last && (length_ms * 2 >= SIDE_MS || !is_successor())
+            {
+                break;
+            }
+            last = slice.stage;
+            slices.push(slice);
+        }
+        slices
+    }
+
+    /// The last hour of a stage before `until_ms`, or more if samples are few. If the stage is short, its predecessors help.
+    fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
+        let cut_ms = self.cuts_ms.iter().copied().filter(|cut| *cut < until_ms - CELL_MS / 2).max().unwrap_or(i64::MIN);
+        let (mut slices, mut samples, mut next) = (Vec::new(), 0.0, Some(stage));
+        while let Some(stage) = next.filter(|_| span_of(&slices).length_ms() * 2 < SIDE_MS) {
+            for slice in self.timeline.of_stage(stage).into_iter().rev().filter(|slice| slice.span.from_ms < until_ms) {
+                let length_ms = span_of(&slices).length_ms();
+                if length_ms >= if samples < BASELINE_SAMPLES { BASELINE_MAX_MS } else { SIDE_MS }
+                    || length_ms > 0 && slice.span.from_ms < cut_ms
+                {
+                    return slices;
+                }
+                samples += slice.column.total();
+                slices.insert(0, slice);
+            }
+            next = self.timeline.find_predecessor(stage);
+        }
+        slices
+    }
+
+    /// If the sides have several releases, the first of the candidate must have most of the growth. Doubtful neighbours are named too.
+    fn blame_release(&self, trial: &Trial<'_>, judged: Judgement, sides: [&[&Slice]; 2]) -> Option<Regression> {
+        let [before, after] =
+            sides.map(|side| side.chunk_by(|left, right| left.stage == right.stage).collect::<Vec<_>>());
+        let rise = |slices: &[&Slice]| trial.measure(&judged.function, &add_up(slices)).rise();
+        let (full, previous) = (rise(after[after.len() - 1]), before[before.len() - 1]);
+        let part = rise(after[0]) / full;
+        let doubtful = [(rise(previous) > full / 4.0).then_some(&previous), after.get(1).filter(|_| part < 0.75)];
+        let mut found = self.describe(judged, sides, Cause::Release);
+        found.onset.other_versions =
+            doubtful.iter().flatten().map(|own| self.timeline.stages[own[0].stage].version.clone()).collect();
+        (part >= 0.5).then_some(found)
+    }
+
+    /// Tries each slice of a stage as the one in which a change began.
+    fn find_steps(&mut self, stage: usize) {
+        let (timeline, slices) = (self.timeline, self.timeline.of_stage(stage));
+        for (at, slice) in slices.iter().enumerate().skip(1) {
+            let mut longer = (at + PERIODS..slices.len()).map(|last| &slices[at + 1..=last]);
+            let Some(after) = longer.find(|after| span_of(after).length_ms() >= SIDE_MS) else { break };
+            if span_of(after).until_ms <= self.search.span.from_ms
+                || slice.span.from_ms - timeline.slices[0].span.from_ms < HISTORY_MS / 4
+            {
+                continue;
+            }
+            let mut before = self.choose_baseline(stage, slice.span.from_ms);
+            before.retain(|slice| slice.stage == stage);
+            let trial =
+                timeline.prepare([&before, after], timeline.history(slice.span.from_ms, &self.cuts_ms), Bar::STEP);
+            let Ok(Some(judged)) = trial.check_history().and_then(|()| trial.judge()) else { continue };
+            // After a change of the code, the function moves with its witnesses again. After a change of the traffic, it does not.
+            let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
+            let until_ms = (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + HISTORY_MS / 2);
+            let again = timeline.prepare([&before, after], timeline.history(until_ms, &cuts_ms), Bar::STEP);
+            if !matches!(again.judge(), Ok(Some(_))) {
+                continue;
+            }
+            // The part of the growth that a slice has is the part of its time after the change.
+            let share =
+                |slices: &[&Slice]| trial.measure(&judged.function, &add_up(slices)).excess() / add_up(slices).total();
+            let changed_ms =
+                |it: &Slice| ((share(&[it]) / share(&after[1..])).clamp(0.0, 1.0) * it.span.length_ms() as f64) as i64;
+            let since_ms = after[0].span.until_ms - changed_ms(after[0]) - changed_ms(slice);
+            let (cause, since_ms) = match self.fleet.find_replacement(slice.span.join(after[0].span)) {
+                Some(at_ms) => (Cause::Restart, at_ms),
+                None => (Cause::Unknown, since_ms),
+            };
+            self.add(Regression { since_ms, ..self.describe(judged, [&before, after], cause) }, &before);
+        }
+    }
+
+    /// Compares the last hours with the first. In a drift, each quarter of the time between them has a part of the growth.
+    fn find_drift(&mut self) {
+        let timeline = self.timeline;
+        let all = span_of(&timeline.slices.iter().collect::<Vec<_>>());
+        let stations = [0, 1, 2, 3, 4].map(|at| {
+            let from_ms = all.from_ms + (all.length_ms() - DRIFT_SIDE_MS) * at / 4;
+            let is_inside = |it: &&Slice| it.span.within(Span::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0;
+            timeline.slices.iter().filter(is_inside).collect::<Vec<_>>()
+        });
+        // Within two days, a daily wave could pass for a drift.
+        if all.length_ms() < 2 * DAY_MS || self.search.span.length_ms() == 0 || stations.iter().any(Vec::is_empty) {
+            return;
+        }
+        let (sides, history) = ([&stations[0][..], &stations[4]], timeline.history_for_drift());
+        let trial = timeline.prepare(sides, history, Bar::SIDES);
+        let Ok(Some(judged)) = trial.check_history().and_then(|()| trial.judge()) else { return };
+        let parts =
+            stations.each_ref().map(|own| trial.measure(&judged.function, &add_up(own)).rise() / judged.growth.rise());
+        if parts.windows(2).all(|pair| (-0.25..0.75).contains(&(pair[1] - pair[0]))) {
+            let since_ms = span_of(sides[0]).until_ms;
+            self.add(Regression { since_ms, ..self.describe(judged, sides, Cause::Drift) }, sides[0]);
+        }
+    }
+
+    fn describe(&self, judged: Judgement, sides: [&[&Slice]; 2], cause: Cause) -> Regression {
+        let stages = [sides[0][sides[0].len() - 1].stage, sides[1][0].stage];
+        Regression {
+            onset: Onset { cause, other_versions: Vec::new(), rise: judged.growth.rise() },
+            courses: vec![Course {
+                labels: self.fleet.shared_labels(),
+                seen_ms: Some(span_of(sides[1]).until_ms),
+                is_open: span_of(sides[1]).until_ms + SIDE_MS > self.search.span.until_ms,
+                growth: judged.growth,
+                affected: 0.0,
+            }],
+            function: judged.function,
+            others: judged.others,
+            versions: stages.map(|stage| self.timeline.stages[stage].version.clone()),
+            sides: [0, 1].map(|side| self.timeline.part(stages[side], sides[side])),
+            ..Regression::default()
+        }
+    }
+
+    /// Adds a regression, unless it is known from an earlier search or another environment. Returns its position.
+    fn add(&mut self, mut new: Regression, baseline: &[&Slice]) -> usize {
+        let of_trial = new.courses.pop();
+        let paths = |it: &Regression| self.timeline.skeleton.find(&it.function).map_or(&[][..], |it| &it.paths);
+        let is_same = |(old, here): (&Regression, &Option<Course>)| {
+            let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
+            let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
+            let is_related = !intersect(paths(old), paths(&new)).is_empty();
+            match (old.onset.cause, new.onset.cause) {
+                (Cause::Release, Cause::Release) => old.versions[1] == new.versions[1],
+                (_, Cause::Release) => false,
+                (_, cause) => {
+                    is_related && (is_near || lasts && (cause == Cause::Drift || old.since_ms < new.since_ms + DAY_MS))
+                }
+            }
+        };
+        let known = self.search.regressions.iter().zip(&self.courses).position(is_same);
+        let (at, since_ms, cause) = (known.unwrap_or(self.courses.len()), new.since_ms, new.onset.cause);
+        self.cuts_ms.push(since_ms);
+        if known.is_none() {
+            self.search.regressions.push(new);
+            self.courses.push(None);
+        }
+        let regression = &mut self.search.regressions[at];
+        if cause == Cause::Release
+            || cause == regression.onset.cause && self.courses[at].as_ref().is_none_or(|it| it.seen_ms.is_none())
+        {
+            regression.since_ms = regression.since_ms.min(since_ms);
+            let course = regression.follow(self.timeline, self.fleet, Some(baseline), since_ms);
+            self.courses[at] = course.filter(|course| course.seen_ms.is_some()).or(of_trial);
+        }
+        at
+    }
+}

@@ -1,0 +1,218 @@
+//! The stacks of one environment over time: each version's time is a stage, and each stage is cut into slices.
+
+use flamelake_model::{HOUR_MS, MINUTE_MS};
+
+use super::fleet::{CELL_MS, Fleet, Part, Span, Stacks, Usage, WARM_UP_MS};
+use super::kinds::History;
+use super::skeleton::{Column, Skeleton};
+use super::subject::Subject;
+use super::trial::{Bar, PERIODS, Side, Trial};
+
+/// A side of a trial is this long if the profiles allow it. Half of it is the least for a pass.
+pub(super) const SIDE_MS: i64 = HOUR_MS;
+/// A day has this many slices, and so has the history of a trial. A timeline has at most about four times as many.
+const SLICES: usize = 48;
+/// Only the newest stages are read, which limits the memory.
+const STAGES_MAX: usize = 200;
+/// At most this many single processes of a side are read.
+const PROCESSES_MAX: usize = 4;
+/// A process that warms up misplaces about this much of a function's running time.
+const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
+
+/// The time in which a version ran, until another one took turns with it.
+#[derive(Debug)]
+pub(super) struct Stage {
+    pub(super) version: String,
+    pub(super) fleet: Fleet,
+    /// Ascending, and never empty. A job has many.
+    pub(super) runs: Vec<Span>,
+    pub(super) warm_up_ms: i64,
+}
+
+impl Stage {
+    /// Lists the stages of a fleet by their start.
+    pub(super) fn list(fleet: &Fleet) -> Vec<Self> {
+        let versions = fleet.versions();
+        let mut runs: Vec<(Span, &str)> =
+            versions.iter().flat_map(|version| version.runs.iter().map(|run| (*run, &*version.name))).collect();
+        runs.sort_unstable();
+        let stage = |own: &[(Span, &str)]| {
+            let runs: Vec<Span> = own.iter().map(|run| run.0).collect();
+            let warm_up_ms = WARM_UP_MS.min(runs.iter().map(|run| run.length_ms()).sum::<i64>() / 3);
+            Self { version: own[0].1.to_owned(), fleet: fleet.of_version(own[0].1), runs, warm_up_ms }
+        };
+        let chunks: Vec<_> = runs.chunk_by(|left, right| left.1 == right.1).collect();
+        chunks[chunks.len().saturating_sub(STAGES_MAX)..].iter().copied().map(stage).collect()
+    }
+
+    pub(super) fn span(&self) -> Span {
+        self.runs[0].join(self.runs[self.runs.len() - 1])
+    }
+
+    fn running_ms(&self) -> i64 {
+        self.runs.iter().map(|run| run.length_ms()).sum()
+    }
+
+    /// The moment at which the stage has run for this long.
+    fn moment(&self, mut running_ms: i64) -> i64 {
+        for run in &self.runs {
+            if running_ms < run.length_ms() {
+                return run.from_ms + running_ms;
+            }
+            running_ms -= run.length_ms();
+        }
+        self.span().until_ms
+    }
+
+    /// Cuts the time after the warm-up. The first hour has a slice for each period of a trial, unless it is short and a later stage can help.
+    fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<Span> {
+        let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
+        let warm_ms = self.running_ms() - self.warm_up_ms;
+        let head_ms = if warm_ms < SIDE_MS + CELL_MS { warm_ms } else { SIDE_MS };
+        let least = if is_newest || head_ms * 2 >= SIDE_MS { PERIODS as i64 } else { 1 };
+        let parts = [(0, head_ms, least), (head_ms, warm_ms - head_ms, 1)].into_iter().filter(|part| part.1 > 0);
+        let cut = |(from_ms, length_ms, least): (i64, i64, i64)| {
+            let count = (length_ms / slice_ms).max(least).min((length_ms + push_ms / 2) / push_ms).max(1);
+            let edge = move |at: i64| self.warm_up_ms + from_ms + length_ms * at / count;
+            (0..count).map(move |at| Span::new(self.moment(edge(at)), self.moment(edge(at + 1) - 1) + 1))
+        };
+        parts.flat_map(cut).collect()
+    }
+}
+
+/// The samples of one stage within some time.
+#[derive(Debug)]
+pub(super) struct Slice {
+    pub(super) stage: usize,
+    pub(super) span: Span,
+    pub(super) column: Column,
+    /// For how long its processes ran, added up.
+    process_ms: i64,
+}
+
+/// From the start of the first slice to the end of the last.
+pub(super) fn span_of(slices: &[&Slice]) -> Span {
+    slices.iter().map(|slice| slice.span).reduce(Span::join).unwrap_or_default()
+}
+
+pub(super) fn add_up(slices: &[&Slice]) -> Column {
+    Column::sum(slices.iter().map(|slice| &slice.column))
+}
+
+/// Slices over one skeleton.
+pub(super) struct Timeline<'a> {
+    pub(super) subject: Subject,
+    pub(super) stages: Vec<Stage>,
+    /// By stage, and then by time. None is empty.
+    pub(super) slices: Vec<Slice>,
+    pub(super) skeleton: Skeleton,
+    stacks: Stacks<'a>,
+}
+
+impl<'a> Timeline<'a> {
+    /// Reads the stages, of which there is at least one. The call paths are those of `whole` and of the newest hours.
+    pub(super) fn read(subject: Subject, stages: Vec<Stage>, whole: &Part, stacks: Stacks<'a>) -> Self {
+        let newest = &stages[stages.len() - 1];
+        let skeleton =
+            Skeleton::new(subject, [&stacks(whole), &stacks(&newest.fleet.part(newest.span().last(3 * SIDE_MS)))]);
+        let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
+        let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
+        let mut slices = Vec::new();
+        for (at, stage) in stages.iter().enumerate() {
+            let slice = |span| Slice {
+                stage: at,
+                span,
+                process_ms: stage.fleet.time_in(span),
+                column: skeleton.lay_over(&stacks(&stage.fleet.part(span))),
+            };
+            slices.extend(stage.cut(slice_ms, at + 1 == stages.len()).into_iter().map(slice));
+        }
+        slices.retain(|slice| slice.column.total() > 0.0);
+        Self { subject, stages, slices, skeleton, stacks }
+    }
+
+    pub(super) fn read_column(&self, part: &Part) -> Column {
+        self.skeleton.lay_over(&(self.stacks)(part))
+    }
+
+    pub(super) fn of_stage(&self, stage: usize) -> Vec<&Slice> {
+        self.slices.iter().filter(|slice| slice.stage == stage).collect()
+    }
+
+    /// The profiles of those slices that are in one stage.
+    pub(super) fn part(&self, stage: usize, slices: &[&Slice]) -> Part {
+        let own: Vec<&Slice> = slices.iter().copied().filter(|slice| slice.stage == stage).collect();
+        self.stages[stage].fleet.part(span_of(&own))
+    }
+
+    /// The stage that did most of the work when another began, or else the one that ended last.
+    pub(super) fn find_predecessor(&self, stage: usize) -> Option<usize> {
+        let since_ms = self.stages[stage].span().from_ms;
+        let earlier = self.slices.iter().filter(|slice| slice.stage < stage && slice.span.from_ms < since_ms);
+        let mut stages: Vec<usize> = earlier.map(|slice| slice.stage).collect();
+        stages.dedup();
+        stages.into_iter().max_by_key(|at| {
+            let (own, moment) = (&self.stages[*at], Span::new(since_ms - MINUTE_MS, since_ms));
+            (own.fleet.time_in(moment.within(own.span())), own.span().until_ms)
+        })
+    }
+
+    /// The newest slices up to `until_ms`. They are not compared across stages, nor across the known changes at `cuts_ms`.
+    pub(super) fn history(&self, until_ms: i64, cuts_ms: &[i64]) -> History<'_> {
+        let is_whole = |it: &&Slice| it.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| it.span.contains(*cut));
+        let slices: Vec<&Slice> = self.slices.iter().filter(is_whole).collect();
+        let code = |it: &Slice| (it.stage, cuts_ms.iter().filter(|cut| **cut < it.span.from_ms).count());
+        let mut history = History::default();
+        for run in slices.chunk_by(|left, right| code(left) == code(right)).rev() {
+            let left = SLICES.saturating_sub(history.count_freedom());
+            history.add_run(
+                run.iter().rev().take(left + usize::from(left > 0)).map(|slice| (&slice.column, slice.process_ms)),
+            );
+        }
+        history
+    }
+
+    /// The first day, in runs that are too short for a drift to look like a kind of work of its own.
+    pub(super) fn history_for_drift(&self) -> History<'_> {
+        let from_ms = self.slices.first().map_or(0, |slice| slice.span.from_ms);
+        self.history(from_ms + 24 * HOUR_MS, &[6, 12, 18].map(|hours| from_ms + hours * HOUR_MS))
+    }
+
+    /// Prepares the trial of two lists of slices, neither of which is empty.
+    pub(super) fn prepare<'b>(&'b self, sides: [&'b [&'b Slice]; 2], history: History<'b>, bar: Bar) -> Trial<'b> {
+        let (after, count) = (sides[1], PERIODS.min(sides[1].len()));
+        let periods = (0..count).map(|at| add_up(&after[after.len() * at / count..after.len() * (at + 1) / count]));
+        let sides = sides.map(|slices| self.to_side(slices));
+        Trial::new(&self.skeleton, self.subject, sides, periods.collect(), history, bar)
+    }
+
+    fn to_side<'b>(&'b self, slices: &'b [&'b Slice]) -> Side<'b> {
+        let (mut usage, mut starts) = (Usage::default(), 0);
+        let process_ms: i64 = slices.iter().map(|slice| slice.process_ms).sum();
+        for Slice { stage, span, .. } in slices {
+            let Stage { fleet, runs, .. } = &self.stages[*stage];
+            let own = fleet.usage(*span);
+            usage.per_process += own.per_process / slices.len() as f64;
+            usage.processes += own.processes / slices.len() as f64;
+            // Each run of a job warms up alike.
+            let is_late = |at_ms: &i64| span.contains(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
+            starts += fleet.processes.iter().map(|process| process.span().from_ms).filter(is_late).count();
+        }
+        let of_warm_up = starts as f64 * (WARM_UP_ERROR_MS / process_ms.max(1) as f64).powi(2);
+        Side::new(add_up(slices), usage, of_warm_up, move || self.read_processes(slices))
+    }
+
+    /// Reads the oldest processes of the longest stage, which are the least likely to be warming up.
+    fn read_processes(&self, slices: &[&Slice]) -> Vec<Column> {
+        let stages = slices.chunk_by(|left, right| left.stage == right.stage);
+        let own = stages.max_by_key(|own| span_of(own).length_ms()).unwrap_or(slices);
+        let (fleet, span) = (&self.stages[own[0].stage].fleet, span_of(own));
+        let mut running: Vec<_> =
+            fleet.processes.iter().filter(|it| it.time_in(span) * 3 >= span.length_ms()).collect();
+        running.sort_by_key(|process| process.span().from_ms);
+        running.truncate(if running.len() > 1 { PROCESSES_MAX } else { 0 });
+        let labels = fleet.process_labels();
+        let read = |process| self.read_column(&Part { selector: fleet.select(process, &labels), span });
+        running.into_iter().map(read).filter(|column| column.total() > 0.0).collect()
+    }
+}

@@ -1,0 +1,302 @@
+//! Judges whether a function costs more in one set of profiles than in another, for the same work.
+//!
+//! A function is a regression only if its additional cost passes every test: it is large enough to matter, beyond the noise, lasting,
+//! alike in the processes, not moved from elsewhere, and not better explained by its neighbours having become faster.
+
+use std::cell::LazyCell;
+
+use flamelake_model::package::is_own_code;
+
+use super::fleet::{Usage, quantile};
+use super::growth::{Growth, Obstacle};
+use super::kinds::{History, Kind, learn_kinds};
+use super::lead::{Suspect, choose_lead};
+use super::moved::Shifts;
+use super::skeleton::{Column, Function, Skeleton, intersect};
+use super::subject::Subject;
+use super::witnesses::Expectation;
+
+/// Each side needs this many samples, and the history this many slices that can be compared with another.
+pub(super) const SAMPLES_MIN: f64 = 500.0;
+pub(super) const FREEDOM_MIN: usize = 4;
+/// A function must cost this many standard errors more than expected.
+pub(super) const ERRORS: f64 = 4.0;
+/// How much one function's cost differs between processes with the same code, because of machines, neighbours and compilers.
+const PROCESS_NOISE: f64 = 0.05;
+/// Between generations of machines, it is up to this much. A larger spread is that of one odd process.
+const MACHINE_NOISE: f64 = 0.15;
+/// Half of the additional cost must remain if the work grew more than this part of the witnesses did.
+const GENEROUS: f64 = 0.8;
+/// Each period, and three of four processes, must show this part of the additional cost.
+pub(super) const SHOWN: f64 = 1.0 / 3.0;
+pub(super) const PERIODS: usize = 3;
+/// Witnesses are not independent if one function has this part of their cost.
+const DOMINANT: f64 = 0.7;
+/// At most this many functions are tested, and this many are named besides the first.
+const FUNCTIONS_MAX: usize = 2000;
+const OTHERS_MAX: usize = 3;
+
+/// How large a growth must be. The less is known, and the more often it is looked for, the higher the bar.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(super) struct Bar {
+    /// As parts of the candidate's total, and of the function's expected cost.
+    of_total: f64,
+    of_function: f64,
+    /// In standard errors.
+    errors: f64,
+}
+
+impl Bar {
+    /// For the first hour of a release.
+    pub(super) const RELEASE: Self = Self { of_total: 0.0, of_function: 0.15, errors: ERRORS };
+    /// For the first minutes of a release, in which it may still warm up.
+    pub(super) const EARLY: Self = Self { of_total: 0.06, of_function: 0.5, errors: ERRORS };
+    /// For a moment at which nothing else is known to have happened.
+    pub(super) const STEP: Self = Self { of_total: 0.015, of_function: 0.5, errors: 6.0 };
+    /// For two sides without a release between them, which are compared only once.
+    pub(super) const SIDES: Self = Self { of_total: 0.015, of_function: 0.4, errors: ERRORS };
+    /// For one process against its peers, whose mix of requests may differ.
+    pub(super) const OUTLIER: Self = Self { of_total: 0.1, of_function: 1.5, errors: ERRORS };
+}
+
+/// A regression that a trial has found.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct Judgement {
+    /// The function that explains it best.
+    pub(crate) function: String,
+    /// In stored amounts per second.
+    pub(crate) growth: Growth,
+    /// Further functions that cost more.
+    pub(crate) others: Vec<String>,
+}
+
+/// Columns that are read only if a function is suspect.
+type LazyColumns<'a> = LazyCell<Vec<Column>, Box<dyn FnOnce() -> Vec<Column> + 'a>>;
+
+/// The baseline or the candidate.
+pub(super) struct Side<'a> {
+    column: Column,
+    usage: Usage,
+    /// The relative variance that processes add while they warm up.
+    of_warm_up: f64,
+    /// Some single processes, or none.
+    processes: LazyColumns<'a>,
+}
+
+impl<'a> Side<'a> {
+    pub(super) fn new(
+        column: Column,
+        usage: Usage,
+        of_warm_up: f64,
+        processes: impl FnOnce() -> Vec<Column> + 'a,
+    ) -> Self {
+        Self { column, usage, of_warm_up, processes: LazyCell::new(Box::new(processes)) }
+    }
+}
+
+/// The evidence about two sides.
+pub(crate) struct Trial<'a> {
+    skeleton: &'a Skeleton,
+    sides: [Side<'a>; 2],
+    /// The candidate's time in equal parts.
+    periods: Vec<Column>,
+    history: History<'a>,
+    kinds: Vec<Kind>,
+    shifts: Shifts,
+    bar: Bar,
+    /// The smallest number of additional samples that matters.
+    least: f64,
+}
+
+impl<'a> Trial<'a> {
+    pub(super) fn new(
+        skeleton: &'a Skeleton,
+        subject: Subject,
+        sides: [Side<'a>; 2],
+        periods: Vec<Column>,
+        history: History<'a>,
+        bar: Bar,
+    ) -> Self {
+        let kinds = learn_kinds(skeleton, &history);
+        let shifts = Shifts::new(skeleton, &kinds, sides.each_ref().map(|side| &side.column));
+        let share = bar.of_total.max(subject.share_min()).max(subject.rate_min() / sides[1].usage.together());
+        Self { least: share * sides[1].column.total(), skeleton, sides, periods, history, kinds, shifts, bar }
+    }
+
+    /// Sides from different times need a history, because the mix of requests changes.
+    pub(super) fn check_history(&self) -> Result<(), Obstacle> {
+        if self.history.count_freedom() < FREEDOM_MIN { Err(Obstacle::TooLittleHistory) } else { Ok(()) }
+    }
+
+    /// Returns `None` if no function is a regression.
+    pub(crate) fn judge(&self) -> Result<Option<Judgement>, Obstacle> {
+        if self.columns().iter().any(|side| side.total() < SAMPLES_MIN) {
+            return Err(Obstacle::TooFewSamples);
+        }
+        if self.shifts.vanished > 0.5 {
+            return Err(Obstacle::OtherNames);
+        }
+        let mut guilty: Vec<_> =
+            self.list_large().filter_map(|function| Some((function, self.test(function)?))).collect();
+        let mut named: Vec<Suspect<'_>> = Vec::new();
+        while named.len() <= OTHERS_MAX
+            && let Some(at) = choose_lead(&guilty.iter().map(|(_, suspect)| *suspect).collect::<Vec<_>>())
+        {
+            let (function, suspect) = self.find_own_caller(guilty[at], &guilty).unwrap_or(guilty[at]);
+            named.extend([suspect, guilty[at].1]);
+            named.dedup_by_key(|suspect| suspect.name);
+            guilty.retain(|(other, _)| intersect(&other.paths, &function.paths).is_empty());
+        }
+        Ok(named.split_first().map(|(lead, others)| Judgement {
+            function: lead.name.to_owned(),
+            growth: lead.growth.times(self.total() / self.sides[1].column.total()),
+            others: others.iter().map(|other| other.name.to_owned()).collect(),
+        }))
+    }
+
+    /// The stored amount per second of the whole candidate.
+    pub(crate) fn total(&self) -> f64 {
+        self.sides[1].usage.together()
+    }
+
+    /// The part of the total that a function must add to be reported, for three in four of those that can be judged.
+    pub(super) fn estimate_unseen(&self) -> Option<f64> {
+        let after = &self.sides[1].column;
+        let limit = |function| {
+            let expectation = self.expect(function);
+            let cost = Some(after.of_all(&expectation.judged))
+                .filter(|cost| *cost >= self.least && cost * 2.0 <= after.total())?;
+            let rise = ERRORS * self.estimate_variance(&expectation, cost, 0.0).sqrt();
+            Some(
+                (cost * (rise / (1.0 - rise / 2.0).max(0.1)).max(self.bar.of_function)).max(self.least) / after.total(),
+            )
+        };
+        Some(quantile(self.list_large().filter_map(limit), 0.75)).filter(|limit| *limit > 0.0)
+    }
+
+    /// Measures a function's growth in other samples.
+    pub(super) fn measure(&self, function: &str, column: &Column) -> Growth {
+        self.skeleton.find(function).map(|it| self.expect(it).growth_in(&it.paths, column)).unwrap_or_default()
+    }
+
+    /// The part of the candidate's total by which a function exceeds its expected cost, without cost that has only moved. It is `None` if
+    /// the history cannot speak for most of the function.
+    pub(crate) fn measure_unexplained(&self, function: &str) -> Option<f64> {
+        let (function, after) = (self.skeleton.find(function)?, &self.sides[1].column);
+        let expectation = self.expect(function);
+        let is_judged = after.of_all(&expectation.judged) * 2.0 >= after.of_all(&function.paths);
+        let moved = self.shifts.moved_into(self.skeleton, function, &expectation.judged, after);
+        is_judged.then(|| (expectation.growth_in(&function.paths, after).excess() - moved) / after.total())
+    }
+
+    fn columns(&self) -> [&Column; 2] {
+        self.sides.each_ref().map(|side| &side.column)
+    }
+
+    fn list_large(&self) -> impl Iterator<Item = &'a Function> {
+        let cost = |function: &Function| self.sides[1].column.of_all(&function.paths);
+        let mut large: Vec<&Function> = self.skeleton.functions.iter().filter(|it| cost(it) >= self.least).collect();
+        large.sort_by(|left, right| cost(right).total_cmp(&cost(left)));
+        large.into_iter().take(FUNCTIONS_MAX)
+    }
+
+    fn expect(&self, function: &Function) -> Expectation {
+        // Sooner or later, the traffic of two kinds parts. That must not be taken for a step.
+        Expectation::new(
+            &function.paths,
+            &self.kinds,
+            self.columns(),
+            self.bar == Bar::RELEASE || self.bar == Bar::EARLY,
+        )
+    }
+
+    /// The relative variance of a function of `size` samples. `of_process` is the one that single processes were seen to have.
+    fn estimate_variance(&self, expectation: &Expectation, size: f64, of_process: f64) -> f64 {
+        let of_process = of_process.max(PROCESS_NOISE.powi(2));
+        let of_processes: f64 =
+            self.sides.iter().map(|it| of_process / it.usage.processes.max(1.0) + it.of_warm_up).sum();
+        // The function and its witnesses are each counted on both sides, whose lengths can differ.
+        let witnesses = expectation.main_testimony().map_or(f64::INFINITY, |(_, witnesses)| witnesses.cost());
+        let growth = self.sides[1].column.total() / self.sides[0].column.total();
+        expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / witnesses
+    }
+
+    /// Returns the function as a suspect if it passes all tests.
+    fn test(&self, function: &'a Function) -> Option<Suspect<'a>> {
+        let (after, expectation) = (&self.sides[1].column, self.expect(function));
+        let growth_in = |column: &Column| expectation.growth_in(&expectation.judged, column);
+        let growth @ Growth { actual, expected } = growth_in(after);
+        let is_beyond_noise = |of_process: f64| {
+            growth.rise()
+                >= self.bar.errors
+                    * self.estimate_variance(&expectation, f64::midpoint(actual, expected), of_process).sqrt()
+        };
+        let of_process = |side: &Side<'_>| {
+            let rises: Vec<f64> = side.processes.iter().map(|column| growth_in(column).rise()).collect();
+            let mean = rises.iter().sum::<f64>() / rises.len() as f64;
+            rises.iter().map(|rise| (rise - mean).powi(2) / (rises.len() as f64 - 1.0).max(1.0)).sum::<f64>()
+        };
+        let shows = |column: &&Column| {
+            // The second test is for new functions, which are expected to cost nothing.
+            let own = growth_in(column);
+            own.rise() >= SHOWN * growth.rise() && own.actual / column.total() * 10.0 >= actual / after.total()
+        };
+        // Timers and metrics cost the same in a busy and in an idle process, so their share rises when the load falls.
+        let per_process = self
+            .sides
+            .each_ref()
+            .map(|it| it.column.of_all(&expectation.judged) / it.column.total() * it.usage.per_process);
+        let is_constant = (per_process[1] / per_process[0]).ln().abs() < (actual / expected).ln() / 2.0
+            && self.history.is_constant(&expectation.judged);
+        let whole = Growth {
+            actual: after.of_all(&function.paths),
+            expected: (after.of_all(&function.paths) - growth.excess()).max(0.0),
+        };
+        let is_guilty = !is_constant
+            && growth.excess() >= self.least.max(self.bar.of_function * expected.max(whole.expected / 2.0))
+            && actual - expectation.cost_in(after, GENEROUS) >= growth.excess() / 2.0
+            && self.periods.iter().all(|period| shows(&period))
+            && self.shifts.moved_into(self.skeleton, function, &expectation.judged, after) <= growth.excess() / 2.0
+            && is_beyond_noise(0.0)
+            && !self.have_witnesses_sped_up(function, &expectation, actual / expected)
+            && self.sides[1].processes.iter().filter(shows).count() * 4 >= self.sides[1].processes.len() * 3
+            && is_beyond_noise(
+                f64::midpoint(of_process(&self.sides[0]), of_process(&self.sides[1])).min(MACHINE_NOISE.powi(2)),
+            );
+        is_guilty.then(|| Suspect { name: &function.name, depth: function.depth, growth: whole })
+    }
+
+    /// If the witnesses are in effect one function, it may have become faster instead. Then the more plausible load decides.
+    fn have_witnesses_sped_up(&self, function: &Function, expectation: &Expectation, factor: f64) -> bool {
+        let Some((cost, witnesses)) = expectation.main_testimony() else { return false };
+        let ([before, after], paths) = (self.columns(), witnesses.paths());
+        let per_sample = |side: usize| self.sides[side].usage.per_process / self.sides[side].column.total();
+        // The load per process changed by this factor if the witnesses are unchanged, and by `load * factor` if the function is.
+        let load = witnesses.growth(after, 0.5) * per_sample(1) / per_sample(0);
+        let is_dominant = |other: &Function| {
+            let shared = |paths: &[_]| before.of_all(&intersect(&other.paths, paths));
+            before.of_all(&other.paths) >= DOMINANT * witnesses.cost()
+                && shared(&paths) >= DOMINANT * witnesses.cost()
+                && shared(&function.paths) < cost / 2.0
+        };
+        load < factor.powf(-1.0 / 3.0) && self.skeleton.functions.iter().any(is_dominant)
+    }
+
+    /// A library function is slow because of how it is used. So its nearest caller in the service's own code leads, if it is not much
+    /// larger.
+    fn find_own_caller(
+        &self,
+        (function, suspect): (&Function, Suspect<'_>),
+        guilty: &[(&'a Function, Suspect<'a>)],
+    ) -> Option<(&'a Function, Suspect<'a>)> {
+        let after = &self.sides[1].column;
+        let is_caller = |(other, its): &&(&Function, Suspect<'_>)| {
+            is_own_code(its.name)
+                && its.excess() >= 0.8 * suspect.excess()
+                && its.growth.expected <= 3.0 * its.excess()
+                && after.of_all(&intersect(&other.paths, &function.paths)) >= 0.8 * suspect.excess()
+        };
+        let callers = guilty.iter().filter(|_| !is_own_code(suspect.name)).filter(is_caller);
+        callers.max_by_key(|(_, its)| its.depth).copied()
+    }
+}
