@@ -21,4 +21,5 @@ jobs:
         with: {distribution: temurin, java-version: "21"}
       - uses: mamba-org/setup-micromamba@v2
       - uses: Swatinem/rust-cache@v2
+      - run: sudo apt-get update && sudo apt-get install --yes prometheus-alertmanager
       - run: make test-real

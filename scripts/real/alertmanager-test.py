@@ -1,10 +1,11 @@
 #!/usr/bin/env python3
 """Checks findings as alerts in real Alertmanagers: replicas, a restart, a dismissal, the end, and a tenant with its own destination.
 
-It unpacks Debian's Alertmanager. FLAMELAKE_BIN names the server."""
+Needs Debian's package prometheus-alertmanager. FLAMELAKE_BIN names the server."""
 import contextlib
 import json
 import pathlib
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -15,13 +16,14 @@ from collections.abc import Iterator
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 
+PROGRAM = "prometheus-alertmanager"
 NOW = int(time.time()) // 600 * 600
 
 
 @contextlib.contextmanager
 def alertmanager(folder: pathlib.Path, port: int) -> Iterator[None]:
     flags = [f"--config.file={folder}/alertmanager.yml", f"--storage.path={folder}/{port}", f"--web.listen-address=127.0.0.1:{port}"]
-    with subprocess.Popen([folder / "usr/bin/prometheus-alertmanager", *flags, "--cluster.listen-address=", "--log.level=error"]) as process:
+    with subprocess.Popen([PROGRAM, *flags, "--cluster.listen-address=", "--log.level=error"]) as process:
         try:
             yield
         finally:
@@ -82,9 +84,9 @@ def check(folder: pathlib.Path) -> None:
 
 
 def main() -> None:
+    if not shutil.which(PROGRAM):
+        sys.exit(f"{PROGRAM} is not installed: run `apt-get install {PROGRAM}`")
     with tempfile.TemporaryDirectory() as name:
-        subprocess.run(["apt-get", "download", "-qq", "prometheus-alertmanager"], check=True, cwd=name)
-        subprocess.run(["dpkg-deb", "-x", *pathlib.Path(name).glob("*.deb"), name], check=True)
         check(pathlib.Path(name))
 
 

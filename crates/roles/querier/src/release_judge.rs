@@ -27,7 +27,7 @@ pub(crate) async fn add_verdict(
     question.growths = grown.map(|change| (change.function.clone(), change.same_work.change)).collect();
     match judge.judge(tenant, &question).await {
         Ok(mut release) => {
-            // Under the same load, a function whose neighbours became faster is no regression.
+            // Under the same load, a function whose neighbours became faster is not a regression.
             release.take_if(|it| {
                 found.same_load && found.total_change.is_none_or(|total| total < 0.0 && -total >= it.growth / 2.0)
             });

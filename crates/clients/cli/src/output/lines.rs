@@ -14,7 +14,7 @@ use super::terminal::Screen;
 /// The number of lines of source around each line with a cost.
 const CONTEXT: i64 = 5;
 
-/// Returns the source for the rows of one file, or why there is none.
+/// Returns the source for the rows of one file, or why it is missing.
 type ReadSource<'a> = dyn Fn(&[LineRow]) -> Result<Vec<String>, String> + 'a;
 
 /// The lines of one function, and those of a baseline.

@@ -134,7 +134,7 @@ impl<'a> Names<'a> {
 struct Node {
     parent: u32,
     name: u32,
-    /// Most nodes have one child, which then needs no entry in a hash table. 0 if there is none.
+    /// Most nodes have one child, which then needs no entry in a hash table. 0 if it does not exist.
     first_child: u32,
 }
 

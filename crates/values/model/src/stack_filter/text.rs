@@ -1,6 +1,6 @@
 //! The text of a filter: terms such as `hide=runtime`, with spaces between them.
 //!
-//! A value with spaces stands in quotes, and a quote within it is doubled. A backslash is an ordinary character, so that a regular
+//! A value with spaces is written in quotes, and a quote within it is doubled. A backslash is an ordinary character, so that a regular
 //! expression reads the same with and without quotes.
 
 use std::fmt;
