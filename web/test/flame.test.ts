@@ -333,7 +333,7 @@ describe('colour', () => {
     ['kotlinx.coroutines.Dispatcher.run', 'kotlinx.coroutines'],
     ['org.acme.shop.Cart.add', 'org.acme.shop'],
     ['core::ptr::drop_in_place<alloc::vec::Vec<u8>>', 'core'],
-    ['/usr/lib/python3/json/decoder.py:decode', '/usr/lib/python3/json'],
+    ['/usr/lib/python3/json/decoder.py:decode', 'json'],
     ['0x7f11', ''],
     ['com/acme/orders/OrderService$$Lambda$1234/0x0000000800c8d440.apply', 'com/acme/orders'],
   ])('the package of %s is %s', (name, wanted) => expect(packageOf(name)).toBe(wanted));

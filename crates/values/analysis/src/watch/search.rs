@@ -136,7 +136,7 @@ impl<'a> Scan<'a> {
             }
             () => (since_ms - timeline.slices[0].span.from_ms < SIDE_MS).then_some(Obstacle::TooLittleHistory),
         };
-        if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS) {
+        if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS || span.length_ms() * 2 < WARM_UP_MS) {
             return Err(obstacle);
         }
         // Beside a canary, the old version serves the same mix of requests. A few stragglers do not.

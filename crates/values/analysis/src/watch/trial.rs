@@ -5,7 +5,7 @@
 
 use std::cell::LazyCell;
 
-use flamelake_model::package::is_own_code;
+use flamelake_model::package::{Origin, is_own_code, origin_of};
 
 use super::fleet::{Usage, quantile};
 use super::growth::{Growth, Obstacle};
@@ -252,11 +252,18 @@ impl<'a> Trial<'a> {
             actual: after.of_all(&function.paths),
             expected: (after.of_all(&function.paths) - growth.excess()).max(0.0),
         };
+        // A compiler in the runtime is busy for minutes after a start, and the cost of cold code and caches fades.
+        let [first, last] = [self.periods.first(), self.periods.last()]
+            .map(|it| move || it.map_or(0.0, |it| growth_in(it).excess() / it.total()));
+        let is_warm_up = || {
+            self.bar == Bar::EARLY && (origin_of(&function.name) == Origin::Runtime || last() < (1.0 - SHOWN) * first())
+        };
         let is_guilty = !is_constant
             && growth.excess() >= self.least.max(self.bar.of_function * expected.max(whole.expected / 2.0))
             && actual - expectation.cost_in(after, GENEROUS) >= growth.excess() / 2.0
             && self.periods.iter().all(|period| shows(&period))
             && self.shifts.moved_into(self.skeleton, function, &expectation.judged, after) <= growth.excess() / 2.0
+            && !is_warm_up()
             && is_beyond_noise(0.0)
             && !self.have_witnesses_sped_up(function, &expectation, actual / expected)
             && self.sides[1].processes.iter().filter(shows).count() * 4 >= self.sides[1].processes.len() * 3

@@ -160,3 +160,19 @@ fn a_canary_is_compared_with_its_own_environment_at_the_same_time() {
     assert_eq!(sides[0].selector.to_string(), r#"{env="test",version="0"}"#);
     assert!(sides[0].span.within(sides[1].span).length_ms() * 2 > HOUR_MS, "{sides:?}");
 }
+
+#[test]
+fn a_young_release_fails_only_for_a_large_cost_that_is_not_its_warm_up() {
+    let cases: [(bool, Edit); 4] = [
+        (true, |stack, _, _| scale(stack, stack == TARGET, 8.0)),
+        (false, |stack, _, _| scale(stack, stack == TARGET, 1.5)),
+        (false, |stack, _, cell| scale(stack, stack == TARGET, 1.0 + 24.0 / (1 + cell * cell) as f64)),
+        (false, |stack, _, _| vec![(stack.to_owned(), 1.0), ("libjvm.so.C2Compiler::compile_method".to_owned(), 0.3)]),
+    ];
+    for (at, (fails, edit)) in cases.into_iter().enumerate() {
+        let mut storage = simulate(1, 3, 30_000.0, edit);
+        storage.profiles.retain(|profile| profile.cell < RELEASE_CELL + 4);
+        let expected = if fails { Outcome::Fail(0) } else { Outcome::Open(Obstacle::TooYoung) };
+        assert_eq!(rollout(&storage, RELEASE_CELL + 4).outcome, expected, "case {at}");
+    }
+}
