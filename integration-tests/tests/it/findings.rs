@@ -201,6 +201,9 @@ async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result
     cluster.server(owner).kill()?;
     until("the heir's gauge", async || Ok(cluster.server(heir).metric("flamelake_findings_open").await? == 1.0))
         .await?;
-    ensure!(get(&cluster.client(heir), "findings").await?["findings"] == found["findings"]);
+    // The amount is renewed once an hour, which can be now.
+    let kept = get(&cluster.client(heir), "findings").await?;
+    let is_kept = |name: &str| kept["findings"][0][name] == found["findings"][0][name];
+    ensure!(list(&kept) == list(&found) && ["id", "found_ms", "evidence"].into_iter().all(is_kept), "{kept}");
     Ok(())
 }

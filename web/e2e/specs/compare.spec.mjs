@@ -6,7 +6,7 @@ import { download, drawn, MEMORY, RENDERED, SHOP, state } from '../page.mjs';
 test('compares two versions', async ({ open }) => {
   const page = await open(`${SHOP}&view=compare&left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`);
   await drawn(page);
-  await expect(page.locator('.headline')).toHaveText(/^Total \+1\d %.*For the same work, 2\.4\.0 costs 1\d % more/, RENDERED);
+  await expect(page.locator('.headline')).toHaveText(/Total \+1\d %.*This is a regression: \S*pricing\.matchRule costs/, RENDERED);
   await expect(page.locator('.table-row').filter({ hasText: 'pricing.matchRule' })).toHaveText(/\+0\.\d+\s+\+\d+ %/, RENDERED);
   await page.getByRole('radio', { name: 'Share', exact: true }).click();
   await page.waitForURL(/scale=share/);
