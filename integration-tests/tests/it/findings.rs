@@ -1,14 +1,18 @@
 //! The watch finds what was planted in real pushes, keeps it through a kill and a change of owner, and forgets it after a delete.
 
+use std::process::Stdio;
 use std::sync::LazyLock;
 
 use anyhow::{Context as _, ensure};
 use flamelake_integration_tests::cluster::Cluster;
 use flamelake_integration_tests::faults::{files, unless_deleted};
+use flamelake_integration_tests::prometheus::Prometheus;
 use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::server::binary;
 use flamelake_integration_tests::{Client, Server, ServerOptions, now_ns, push_request, until};
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
+use tokio::io::{AsyncBufReadExt as _, BufReader};
 
 const CELL_NS: i64 = 600_000_000_000;
 const OLD_PROFILES: &str = "validation.reject-older-than=0";
@@ -205,5 +209,75 @@ async fn one_querier_watches_a_tenant_and_another_takes_over() -> anyhow::Result
     let kept = get(&cluster.client(heir), "findings").await?;
     let is_kept = |name: &str| kept["findings"][0][name] == found["findings"][0][name];
     ensure!(list(&kept) == list(&found) && ["id", "found_ms", "evidence"].into_iter().all(is_kept), "{kept}");
+    Ok(())
+}
+
+/// Pushes the profiles of one steady pod in one request. Each stack has its seconds per cell.
+async fn push_steady(
+    client: &Client,
+    [service, version]: [&str; 2],
+    cells: std::ops::Range<i64>,
+    stacks: &[(&str, i64)],
+) -> anyhow::Result<()> {
+    let profile = |_| {
+        stacks.iter().fold(ProfileBuilder::cpu(), |all, (stack, seconds)| all.stack(stack, &[seconds * 1_000_000_000]))
+    };
+    push_cells(client, &[("__name__", "process_cpu"), ("service_name", service), ("version", version)], cells, profile)
+        .await
+}
+
+const STEADY: [(&str, i64); 4] = [("main.parse", 100), ("main.check", 50), ("main.save", 150), ("main.log", 50)];
+
+#[tokio::test]
+async fn counted_requests_tell_slower_code_from_more_work() -> anyhow::Result<()> {
+    let Some(mut prometheus) = Prometheus::start("findings").await? else { return Ok(()) };
+    // Only `busy.shop` gets more requests, from the moment at which all three services cost 18 % more.
+    let query = format!(
+        r#"label_replace(100 + 18 * (vector(time()) > bool {}), "job", "busy.shop", "", "") and label_replace(vector(1), "job", "$service", "", "") or on() vector(100)"#,
+        (*NOW_NS - 18 * CELL_NS) / 1_000_000_000
+    );
+    let flags = [format!("findings.prometheus-url={}/", prometheus.url()), format!("findings.requests-query={query}")];
+    let server = Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES, &flags[0], &flags[1]])).await?;
+    let client = server.client();
+    for (service, version) in [("busy.shop", "2"), ("slow", "2"), ("flag", "1")] {
+        push_steady(&client, [service, "1"], -80..-18, &STEADY).await?;
+        push_steady(&client, [service, version], -18..0, &STEADY.map(|(stack, seconds)| (stack, seconds * 118 / 100)))
+            .await?;
+    }
+    let (answer, expected) = (refresh(&client).await?, ["regression open flag ", "regression open slow 2 "]);
+    ensure!(list(&answer) == expected, "{answer}");
+    let summary = &get(&client, "findings?service=slow").await?["findings"][0]["summary"];
+    ensure!(summary == "Per request, all code costs 18 % more for the same work, +0.105 cores", "{summary}");
+    prometheus.kill();
+    ensure!(list(&refresh(&client).await?) == expected, "an outage resolves nothing");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_waiting_release_gets_its_verdict_from_the_watch_and_its_waste_counts_once() -> anyhow::Result<()> {
+    let server =
+        Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.interval=200ms"])).await?;
+    let (client, wasteful) = (
+        server.client(),
+        [&STEADY[..], &[("main.check;regexp.MustCompile;regexp.Compile;regexp.compile", 100)]].concat(),
+    );
+    for (service, stacks, code) in [("same", &STEADY[..], 0), ("slow", &wasteful, 4)] {
+        push_steady(&client, [service, "1"], -40..-9, &STEADY).await?;
+        let mut command = tokio::process::Command::new(binary()?);
+        command
+            .args(["release", service, "2", "--wait", "--interval", "1s", "--url", &server.url()])
+            .kill_on_drop(true);
+        let mut child = command.stderr(Stdio::piped()).spawn()?;
+        let mut said = BufReader::new(child.stderr.take().context("stderr")?).lines();
+        let first = said.next_line().await?.unwrap_or_default();
+        ensure!(first.contains("No profile has this version yet"), "{first}");
+        push_steady(&client, [service, "2"], -9..1, stacks).await?;
+        ensure!(child.wait().await?.code() == Some(code), "{service}");
+    }
+    let answer = refresh(&client).await?;
+    ensure!(
+        list(&answer) == ["regression open slow 2 main.check"] && answer["findings"][0]["remedy"] != "",
+        "{answer}"
+    );
     Ok(())
 }

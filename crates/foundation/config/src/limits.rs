@@ -121,6 +121,8 @@ crate::section! {
         "findings.ignored-services" => pub findings_ignored_services: Vec<String> = Vec::new(),
         /// Replaces `findings.webhook-url` for the tenant. It gets alerts if it ends with `/api/v2/alerts`, and otherwise messages for Slack.
         "findings.tenant-webhook-url" => pub findings_webhook_url: Secret = Secret::default(),
+        /// PromQL for the requests per second of the service `$service`. With it, the watch also sees all code becoming slower alike.
+        "findings.requests-query" => pub findings_requests_query: String = String::new(),
         /// Labels whose new value is a release. For each service, the first label that its profiles have is used.
         "findings.version-labels" => pub findings_version_labels: Vec<String>
             = ["service.version", "service_version", "version", "service_git_ref"].map(str::to_owned).into(),

@@ -1,17 +1,18 @@
 //! Reads what a comparison needs. The rules that judge it are in `flamelake_analysis::compare`. Each side is read in four stages:
 //!
 //! 1. A coverage query gives its rate or average, its processes, and the weight of each profile.
-//! 2. The sums of all functions show which are worth testing.
-//! 3. Those functions are read over time, for all processes together.
-//! 4. They are read for each of a sample of processes, over the whole time.
+//! 2. Its whole tree gives the exact cost of every function.
+//! 3. A tree for each slice of time shows the kinds of work, and the noise.
+//! 4. A tree for each of a few processes shows how much these differ.
 //!
 //! No query has both times and processes, so its size does not grow with the number of pods.
 
 mod side;
-mod steps;
+mod slices;
 
-use flamelake_analysis::compare::{CompareOptions, Comparison, Observations, ReleaseQuestion, Subject, Sums, compare};
+use flamelake_analysis::compare::{CompareOptions, Comparison, Row, Subject, Table, compare};
 use flamelake_analysis::reading::{Measure, Note};
+use flamelake_analysis::watch::{self, HISTORY_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_runtime::query_memory::Charge;
@@ -23,8 +24,6 @@ use crate::check::FunctionSeriesInput;
 use crate::merge::off_reactor;
 use crate::service::{Answer, Caller, merge_excluded};
 
-/// Only this number of the costliest functions is tested.
-const FUNCTIONS_MAX: usize = 1_000;
 /// The memory of one row of the result, with its JSON.
 const ROW_BYTES: usize = 1024;
 /// A shorter label value, such as `2`, is written with its label, because it would not be recognised as a name.
@@ -32,14 +31,12 @@ const NAME_CHARS_MIN: usize = 3;
 
 impl Querier {
     /// Compares the sides before and after. The ranges of a side must not overlap, and its profile type can be a name for people.
-    ///
-    /// If the sides could be of one service, it also returns the question for the trial of their call paths.
     pub(crate) async fn compare(
         &self,
         caller: &Caller,
         sides: [&[FunctionSeriesInput]; 2],
         options: CompareOptions,
-    ) -> Result<(Answer<Comparison>, Option<ReleaseQuestion>), StatusError> {
+    ) -> Result<Answer<Comparison>, StatusError> {
         in_budget(|| Box::pin(self.read_and_compare(caller, sides, options))).await
     }
 
@@ -49,51 +46,65 @@ impl Querier {
         caller: &Caller,
         inputs: [&[FunctionSeriesInput]; 2],
         options: CompareOptions,
-    ) -> Result<(Answer<Comparison>, Option<ReleaseQuestion>), StatusError> {
+    ) -> Result<Answer<Comparison>, StatusError> {
         let mut before = Box::pin(SideReader::read_coverage(self, caller, inputs[0])).await?;
         let mut after = Box::pin(SideReader::read_coverage(self, caller, inputs[1])).await?;
         let unit = common_unit(&before, &after)?;
-        let (mut baseline, mut candidate) = (before.read_sums().await?, after.read_sums().await?);
+        let ((mut baseline, old), (mut candidate, new)) = (before.read_whole().await?, after.read_whole().await?);
         (baseline.name, candidate.name) =
             (name(&before.selector, &after.selector), name(&after.selector, &before.selector));
-        let (sides, functions) = off_reactor(move || {
-            let functions = Sums::costliest([&baseline.sums, &candidate.sums], options.by, FUNCTIONS_MAX);
-            ([baseline, candidate], functions)
-        })
-        .await?;
-        let mut sides: [Observations; 2] = sides;
+        let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
+        let cost = after
+            .profile_types
+            .first()
+            .and_then(|id| watch::Subject::of(id))
+            .filter(|it| watch::Subject::COSTS.contains(it));
+        let mut subject = Subject { unit, has_two_selections, cost, history_seconds: None };
+        let (sides, usual_sample) = ([baseline, candidate], subject.usual_sample());
+        let mut table = off_reactor(move || Table::new(&[old, new], usual_sample)).await?;
+        let _table_memory = Charge::of(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
-            let processes = sides[side].sample_processes(&sides[1 - side]);
-            sides[side].steps = reader.read_steps(&functions).await?;
-            sides[side].by_process = reader.read_processes(&functions, &processes).await?;
+            table = reader.read_slices(table, Row::Slice(side)).await?;
+            table = reader
+                .read_processes(table, Row::Process(side), sides[side].sample_processes(&sides[1 - side]))
+                .await?;
         }
-        let has_two_selections = differences(&before.selector, &after.selector).next().is_some()
-            || differences(&after.selector, &before.selector).next().is_some();
-        let subject = Subject { unit, has_two_selections };
-        let mut found = off_reactor(move || compare(sides.each_ref(), &subject, &options)).await?;
+        // Under the same load, no growth is to be explained away.
+        let is_release =
+            cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
+        if let Some(first) = inputs[0].first().filter(|_| is_release) {
+            subject.history_seconds = Some(0.0);
+            let history =
+                [FunctionSeriesInput { start: first.end - HISTORY_MS, end: first.start - 1, ..first.clone() }];
+            if (1..history[0].end).contains(&history[0].start) {
+                match Box::pin(SideReader::read_coverage(self, caller, &history)).await {
+                    Ok(mut earlier) => {
+                        subject.history_seconds = Some(earlier.reading.as_ref().map_or(0.0, |reading| reading.seconds));
+                        table = earlier.read_slices(table, Row::History).await?;
+                    }
+                    Err(error) => {
+                        let text = format!("Its history could not be read, so it is not used: {}.", error.message);
+                        before.notes.push(Note::new("history_unread", text));
+                    }
+                }
+            }
+        }
+        let mut found = off_reactor(move || compare(sides.each_ref(), &table, &subject, &options)).await?;
         let excluded = merge_excluded(std::mem::take(&mut before.excluded), std::mem::take(&mut after.excluded));
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
         hold_until_sent(Charge::of(rows * ROW_BYTES).await);
-        let question = match inputs {
-            [[one], [other]]
-                if (has_two_selections || found.tested > 0)
-                    && one.filter.stacks.is_empty()
-                    && before.profile_types == after.profile_types =>
-            {
-                let (selectors, ranges) =
-                    ([before.selector, after.selector], [one, other].map(|it| (it.start, it.end)));
-                Some(ReleaseQuestion {
-                    profile_types: after.profile_types,
-                    selectors,
-                    ranges,
-                    same_load: options.same_load,
-                    growths: Vec::new(),
-                })
-            }
-            _ => None,
-        };
-        Ok((Answer { value: found, excluded }, question))
+        Ok(Answer { value: found, excluded })
+    }
+
+    /// Whether two selectors differ only in the value of a version label.
+    fn are_versions(&self, caller: &Caller, before: &Selector, after: &Selector) -> bool {
+        let [before, after]: [Vec<&Matcher>; 2] =
+            [differences(before, after).collect(), differences(after, before).collect()];
+        let ([before], [after], [tenant]) = (&before[..], &after[..], &caller.tenants[..]) else { return false };
+        [before.op(), after.op()] == [MatchOp::Equal; 2]
+            && before.name() == after.name()
+            && self.limits_of(tenant).findings_version_labels.iter().any(|name| name == after.name())
     }
 }
 

@@ -33,9 +33,9 @@ use self::timeline::{Axis, BARS, step_seconds};
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
 use crate::merge::off_reactor;
-use crate::release_judge::ReleaseJudge;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::{Answer, Caller, merge_excluded};
+use crate::stored_findings::StoredFindings;
 use crate::{Querier, about};
 
 /// The maximum number of `groupBy` parameters that are read. Validation then rejects a query that groups by too many labels.
@@ -45,7 +45,7 @@ const GROUP_BY_MAX: usize = 256;
 struct Routes {
     querier: Querier,
     tenancy: Tenancy,
-    judge: Option<Arc<dyn ReleaseJudge>>,
+    findings: Option<Arc<dyn StoredFindings>>,
 }
 
 impl Querier {
@@ -54,13 +54,13 @@ impl Querier {
         self.routes(tenancy, None)
     }
 
-    /// Like [`http`](Self::http), but comparisons of two versions also get the verdict of `judge`.
-    pub fn http_with_judge(&self, tenancy: Tenancy, judge: Arc<dyn ReleaseJudge>) -> Router {
-        self.routes(tenancy, Some(judge))
+    /// Like [`http`](Self::http), but the evidence of a finding states that finding's amount.
+    pub fn http_with_findings(&self, tenancy: Tenancy, findings: Arc<dyn StoredFindings>) -> Router {
+        self.routes(tenancy, Some(findings))
     }
 
-    fn routes(&self, tenancy: Tenancy, judge: Option<Arc<dyn ReleaseJudge>>) -> Router {
-        let routes = Arc::new(Routes { querier: self.clone(), tenancy, judge });
+    fn routes(&self, tenancy: Tenancy, findings: Option<Arc<dyn StoredFindings>>) -> Router {
+        let routes = Arc::new(Routes { querier: self.clone(), tenancy, findings });
         // This route compresses its response itself, so it bypasses the compression layer.
         let packed = Router::new().route("/api/v1/pgo/go", get(pgo::go)).with_state(Arc::clone(&routes));
         Router::new()

@@ -9,7 +9,7 @@ use flamelake_analysis::watch::Span;
 use flamelake_api::roles::Urgency;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
-use crate::document::{Document, finding_id};
+use crate::document::{Document, StoredFinding, finding_id};
 use crate::reader::{is_watched, oldest_ms, select_service};
 use crate::service::Findings;
 
@@ -24,6 +24,24 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) limit: usize,
 }
 
+/// Waste that an open regression has brought is counted once. The regression takes over its remedy.
+fn fold_advice(findings: &mut Vec<StoredFinding>) {
+    let is_open = |it: &Finding, kind: FindingKind| (it.kind, it.state) == (kind, FindingState::Open);
+    for stored in findings.extract_if(.., |it| is_open(&it.finding, FindingKind::Advice)).collect::<Vec<_>>() {
+        let advice = &stored.finding;
+        let has_brought = |it: &&mut Finding| {
+            is_open(it, FindingKind::Regression)
+                && it.service == advice.service
+                && (it.function == advice.function || it.other_functions.contains(&advice.function))
+                && it.cores * 3.0 >= advice.cores
+        };
+        match findings.iter_mut().map(|stored| &mut stored.finding).find(has_brought) {
+            Some(regression) => regression.remedy.clone_from(&advice.remedy),
+            None => findings.push(stored),
+        }
+    }
+}
+
 impl Findings {
     /// Loads what may be shown.
     async fn load_shown(&self, tenant: &TenantId) -> Result<Document, StatusError> {
@@ -32,6 +50,7 @@ impl Findings {
         document.trim(oldest_ms(self.now_ms(), limits.retention_period));
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
         document.releases.retain(|stored| is_watched(&limits, &stored.release.service));
+        fold_advice(&mut document.findings);
         document.findings.iter_mut().for_each(|stored| stored.finding.set_price(&prices));
         Ok(document)
     }

@@ -10,6 +10,7 @@ mod metrics;
 mod document;
 mod store;
 mod reader;
+mod requests;
 mod inspection;
 mod webhook;
 mod service;
@@ -17,7 +18,7 @@ mod delivery;
 mod round;
 mod watch;
 mod answers;
-mod versions;
+mod evidence;
 mod http;
 #[cfg(test)]
 mod tests;

@@ -14,7 +14,10 @@ use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selectio
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_state, label_name};
+use reqwest::Url;
 use tokio::sync::{mpsc, oneshot};
+
+use crate::webhook::Webhook;
 
 /// What a service has pushed within a span.
 #[derive(Clone, Debug, Default)]
@@ -43,6 +46,9 @@ pub(crate) struct Reader {
     pub(crate) limits: Arc<Limits>,
     pub(crate) urgency: Urgency,
     pub(crate) now_ms: i64,
+    pub(crate) prometheus: Option<Url>,
+    /// Lends its HTTP client.
+    pub(crate) webhook: Arc<Webhook>,
 }
 
 /// Whether the limits let the watch look at a service.

@@ -13,7 +13,6 @@ use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use prometheus::Registry;
-use tokio::sync::Semaphore;
 
 use crate::config::FindingsConfig;
 use crate::document::Document;
@@ -21,7 +20,7 @@ use crate::error::FindingsConfigError;
 use crate::metrics::Metrics;
 use crate::reader::{Reader, is_watched};
 use crate::store::FindingStore;
-use crate::webhook::Webhook;
+use crate::webhook::{Webhook, parse_url};
 
 /// Says whether this process watches a tenant now. If two processes do, work is duplicated, but nothing is told twice.
 pub type Ownership = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
@@ -56,9 +55,8 @@ pub struct Findings {
     pub(crate) interval: Duration,
     pub(crate) store: FindingStore,
     pub(crate) metrics: Metrics,
+    prometheus: Option<reqwest::Url>,
     pub(crate) webhook: Arc<Webhook>,
-    /// One permit for each trial of a comparison that may run at once.
-    pub(crate) trials: Arc<Semaphore>,
     /// The tenants for which this process runs a refresh.
     pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
 }
@@ -70,8 +68,8 @@ impl Findings {
             interval: config.interval,
             store: FindingStore::new(deps.bucket.clone(), Arc::clone(&deps.clock)),
             metrics: Metrics::register(&deps.registry).started_at_zero(),
+            prometheus: parse_url("findings.prometheus-url", config.prometheus_url.expose())?,
             webhook: Arc::new(Webhook::new(config)?),
-            trials: Arc::new(Semaphore::new(2)),
             refreshing: Arc::default(),
             deps,
         })
@@ -79,6 +77,7 @@ impl Findings {
 
     /// Validates the configuration as [`new`](Self::new) would, without sending a request.
     pub fn check(config: &FindingsConfig) -> Result<(), FindingsConfigError> {
+        parse_url("findings.prometheus-url", config.prometheus_url.expose())?;
         Webhook::new(config).map(drop)
     }
 
@@ -88,7 +87,8 @@ impl Findings {
 
     pub(crate) fn reader(&self, tenant: &TenantId, urgency: Urgency) -> Reader {
         let (querier, limits) = (Arc::clone(&self.deps.querier), self.deps.limits.for_tenant(tenant));
-        Reader { querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
+        let (prometheus, webhook) = (self.prometheus.clone(), Arc::clone(&self.webhook));
+        Reader { prometheus, webhook, querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
     }
 
     pub(crate) fn prices(&self, tenant: &TenantId) -> Prices {

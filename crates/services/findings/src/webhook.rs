@@ -96,7 +96,7 @@ impl Webhook {
         Ok(Destination::parse("findings.tenant-webhook-url", own, "")?.or_else(|| self.common.clone()))
     }
 
-    fn client(&self) -> reqwest::Result<&reqwest::Client> {
+    pub(crate) fn client(&self) -> reqwest::Result<&reqwest::Client> {
         if let Some(client) = self.http.get() {
             return Ok(client);
         }
@@ -183,7 +183,7 @@ impl Webhook {
     }
 }
 
-fn parse_url(key: &'static str, text: &str) -> Result<Option<Url>, FindingsConfigError> {
+pub(crate) fn parse_url(key: &'static str, text: &str) -> Result<Option<Url>, FindingsConfigError> {
     let url = Url::parse(text.trim()).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
     if url.is_none() && !text.trim().is_empty() { Err(FindingsConfigError::Url { key }) } else { Ok(url) }
 }

@@ -22,7 +22,7 @@ pub mod document;
 
 pub use ast::{Query, Span};
 pub use parse::{SPAN_MS_MAX, parse, parse_duration, parse_selector};
-pub use plan::{Demand, LOOKBACK_MS, LabelProjection, Nature, Usage};
+pub use plan::{Demand, LOOKBACK_MS, LabelProjection, Usage, ValueKind};
 pub use query::{QueryRequest, Sample, answer, samples};
 pub use source::{LoadRequest, SeriesSource};
 pub use values::{Layout, Point, Presence, RangeSeries, Steps, check_samples, execution_error};

@@ -54,26 +54,26 @@ pub(crate) struct SelectorPlan {
 
 /// What the values of a series mean. Only the source knows this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Nature {
+pub enum ValueKind {
     /// Each value belongs to its own span of time, and values add up.
     Amount,
     /// Each value is a level at one moment.
     State,
 }
 
-/// A function that is meaningful only for values of one nature. The source refuses or leaves out other series.
+/// A function that is meaningful only for values of one kind of value. The source refuses or leaves out other series.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Demand {
     /// The name of the function.
     pub function: &'static str,
-    /// The nature that it needs.
-    pub nature: Nature,
+    /// The kind of value that it needs.
+    pub value_kind: ValueKind,
 }
 
 /// What a query does with the samples of a selector.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Set if the values reach a function that needs a certain nature.
+    /// Set if the values reach a function that needs a certain kind of value.
     pub demand: Option<Demand>,
     /// Whether the selector is the argument of `rate`, which needs only the amount of each window.
     pub is_rate: bool,
@@ -84,11 +84,11 @@ pub struct Usage {
 impl Usage {
     /// The usage of the arguments of a call.
     fn within(self, call: &Call) -> Self {
-        let own = |nature| Some(Demand { function: call.function.name, nature });
+        let own = |value_kind| Some(Demand { function: call.function.name, value_kind });
         let demand = match call.function.body {
-            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(Nature::Amount),
-            Body::Trend(_) => own(Nature::State),
-            // These keep the nature of their argument.
+            Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
+            Body::Trend(_) => own(ValueKind::State),
+            // These keep the kind of value of their argument.
             Body::Math(_)
             | Body::Clamp
             | Body::ClampMax
@@ -102,8 +102,8 @@ impl Usage {
         Self { demand, is_rate: matches!(call.function.body, Body::OverTime(OverTime::Rate)), ..self }
     }
 
-    fn demanding_if(self, keeps_nature: bool) -> Self {
-        Self { demand: self.demand.filter(|_| keeps_nature), ..self }
+    fn demanding_if(self, keeps_value_kind: bool) -> Self {
+        Self { demand: self.demand.filter(|_| keeps_value_kind), ..self }
     }
 }
 
@@ -182,7 +182,7 @@ impl Planner {
             },
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, steps, usage),
             Expr::Binary(binary) => {
-                // The result of two vectors, such as a share, need not have the nature of either.
+                // The result of two vectors, such as a share, need not have the kind of value of either.
                 let has_scalar = binary.left.kind() == Kind::Scalar || binary.right.kind() == Kind::Scalar;
                 self.walk(&binary.left, steps, usage.demanding_if(has_scalar))?;
                 self.walk(&binary.right, steps, usage.demanding_if(has_scalar))

@@ -9,6 +9,7 @@ pub mod finding;
 pub mod function_name;
 pub mod function_table;
 pub mod goroutines;
+mod judge;
 pub mod kind;
 mod markup;
 pub mod moment;

@@ -41,6 +41,11 @@ impl WeightedTree {
         }
     }
 
+    /// The stored sums, and the weighted value of each of their nodes without the root.
+    pub(crate) fn parts(&self) -> (&Tree, &[f64]) {
+        (&self.sums, self.values.get(1..).unwrap_or_default())
+    }
+
     /// Estimates the memory that the tree uses, together with the work of listing calls or weighing a flame graph.
     pub fn memory_bytes(&self) -> usize {
         const NODE_BYTES: usize = 112;

@@ -4,20 +4,22 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use flamelake_analysis::amount::format_reading;
-use flamelake_analysis::compare::{Observations, ProcessCost, Table};
+use flamelake_analysis::compare::{Observations, ProcessCost, Row, Table};
 use flamelake_analysis::goroutines::leaf_skips;
 use flamelake_analysis::joined_report::join_reports;
 use flamelake_analysis::reading::{ActivePeriod, Measure, Note, Reading, Readings};
 use flamelake_analysis::report::Report;
-use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery, FunctionValue};
+use flamelake_analysis::weighted_tree::WeightedTree;
+use flamelake_model::function_series::FunctionValue;
 use flamelake_model::process::{ProcessFilter, SampleLabels, fingerprint};
-use flamelake_model::query::SampleFilter;
+use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::Selector;
-use flamelake_model::{Labels, StatusError};
+use flamelake_model::tree::Tree;
+use flamelake_model::{StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::Charge;
 
-use super::steps::choose_step;
+use super::slices::cut_slices;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
 use crate::coverage::{CoverageInput, WeightedReadings};
@@ -25,14 +27,11 @@ use crate::merge::off_reactor;
 use crate::readings::ANY_TYPE;
 use crate::service::{Answer, Caller, merge_excluded};
 
-/// The memory of one function with its name, and of one of its points together with the tables that are made of it.
-const FUNCTION_BYTES: usize = 288;
-const POINT_BYTES: usize = 64;
-
 /// The profiles of one range that weigh alike.
+#[derive(Clone)]
 struct WeightGroup {
-    /// Its buckets and functions are still to be chosen.
-    query: FunctionSeriesQuery,
+    selection: Selection,
+    filter: SampleFilter,
     /// Turns its sums into their part of the side's value, up to a factor that all weight groups share.
     weight: f64,
     /// Turns its sums into their part of the value of its range.
@@ -56,12 +55,11 @@ pub(super) struct SideReader<'a> {
     weight_groups: Vec<WeightGroup>,
     /// The sum of the values of all ranges.
     values: f64,
-    processes: BTreeMap<u64, (Labels, ProcessCost)>,
-    /// The times that have profiles.
-    spans: Vec<(i64, i64)>,
-    /// The memory of everything that was read.
+    processes: BTreeMap<u64, ProcessCost>,
+    /// The times that have profiles, each with the milliseconds for which these hold.
+    spans: Vec<(i64, i64, i64)>,
+    /// The memory of the last tree.
     charge: Charge,
-    bytes: usize,
 }
 
 impl<'a> SideReader<'a> {
@@ -89,7 +87,6 @@ impl<'a> SideReader<'a> {
             processes: BTreeMap::new(),
             spans: Vec::new(),
             charge: Charge::empty(),
-            bytes: 0,
         };
         let mut pieces = Vec::new();
         for range in ranges {
@@ -132,10 +129,10 @@ impl<'a> SideReader<'a> {
         for weight_group in weight_groups {
             let filter =
                 SampleFilter { processes: weight_group.processes, leaf_skips: leaf_skips(&id), ..query.filter.clone() };
-            let query = FunctionSeriesQuery { selection: weight_group.selection, filter, ..query.clone() };
             let sample_labels = readings.sample_labels().clone();
             self.weight_groups.push(WeightGroup {
-                query,
+                selection: weight_group.selection,
+                filter,
                 weight: weight_group.factor * weight,
                 factor: weight_group.factor,
                 sample_labels,
@@ -158,94 +155,100 @@ impl<'a> SideReader<'a> {
         };
         for process in readings.processes() {
             let fingerprint = fingerprint(&process.labels);
-            let new = || (process.labels.clone(), ProcessCost { fingerprint, ..ProcessCost::default() });
-            let (_, known) = self.processes.entry(fingerprint).or_insert_with(new);
+            let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
+            let known = self.processes.entry(fingerprint).or_insert_with(new);
             known.cost += process.periods.iter().map(cost).sum::<f64>();
             known.levels.extend(process.periods.iter().filter_map(level));
-            self.spans.extend(process.periods.iter().map(|period| (period.first_ms, period.last_ms)));
+            self.spans.extend(
+                process
+                    .periods
+                    .iter()
+                    .map(|period| (period.first_ms, period.last_ms, period.until_ms - period.from_ms)),
+            );
         }
         // Members of an older release cannot tell the processes.
         if readings.processes().is_empty() && total.profiles > 0 {
-            self.spans.push((total.first_ms, total.last_ms));
+            self.spans.push((total.first_ms, total.last_ms, 0));
         }
     }
 
-    /// Reads the sums of all functions, and returns them with what the coverage query has found.
-    pub(super) async fn read_sums(&mut self) -> Result<Observations, StatusError> {
-        let processes = self.processes.values_mut().map(|(_, process)| std::mem::take(process)).collect();
+    /// Reads the whole tree, and returns it with what the coverage query has found.
+    pub(super) async fn read_whole(&mut self) -> Result<(Observations, WeightedTree), StatusError> {
+        let processes = std::mem::take(&mut self.processes).into_values().collect();
         let mut side = Observations { reading: self.reading.clone(), processes, ..Observations::default() };
-        let (bytes, mut values) = (self.bytes, 0.0);
-        for at in 0..self.weight_groups.len() {
-            let WeightGroup { weight, factor, .. } = self.weight_groups[at];
-            let part = self.execute(self.weight_groups[at].query.over_whole_range()).await?;
-            values += factor
-                * part.totals.iter().flat_map(|totals| &totals.points).map(|point| point.value as f64).sum::<f64>();
-            side = off_reactor(move || {
-                side.sums.add(&part, weight);
-                side
+        let (mut tree, mut values) = (WeightedTree::default(), 0.0);
+        for WeightGroup { selection, filter, weight, factor, .. } in self.weight_groups.clone() {
+            let part = self.read_tree(selection, filter).await?;
+            values += factor * part.total() as f64;
+            self.charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
+            tree = off_reactor(move || {
+                tree.add(part, weight);
+                tree
             })
             .await?;
-            self.hold(bytes + side.sums.count_functions() * FUNCTION_BYTES).await;
+            self.charge.set(tree.memory_bytes()).await;
         }
         // The coverage query reads whole profiles, of which a filter of stacks or a selector on spans keeps only a part.
         let names_ids = self.selector.matchers().iter().any(|matcher| IdMatcher::new(matcher).is_some());
-        let is_part = names_ids || self.weight_groups.iter().any(|group| group.query.filter.drops_stacks());
+        let is_part = names_ids || self.weight_groups.iter().any(|group| group.filter.drops_stacks());
         if let Some(reading) = side.reading.as_mut().filter(|_| is_part && self.values > 0.0) {
             scale(reading, values / self.values);
         }
-        Ok(side)
+        Ok((side, tree))
     }
 
-    /// Reads some functions in each step.
-    pub(super) async fn read_steps(&mut self, functions: &BTreeSet<String>) -> Result<Table, StatusError> {
-        let step_ms =
-            choose_step(std::mem::take(&mut self.spans), self.reading.as_ref().map_or(0, |reading| reading.profiles));
-        let parts = self.read(functions, |weight_group| Some(weight_group.query.in_steps(step_ms))).await?;
-        off_reactor(move || Table::by_time(&parts)).await
+    /// Adds a row for each slice of time.
+    pub(super) async fn read_slices(&mut self, mut table: Table, row: Row) -> Result<Table, StatusError> {
+        for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
+            let inside = |(first_ms, last_ms, held_ms): &(i64, i64, i64)| {
+                *held_ms as f64 * (to_ms.min(*last_ms) - from_ms.max(*first_ms) + 1).max(0) as f64
+                    / (last_ms - first_ms + 1) as f64
+            };
+            let process_ms = self.spans.iter().map(inside).sum::<f64>() as i64;
+            let groups = self.weight_groups.iter().filter_map(|group| group.within(from_ms, to_ms)).collect();
+            table = self.add_row(table, row, groups, process_ms).await?;
+        }
+        Ok(table)
     }
 
-    /// Reads some functions in each of the processes with these fingerprints.
+    /// Adds a row for each of the processes with these fingerprints.
     pub(super) async fn read_processes(
         &mut self,
-        functions: &BTreeSet<String>,
-        chosen: &BTreeSet<u64>,
+        mut table: Table,
+        row: Row,
+        chosen: BTreeSet<u64>,
     ) -> Result<Table, StatusError> {
-        let labels: Vec<&Labels> = chosen.iter().filter_map(|id| Some(&self.processes.get(id)?.0)).collect();
-        let names: BTreeSet<&str> = labels.iter().flat_map(|labels| labels.iter().map(|label| &*label.name)).collect();
-        let differs = |name: &&str| labels.iter().any(|one| one.get(name) != labels[0].get(name));
-        let group_by: Vec<String> = names.into_iter().filter(differs).map(str::to_owned).collect();
-        let is_all = chosen.len() == self.processes.len();
-        let query = |weight_group: &WeightGroup| {
-            let mut query = FunctionSeriesQuery { group_by: group_by.clone(), ..weight_group.query.over_whole_range() };
-            if !is_all {
-                query.filter.processes = Some(Arc::new(weight_group.restrict(chosen)?));
-            }
-            (!group_by.is_empty()).then_some(query)
-        };
-        let parts = self.read(functions, query).await?;
-        off_reactor(move || Table::by_group(&parts)).await
-    }
-
-    /// Runs one query for each weight group, and returns the results with their weights.
-    async fn read(
-        &mut self,
-        functions: &BTreeSet<String>,
-        query: impl Fn(&WeightGroup) -> Option<FunctionSeriesQuery>,
-    ) -> Result<Vec<(FunctionSeries, f64)>, StatusError> {
-        let mut parts = Vec::new();
-        for at in 0..self.weight_groups.len() {
-            let Some(query) = query(&self.weight_groups[at]) else { continue };
-            let part = self
-                .execute(FunctionSeriesQuery { functions: FunctionMatch::Names(functions.clone()), ..query })
-                .await?;
-            self.hold(self.bytes + part.functions.len() * FUNCTION_BYTES + part.count_points() * POINT_BYTES).await;
-            parts.push((part, self.weight_groups[at].weight));
+        for fingerprint in chosen {
+            let groups = self.weight_groups.iter().filter_map(|group| group.of_process(fingerprint)).collect();
+            table = self.add_row(table, row, groups, 0).await?;
         }
-        Ok(parts)
+        Ok(table)
     }
 
-    async fn execute(&mut self, query: FunctionSeriesQuery) -> Result<FunctionSeries, StatusError> {
-        let answer = self.querier.execute_function_series(self.caller, query).await?;
+    /// Noise depends on the number of samples, so rows are not weighted.
+    async fn add_row(
+        &mut self,
+        mut table: Table,
+        row: Row,
+        groups: Vec<WeightGroup>,
+        process_ms: i64,
+    ) -> Result<Table, StatusError> {
+        let mut parts = Vec::new();
+        for WeightGroup { selection, filter, .. } in groups {
+            parts.push(self.read_tree(selection, filter).await?);
+            self.charge.set(3 * parts.iter().map(Tree::memory_bytes).sum::<usize>()).await;
+        }
+        off_reactor(move || {
+            let mut tree = parts.pop().unwrap_or_default();
+            parts.iter().for_each(|part| tree.merge(part));
+            table.add(row, &tree, process_ms);
+            table
+        })
+        .await
+    }
+
+    async fn read_tree(&mut self, selection: Selection, filter: SampleFilter) -> Result<Tree, StatusError> {
+        let answer = self.querier.execute(self.caller, PartialQuery::Tree { selection, filter }).await?;
         Ok(self.accept(answer))
     }
 
@@ -254,22 +257,28 @@ impl<'a> SideReader<'a> {
         self.excluded = merge_excluded(std::mem::take(&mut self.excluded), answer.excluded);
         answer.value
     }
-
-    async fn hold(&mut self, bytes: usize) {
-        self.bytes = bytes;
-        self.charge.set(bytes).await;
-    }
 }
 
 impl WeightGroup {
-    /// Returns the filter for the profiles that some processes have in this weight group, or `None` if they have none.
-    fn restrict(&self, chosen: &BTreeSet<u64>) -> Option<ProcessFilter> {
-        let ranges_of = |id: &u64| match &self.query.filter.processes {
-            Some(filter) => Some((*id, filter.ranges.get(id)?.clone())),
-            None => Some((*id, vec![(i64::MIN, i64::MAX)])),
+    /// Returns its profiles within an inclusive range, or `None` if it has none.
+    fn within(&self, from_ms: i64, to_ms: i64) -> Option<Self> {
+        let (start, end) = (self.selection.range.start(), self.selection.range.end());
+        let range = TimeRange::new(start.max(TimestampMs(from_ms)), end.min(TimestampMs(to_ms))).ok()?;
+        let has_any =
+            |filter: &ProcessFilter| filter.ranges.values().flatten().any(|it| it.0 <= to_ms && it.1 >= from_ms);
+        let own = || Self { selection: Selection { range, ..self.selection.clone() }, ..self.clone() };
+        self.filter.processes.as_deref().is_none_or(has_any).then(own)
+    }
+
+    /// Returns the profiles of one process, or `None` if it has none here.
+    fn of_process(&self, fingerprint: u64) -> Option<Self> {
+        let ranges = match &self.filter.processes {
+            Some(filter) => filter.ranges.get(&fingerprint)?.clone(),
+            None => vec![(i64::MIN, i64::MAX)],
         };
-        let ranges: BTreeMap<_, _> = chosen.iter().filter_map(ranges_of).collect();
-        (!ranges.is_empty()).then(|| ProcessFilter { sample_labels: self.sample_labels.clone(), ranges })
+        let filter =
+            ProcessFilter { sample_labels: self.sample_labels.clone(), ranges: [(fingerprint, ranges)].into() };
+        Some(Self { filter: SampleFilter { processes: Some(Arc::new(filter)), ..self.filter.clone() }, ..self.clone() })
     }
 }
 

@@ -6,6 +6,7 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_analysis::compare::{CompareOptions, Comparison};
+use flamelake_analysis::finding::Scope;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
@@ -15,7 +16,6 @@ use serde::Deserialize;
 use super::time;
 use super::{Params, Routes, answer, json};
 use crate::check::{FunctionSeriesInput, SampleFilterInput};
-use crate::release_judge::add_verdict;
 
 /// The maximum size of the request body.
 const BODY_BYTES_MAX: usize = 256 * 1024;
@@ -109,9 +109,14 @@ pub(super) async fn compare(
     let baseline = request.baseline.inputs(&request.profile_type, &request.stacks, "baseline", now)?;
     let candidate = request.candidate.inputs(&request.profile_type, &request.stacks, "candidate", now)?;
     let work = querier.compare(&caller, [&baseline, &candidate], options);
-    let (mut found, question) = Box::pin(querier.run(&caller, "compare", work)).await?;
-    if let (Some(judge), Some(question), [tenant]) = (&routes.judge, question, &caller.tenants[..]) {
-        Box::pin(add_verdict(&**judge, tenant, question, &mut found.value)).await;
+    let mut found = Box::pin(querier.run(&caller, "compare", work)).await?;
+    if let (Some(findings), [range], [tenant]) = (&routes.findings, &candidate[..], &caller.tenants[..])
+        && range.filter.stacks.is_empty()
+        && found.value.find_regression(0.0).is_some()
+    {
+        let (selector, from_ms, until_ms) = (range.label_selector.clone(), range.start, range.end);
+        let scope = Scope { name: String::new(), selector, from_ms, until_ms };
+        findings.find_by_evidence(tenant, &scope).await.iter().for_each(|finding| found.value.state_finding(finding));
     }
     let (kind, write): (&'static str, fn(&Comparison) -> String) = match form {
         OutputFormat::Json => return json(found.map(|found| move || Ok(found))).await,

@@ -1,7 +1,7 @@
 //! Reads the samples of PromQL queries from profiles. [`states`] and [`rates`] add what the pushes of each process say about them.
 
 mod functions;
-mod natures;
+mod value_kinds;
 mod pushes;
 mod rates;
 mod states;
@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery};
 use flamelake_model::{Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{LabelProjection, Layout, LoadRequest, Nature, RangeSeries, SeriesSource, check_samples};
+use flamelake_promql::{LabelProjection, Layout, LoadRequest, RangeSeries, SeriesSource, ValueKind, check_samples};
 use parking_lot::Mutex;
 
 use super::metrics::{Metric, SelectedMetric, select};
@@ -54,7 +54,7 @@ impl<'a> ProfileSource<'a> {
         self.warnings.lock().insert(warning);
     }
 
-    /// Adds the series of one metric to `all`. Each profile type is read as its nature and the query require.
+    /// Adds the series of one metric to `all`. Each profile type is read as its kind of value and the query require.
     async fn load_types(
         &self,
         selected: &SelectedMetric,
@@ -64,29 +64,31 @@ impl<'a> ProfileSource<'a> {
         self.querier.range_cut(self.caller, load.after, load.until);
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
         let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
-        let Answer { value: mut natures, excluded } = self.natures(selected, range).await?;
+        let Answer { value: mut value_kinds, excluded } = self.value_kinds(selected, range).await?;
         all.excluded.extend(excluded);
         match load.usage.demand {
             Some(demand) => {
-                natures::apply_demand(&mut natures, demand)?.into_iter().for_each(|warning| self.warn(warning))
+                value_kinds::apply_demand(&mut value_kinds, demand)?.into_iter().for_each(|warning| self.warn(warning))
             }
-            None if natures.values().all(|nature| *nature == Nature::Amount) => {
+            None if value_kinds.values().all(|value_kind| *value_kind == ValueKind::Amount) => {
                 return self.add(all, self.load_metric(selected, load).await?);
             }
             None => {}
         }
-        for (id, nature) in natures {
+        for (id, value_kind) in value_kinds {
             let selector = selected.selector.clone().with_equal(label_name::PROFILE_TYPE, &id);
             let selected = SelectedMetric { selector, ..selected.clone() };
-            let part = match (ProfileType::parse(&id), nature) {
-                (_, Nature::State) if load.usage.demand.is_some_and(|demand| demand.nature == Nature::Amount) => {
+            let part = match (ProfileType::parse(&id), value_kind) {
+                (_, ValueKind::State)
+                    if load.usage.demand.is_some_and(|demand| demand.value_kind == ValueKind::Amount) =>
+                {
                     self.load_metric(&selected, load).await?
                 }
-                (Ok(kind), Nature::State) => Box::pin(self.states(&selected, &kind, load)).await?,
-                (Ok(kind), Nature::Amount) if load.usage.is_rate => {
+                (Ok(kind), ValueKind::State) => Box::pin(self.states(&selected, &kind, load)).await?,
+                (Ok(kind), ValueKind::Amount) if load.usage.is_rate => {
                     Box::pin(self.rates(&selected, &kind, load)).await?
                 }
-                (Ok(kind), Nature::Amount) if load.usage.demand.is_some() => {
+                (Ok(kind), ValueKind::Amount) if load.usage.demand.is_some() => {
                     self.check_increase(&selected, &kind, load).await?;
                     self.load_metric(&selected, load).await?
                 }

@@ -3,12 +3,12 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_analysis::compare::{ReleaseJudgement, ReleaseQuestion};
+use flamelake_analysis::finding::{Finding, Scope};
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
 use flamelake_findings::{Findings, FindingsDeps, Ownership};
-use flamelake_model::{StatusError, TenantId};
-use flamelake_querier::{Querier, QuerierDeps, ReleaseJudge, ShardedGateways};
+use flamelake_model::TenantId;
+use flamelake_querier::{Querier, QuerierDeps, ShardedGateways, StoredFindings};
 use flamelake_recording_rules::{OwnsAllRules, RecordingRules, RecordingRulesDeps, RuleOwnership};
 use flamelake_ring::Role;
 use flamelake_rpc::App;
@@ -91,8 +91,8 @@ fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> Contr
 }
 
 fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum::Router {
-    let (tenancy, judge) = (deps.settings.tenancy(), Arc::new(JudgedByFindings(findings.clone())));
-    querier.http_with_judge(tenancy, judge).merge(findings.http(tenancy))
+    let (tenancy, judge) = (deps.settings.tenancy(), Arc::new(WatchedFindings(findings.clone())));
+    querier.http_with_findings(tenancy, judge).merge(findings.http(tenancy))
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {
@@ -110,17 +110,13 @@ fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result
     Ok(Findings::new(&deps.settings.findings, findings_deps)?)
 }
 
-/// Comparisons get their verdict from the rules of the watch.
-struct JudgedByFindings(Findings);
+/// Gives comparisons the watch's findings.
+struct WatchedFindings(Findings);
 
 #[async_trait]
-impl ReleaseJudge for JudgedByFindings {
-    async fn judge(
-        &self,
-        tenant: &TenantId,
-        question: &ReleaseQuestion,
-    ) -> Result<Option<ReleaseJudgement>, StatusError> {
-        self.0.judge_versions(tenant, question).await
+impl StoredFindings for WatchedFindings {
+    async fn find_by_evidence(&self, tenant: &TenantId, candidate: &Scope) -> Vec<Finding> {
+        self.0.find_by_evidence(tenant, candidate).await
     }
 }
 

@@ -69,6 +69,11 @@ impl Inspection<'_> {
                 span: Span::new(from_ms, until_ms),
                 due: open,
                 may_wait: self.occasion != Occasion::Refresh,
+                requests: if subject == Subject::Cpu {
+                    self.reader.read_requests(self.service, window).await
+                } else {
+                    Vec::new()
+                },
                 regressions: known.iter().copied().map(to_regression).collect(),
                 rollouts: Vec::new(),
             };

@@ -1,27 +1,48 @@
-//! The verdict that the watch's rules give about two versions. It knows a day of history, so it can explain what a comparison cannot.
+//! Whether a comparison shows a regression, by the rules that releases get.
 
-use flamelake_model::selector::Selector;
 use serde::{Deserialize, Serialize};
 
+use super::observations::Observations;
+use super::table::{Row, Table};
+use super::totals::Subject;
+use super::verdicts::PROFILES_MIN;
 use crate::finding::Verdict;
-use crate::watch::{Fleet, Span, Stacks, Subject, try_sides};
+use crate::judge::call_paths::Column;
+use crate::judge::contrast::{Bar, Contrast, Side};
+use crate::judge::growth::Usage;
+use crate::judge::kinds::History;
+use crate::judge::subject::Subject as Watched;
+use crate::reading::Measure;
 
-/// History explains a growth if it leaves less than this part of it.
-const LEFT: f64 = 1.0 / 3.0;
+/// A release is judged if each side has this many seconds, and the baseline twice as many with its history.
+const RELEASE_SECONDS: f64 = 1800.0;
 
-/// A comparison whose sides may be of one service.
-#[derive(Clone, Debug)]
-pub struct ReleaseQuestion {
-    /// The IDs of the compared types.
-    pub profile_types: Vec<String>,
-    /// The selectors of the baseline and of the candidate.
-    pub selectors: [Selector; 2],
-    /// Their ranges in Unix milliseconds, with both ends.
-    pub ranges: [(i64, i64); 2],
-    /// Whether both sides are known to have done the same work.
-    pub same_load: bool,
-    /// The functions that grew, each with its growth as a fraction of the total.
-    pub growths: Vec<(String, f64)>,
+/// Returns the contrast of the sides, and whether it is as thorough as that of a release.
+pub(super) fn prepare_contrast<'a>(
+    sides: [&Observations; 2],
+    table: &'a Table,
+    subject: &Subject,
+) -> (Contrast<'a>, bool) {
+    let (readings, watched) =
+        (sides.map(|side| side.reading.clone().unwrap_or_default()), subject.cost.unwrap_or(Watched::Cpu));
+    let is_release = readings.iter().all(|reading| reading.seconds >= RELEASE_SECONDS)
+        && subject.history_seconds.is_some_and(|seconds| seconds + readings[0].seconds >= 2.0 * RELEASE_SECONDS);
+    let slices: Vec<_> = table.columns_of(Row::History).chain(table.columns_of(Row::Slice(0))).collect();
+    let mut history = History::default();
+    // The first slice may be a warm-up, in which nothing moves together.
+    history.add_run(slices.iter().copied().skip(usize::from(slices.len() > PROFILES_MIN)));
+    let side = |side: usize| {
+        let per_process = match &readings[side] {
+            reading if reading.measure == Measure::Rate => reading.per_process / watched.to_rate(1.0).0,
+            reading => reading.sum as f64 / reading.profiles.max(1) as f64,
+        };
+        let usage = Usage { per_process, processes: readings[side].processes.max(1.0) };
+        let processes = move || table.columns_of(Row::Process(side)).map(|it| it.0.clone()).collect();
+        Side::new(table.columns[side].clone(), usage, 0.0, processes)
+    };
+    let after: Vec<&Column> = table.columns_of(Row::Slice(1)).map(|it| it.0).collect();
+    let bar = if is_release { Bar::RELEASE } else { Bar::SIDES };
+    (Contrast::new(&table.call_paths, watched, [side(0), side(1)], &after, history, bar), is_release)
 }
 
 /// What the history of a service says about two of its versions.
@@ -41,30 +62,6 @@ pub struct ReleaseJudgement {
 }
 
 impl ReleaseJudgement {
-    /// Returns `None` if the trial has no verdict. Only two versions with enough history can pass.
-    pub fn new(
-        subject: Subject,
-        sides: [(&Fleet, Span); 2],
-        are_versions: bool,
-        growths: &[(String, f64)],
-        stacks: Stacks<'_>,
-    ) -> Option<Self> {
-        try_sides(subject, sides, are_versions, stacks, |trial, is_release| {
-            let is_explained = |(name, growth): &&(String, f64)| {
-                is_release && trial.measure_unexplained(name).is_some_and(|left| left < LEFT * growth)
-            };
-            let explained = growths.iter().filter(is_explained).map(|(name, _)| name.clone()).collect();
-            let Some(lead) = trial.judge().ok()? else {
-                return is_release.then(|| Self { verdict: Verdict::Pass, explained, ..Self::default() });
-            };
-            let (detail, share) = (lead.growth.describe(subject), lead.growth.excess() / trial.total());
-            // Without a history, the trial adds nothing to a comparison that has found the same function.
-            let is_news = is_release || growths.first().is_none_or(|(name, _)| *name != lead.function);
-            let growth = share / (1.0 - share).max(0.001);
-            is_news.then_some(Self { verdict: Verdict::Fail, function: lead.function, detail, growth, explained })
-        })
-    }
-
     /// States the verdict in a sentence. `quote` marks names as text.
     pub(super) fn summarise(&self, quote: impl Fn(&str) -> String) -> String {
         match (self.verdict, self.explained.first()) {

@@ -6,7 +6,6 @@ use serde::{Deserialize, Serialize};
 use super::release::ReleaseJudgement;
 use crate::finding::Verdict;
 use crate::reading::{Note, Reading};
-use crate::watch::is_overhead;
 
 /// One side of a comparison.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -190,9 +189,8 @@ impl Comparison {
     ) -> Option<Regression<'a>> {
         // The margin keeps a rounding error from failing a bound of 0.
         let exceeds = |regression: &Regression<'_>| regression.growth > bound + 1e-9;
-        let functions = changes
-            .filter(|(function, _)| !is_overhead(function))
-            .map(|(function, change)| Regression { function: Some(function), growth: change.change });
+        let functions =
+            changes.map(|(function, change)| Regression { function: Some(function), growth: change.change });
         let total = self.total_change.filter(|_| counts_total).map(|growth| Regression { function: None, growth });
         functions.max_by(|left, right| left.growth.total_cmp(&right.growth)).filter(exceeds).or(total.filter(exceeds))
     }

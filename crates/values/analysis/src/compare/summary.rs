@@ -4,8 +4,9 @@ use flamelake_model::function_series::FunctionValue;
 
 use super::release::ReleaseJudgement;
 use super::result::{Comparison, SameWork, Side};
-use crate::finding::Verdict;
+use crate::finding::{Finding, Verdict};
 use crate::percent::{NEGLIGIBLE, format_change, format_percent};
+use crate::reading::Note;
 
 /// The summary names at most this many functions.
 const NAMED_MAX: usize = 2;
@@ -13,6 +14,8 @@ const NAMED_MAX: usize = 2;
 const EXPLAINS: f64 = 0.6;
 /// Without a test, only a change of this fraction of the total is worth naming.
 const UNTESTED_MIN: f64 = 0.005;
+/// From this change of the work on, its doubts are stated.
+pub(super) const WORK_NOTED: f64 = 0.05;
 
 impl SameWork {
     /// The change relative to the function's own cost: `+30 %`, `new` or `gone`.
@@ -48,21 +51,38 @@ impl Comparison {
         }
         let verdict =
             self.release.as_ref().map(|release| format!(" {}", release.summarise(&quote))).unwrap_or_default();
-        format!("{total}{work} For the same {same}, {}.{caveat}{verdict}", self.describe_cost(&quote))
+        format!(
+            "{total}{work} For the same {same}, {}.{caveat}{verdict}{}",
+            self.describe_cost(&quote),
+            self.state_doubt()
+        )
     }
 
-    /// A regression that the sides alone do not show. Their estimate of the work has then taken it for another mix.
+    /// Profiles do not count requests. So if each process is busier, nobody may conclude that the code is as fast as before.
+    fn state_doubt(&self) -> &'static str {
+        let [before, after] = [&self.baseline, &self.candidate].map(|side| side.reading.per_process);
+        let is_busier = self.per_profile || after > (1.0 + WORK_NOTED) * before;
+        match is_busier && self.uncertain.is_empty() && self.work_change.is_some_and(|work| work >= WORK_NOTED) {
+            true => " Profiles cannot tell more work from code that became slower as a whole.",
+            false => "",
+        }
+    }
+
+    /// A regression that no single row shows.
     pub(super) fn find_overruling_release(&self) -> Option<&ReleaseJudgement> {
         let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
         self.release.as_ref().filter(|release| release.verdict == Verdict::Fail && !has_growth)
     }
 
-    /// Adds the verdict of the service's history, and renews the summary.
-    pub fn set_release(&mut self, release: Option<ReleaseJudgement>) {
-        self.release = release;
-        if self.find_overruling_release().is_some() {
-            self.notes.retain(|note| note.kind != "mix_changed");
-        }
+    /// States the amount of the finding whose evidence this comparison is.
+    pub fn state_finding(&mut self, Finding { function, summary, unit, .. }: &Finding) {
+        let detail = summary.strip_prefix(&format!("{function} ")).filter(|_| *unit == self.value_unit);
+        let Some((detail, growth)) = detail.zip(self.find_regression(0.0).map(|it| it.growth)) else { return };
+        let (function, detail, explained) =
+            (function.clone(), detail.to_owned(), self.release.take().unwrap_or_default().explained);
+        self.release = Some(ReleaseJudgement { verdict: Verdict::Fail, function, detail, growth, explained });
+        let text = "The summary states the finding's cost, which is the mean of its last day. The rows are of the compared ranges.";
+        self.notes.push(Note::new("finding_amount", text));
         self.summary = self.summarise(str::to_owned);
     }
 

@@ -5,16 +5,11 @@ mod fleet;
 mod releases;
 mod verdicts;
 
-use flamelake_model::TimestampMs;
-use flamelake_model::function_series::{
-    FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries, TotalPoint,
-};
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use self::fleet::{normal, poisson};
+use self::fleet::{Fleet, compare_fleets, normal, poisson};
 use super::*;
-use crate::reading::Reading;
 
 const FUNCTIONS: usize = 50;
 const PROFILES: usize = 200;
@@ -58,34 +53,19 @@ impl Service {
         }
     }
 
-    fn run(self, random: &mut StdRng) -> FunctionSeries {
-        let mut points: Vec<Vec<FunctionPoint>> = vec![Vec::new(); FUNCTIONS];
-        let mut totals = Vec::new();
-        for profile in 0..self.profiles {
-            let timestamp = TimestampMs(profile as i64);
-            // The load varies tenfold, which must not affect the result.
-            let load = 1e9 * (1.0 + 9.0 * random.random::<f64>());
-            let mut total = 0;
-            for (number, points) in points.iter_mut().enumerate() {
-                if random.random::<f64>() >= self.presence {
-                    continue;
-                }
-                let factor = if number == 3 { self.factor } else { 1.0 };
-                let value = self.value(random, load, factor / (number as f64 + 2.0));
-                points.push(FunctionPoint { timestamp, self_value: value, total: 2 * value });
-                total += value;
+    fn run(self, random: &mut StdRng) -> Fleet {
+        let (names, mut load) = (Vec::from_iter((0..FUNCTIONS).map(|number| format!("f{number:02}"))), 0.0);
+        let cost = |_, _, number: usize| {
+            if number == 0 {
+                // The load varies tenfold, which must not affect the result.
+                load = 1e9 * (1.0 + 9.0 * random.random::<f64>());
             }
-            totals.push(TotalPoint { timestamp, value: total });
-        }
-        let function = |(number, points): (usize, Vec<FunctionPoint>)| PartialFunctionSeries {
-            group: Vec::new(),
-            function: format!("f{number:02}"),
-            points,
+            let factor = if number == 3 { self.factor } else { 1.0 };
+            let is_present = random.random::<f64>() < self.presence;
+            if is_present { self.value(random, load, factor / (number as f64 + 2.0)) as f64 } else { 0.0 }
         };
-        FunctionSeries {
-            functions: points.into_iter().enumerate().filter(|(_, points)| !points.is_empty()).map(function).collect(),
-            totals: vec![FunctionTotals { group: Vec::new(), points: totals }],
-        }
+        let fleet = Fleet::flat(1, &names.iter().map(String::as_str).collect::<Vec<_>>(), [1, self.profiles], cost);
+        Fleet { measure: Measure::Sum, seconds: 1e-9, ..fleet }
     }
 }
 
@@ -98,18 +78,8 @@ const OPTIONS: CompareOptions = CompareOptions {
     all_functions: false,
 };
 
-/// Compares two series of one process, with one profile per point.
-fn compare(before: &FunctionSeries, after: &FunctionSeries, options: &CompareOptions) -> Comparison {
-    let [before, after] = [before, after].map(|series| {
-        let points: Vec<&TotalPoint> = series.totals.iter().flat_map(|totals| &totals.points).collect();
-        let (sum, profiles) = (points.iter().map(|point| point.value).sum(), points.len() as u64);
-        let reading = Some(Reading { sum, profiles, ..Reading::default() });
-        let mut side =
-            Observations { reading, steps: Table::by_time(&[(series.clone(), 1.0)]), ..Observations::default() };
-        side.sums.add(series, 1.0);
-        side
-    });
-    super::compare([&before, &after], &Subject::default(), options)
+fn compare(before: &Fleet, after: &Fleet, options: &CompareOptions) -> Comparison {
+    compare_fleets([before, after], options)
 }
 
 /// Returns the fraction of `rounds` comparisons for which `is_reported` is true.
@@ -182,7 +152,7 @@ fn sides_of_different_length_and_noise_are_compared_fairly() {
     }
 }
 
-/// The additional permutation test must not hide real changes.
+/// The caution about short sides must not hide real changes.
 #[test]
 fn changes_are_found_where_welch_is_in_doubt() {
     let samples = Service { measured: Measurement::Samples(30.0), ..STEADY };
@@ -216,12 +186,14 @@ fn a_change_is_told_with_its_size() {
         "{first:?}"
     );
     assert!(same_work.low < share / 2.0 && share / 2.0 < same_work.high, "{first:?}");
-    assert_eq!(found.changed_count, 1, "the others did not change");
+    let certain = compare(&before, &after, &CompareOptions { confidence: 0.999, ..OPTIONS });
+    assert_eq!(certain.changed_count, 1, "the others did not change");
     let few = compare(&before, &after, &CompareOptions { change_min: 0.02, limit: 1, ..OPTIONS });
     assert_eq!((few.changed.len(), few.changed_count), (1, 1));
     assert_eq!(compare(&before, &after, &CompareOptions { change_min: 0.03, ..OPTIONS }).changed_count, 0);
     let by_total = compare(&before, &after, &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
-    assert!((by_total.changed[0].baseline - 2.0 * share).abs() < 0.002);
+    let caller = by_total.changed.iter().find(|change| change.function == "main").unwrap();
+    assert!(caller.baseline == 1.0 && (caller.same_work.change - share / 2.0).abs() < 0.002, "{caller:?}");
 }
 
 #[test]
@@ -232,13 +204,14 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!((found.tested, found.changed_count, found.unjudged_count), (0, 0, FUNCTIONS));
     assert_eq!(found.unjudged[0].reason, "the baseline has 4 profiles, 5 are the fewest");
     let mut rare = STEADY.run(&mut random);
-    rare.functions[3].points.truncate(4);
+    rare.costs[0][4..].iter_mut().for_each(|profile| profile[3] = 0.0);
     let rare_alone = compare(&rare, &rare, &OPTIONS);
-    let reason = "it is in 4 of 200 and 4 of 200 profiles only, 5 are the fewest";
+    let reason = "it has cost at 1 of 29 and 1 of 29 times only, 5 are the fewest";
     assert_eq!(rare_alone.unjudged.iter().map(|one| one.reason.as_str()).collect::<Vec<_>>(), [reason]);
     let against_many = compare(&rare, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
-    let nothing = compare(&FunctionSeries::default(), &FunctionSeries::default(), &OPTIONS);
+    let table = Table::new(&Default::default(), 1.0);
+    let nothing = super::compare([&Observations::default(); 2], &table, &Subject::default(), &OPTIONS);
     let (summary, side) = ("Neither side has profiles.".to_owned(), Side { text: "0".to_owned(), ..Side::default() });
     let (baseline, candidate) = (side.clone(), side);
     assert_eq!(nothing, Comparison { summary, baseline, candidate, confidence: 0.95, ..Comparison::default() });

@@ -1,8 +1,8 @@
 //! Compares the whole cost of old and new processes that run side by side. Only there can slower code as a whole be told from more work.
 
 use super::fleet::{CELL_MS, Fleet, Span};
-use super::growth::Growth;
-use super::trial::ERRORS;
+use crate::judge::contrast::ERRORS;
+use crate::judge::growth::Growth;
 
 /// Each version needs this many processes, so that their spread is known.
 const PROCESSES_MIN: usize = 3;

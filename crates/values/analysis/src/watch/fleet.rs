@@ -6,6 +6,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
+use crate::judge::growth::Usage;
 use crate::reading::{ActivePeriod, Readings};
 
 /// A process has one point per cell of this length.
@@ -141,22 +142,6 @@ impl Process {
     /// The time within `span` for which it has profiles.
     pub(super) fn time_in(&self, span: Span) -> i64 {
         self.points.iter().map(|point| point.span.within(span).length_ms()).sum()
-    }
-}
-
-/// What some processes used within a span.
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Usage {
-    /// The average value of one process.
-    pub per_process: f64,
-    /// How many ran at once, on average.
-    pub processes: f64,
-}
-
-impl Usage {
-    /// The value of all processes together.
-    pub fn together(self) -> f64 {
-        self.per_process * self.processes
     }
 }
 
@@ -406,11 +391,4 @@ fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
     };
     let cell = |period: &ActivePeriod| period.first_ms.div_euclid(CELL_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()
-}
-
-/// Returns the value that `part` of the values do not exceed, or 0 without values.
-pub(super) fn quantile(values: impl IntoIterator<Item = f64>, part: f64) -> f64 {
-    let mut values: Vec<f64> = values.into_iter().collect();
-    let Some(last) = values.len().checked_sub(1) else { return 0.0 };
-    *values.select_nth_unstable_by((last as f64 * part).round() as usize, f64::total_cmp).1
 }

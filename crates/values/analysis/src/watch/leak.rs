@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, HashMap};
 use flamelake_model::HOUR_MS;
 use flamelake_model::tree::Tree;
 
-use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, join_spans, name_of, quantile};
+use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, join_spans, name_of};
 use super::life::{LIFE_MIN_MS, Level, Life, cut_lives};
-use super::subject::Subject;
 use crate::amount::format_reading;
 use crate::finding::Restart;
+use crate::judge::noise::quantile;
+use crate::judge::subject::Subject;
 use flamelake_model::package::is_own_code;
 
 /// A leak is judged by this much time, because memory that follows the load falls again within a day.

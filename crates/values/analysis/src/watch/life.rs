@@ -4,7 +4,8 @@
 
 use flamelake_model::HOUR_MS;
 
-use super::fleet::{Span, quantile};
+use super::fleet::Span;
+use crate::judge::noise::quantile;
 
 /// In a shorter life, a cache that fills cannot be told from a leak.
 pub(super) const LIFE_MIN_MS: i64 = 3 * HOUR_MS / 2;

@@ -9,10 +9,10 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{CELL_MS, Fleet, Part, Process, Span, Stacks, WARM_UP_MS, join_spans, name_of};
-use super::kinds::History;
-use super::skeleton::{Column, Skeleton};
-use super::subject::Subject;
-use super::trial::{Bar, PERIODS, Side, Trial};
+use crate::judge::call_paths::{CallPaths, Column};
+use crate::judge::contrast::{Bar, Contrast, PERIODS, Side};
+use crate::judge::kinds::History;
+use crate::judge::subject::Subject;
 
 const PEERS_MIN: usize = 2;
 /// A process is tried for the time in which it exceeds the median of its peers by this factor. Others are tried for the last hour.
@@ -20,7 +20,7 @@ const OVER_MEDIAN: f64 = 1.5;
 /// An outlier uses this much more, in nanoseconds per second.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
 /// At most this many processes are tried for each of these reasons.
-const TRIALS_MAX: usize = 8;
+const CONTRASTS_MAX: usize = 8;
 
 /// A time in which one process used clearly more than its peers.
 #[derive(Clone, Debug)]
@@ -63,7 +63,7 @@ pub fn find_outliers(fleet: &Fleet, stacks: Stacks<'_>) -> Vec<Outlier> {
         episodes.sort_by_key(|(_, process, span)| {
             Reverse((span.until_ms / CELL_MS, process.amount_in(span.last(HOUR_MS)) as i64))
         });
-        for (group, process, span) in episodes.into_iter().take(TRIALS_MAX) {
+        for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
             let name = name_of(process, &group.process_labels());
             let find = || try_process(group, process, if factor > 0.0 { span } else { span.last(HOUR_MS) }, stacks);
             match outliers.iter_mut().find(|known| known.process == name) {
@@ -116,19 +116,21 @@ fn try_process(group: &Fleet, process: &Process, span: Span, stacks: Stacks<'_>)
     let own = Fleet::new(group.select(process, &labels), vec![process.clone()], &[]);
     let (sides, usage) = ([peers.part(hour), own.part(hour)], [peers.usage(hour), own.usage(hour)]);
     let trees = sides.each_ref().map(stacks);
-    let skeleton = Skeleton::new(Subject::Cpu, trees.each_ref());
-    let columns = trees.map(|tree| skeleton.lay_over(&tree));
+    let call_paths = CallPaths::new(Subject::Cpu.usual_sample(), trees.each_ref());
+    let columns = trees.map(|tree| call_paths.lay_over(&tree));
     let judge = |periods: Vec<Column>| {
         // Peers get the same mix at the same time, so all work is of one kind.
         let mut history = History::default();
         history.add_run([(&columns[0], 0)]);
         let sides = [0, 1].map(|side| Side::new(columns[side].clone(), usage[side], 0.0, Vec::new));
-        Trial::new(&skeleton, Subject::Cpu, sides, periods, history, Bar::OUTLIER).judge().ok()?
+        Contrast::new(&call_paths, Subject::Cpu, sides, &periods.iter().collect::<Vec<_>>(), history, Bar::OUTLIER)
+            .judge()
+            .ok()?
     };
     judge(Vec::new()).filter(|judged| judged.growth.excess() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIODS as i64;
     let judged = judge(
-        (0..PERIODS).map(|at| skeleton.lay_over(&stacks(&own.part(Span::new(edge(at), edge(at + 1)))))).collect(),
+        (0..PERIODS).map(|at| call_paths.lay_over(&stacks(&own.part(Span::new(edge(at), edge(at + 1)))))).collect(),
     )?;
     Some(Outlier {
         process: name_of(process, &labels),

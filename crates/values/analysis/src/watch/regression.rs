@@ -1,15 +1,18 @@
 //! A regression, and its course: where and until when it shows, and what it costs on average.
 
+use std::collections::BTreeMap;
+
 use flamelake_model::{DAY_MS, Labels};
 use serde::{Deserialize, Serialize};
 
-use super::fleet::{Fleet, Part, Span};
-use super::growth::Growth;
-use super::kinds::learn_kinds;
-use super::subject::Subject;
+use super::fleet::{Fleet, Part, Span, name_environment};
+use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
-use super::trial::{FREEDOM_MIN, SAMPLES_MIN, SHOWN};
-use super::witnesses::Expectation;
+use crate::judge::contrast::{FREEDOM_MIN, SAMPLES_MIN, SHOWN};
+use crate::judge::controls::Expectation;
+use crate::judge::growth::Growth;
+use crate::judge::kinds::learn_kinds;
+use crate::judge::subject::Subject;
 use crate::percent::format_percent;
 
 /// The size of a drift is that of this much time at its end.
@@ -42,6 +45,8 @@ pub struct Onset {
     pub other_versions: Vec<String>,
     /// The additional cost as a part of the mean of the costs before and after. Findings of earlier releases have 0.
     pub rise: f64,
+    /// The stored amount per request before it, for each environment in which counted requests have shown it.
+    pub per_request: BTreeMap<String, f64>,
 }
 
 /// A function that costs more than it did, for the same work.
@@ -92,6 +97,7 @@ impl Regression {
         let growth = courses().map(|course| course.growth).fold(Growth::default(), Growth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
         let mut text = match &*self.function {
+            "" if !self.onset.per_request.is_empty() => format!("Per request, all code {}", growth.describe(subject)),
             "" => format!("If old and new pods get the same traffic, all code {}", growth.describe(subject)),
             function => format!("{function} {}", growth.describe(subject)),
         };
@@ -115,16 +121,24 @@ impl Regression {
         &self,
         timeline: &Timeline<'_>,
         fleet: &Fleet,
+        requests: &Requests,
         baseline: Option<&[&Slice]>,
         since_ms: i64,
     ) -> Option<Course> {
         let mut later: Vec<&Slice> = timeline.slices.iter().filter(|slice| slice.span.from_ms >= since_ms).collect();
         later.sort_by_key(|slice| slice.span);
-        let growths = self.measure(timeline, fleet, baseline, &later)?;
+        let usual = self.onset.per_request.get(&name_environment(&fleet.shared_labels()));
+        let by_requests = |it: &&Slice| {
+            Some(Growth { actual: 1.0, expected: usual? / requests.cost_in(it.span)? }.times(it.column.total()))
+        };
+        let growths = match !self.onset.per_request.is_empty() {
+            true => later.iter().map(by_requests).collect(),
+            false => self.measure(timeline, fleet, baseline, &later)?,
+        };
         let (mut affected, mut seen_ms, mut clear_ms) = (Vec::new(), None, 0);
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
             let matters = growth.excess() >= SHOWN * SHOWN * timeline.subject.share_min() * slice.column.total();
-            if matters && growth.rise() >= (self.onset.rise / 2.0).max(SHOWN * SHOWN) {
+            if matters && growth.rise() >= (self.onset.rise / 2.0).max(SHOWN * SHOWN * f64::from(usual.is_none())) {
                 (seen_ms, clear_ms) = (seen_ms.max(Some(slice.span.until_ms)), 0);
                 affected.push((slice, growth));
             } else {
@@ -161,7 +175,7 @@ impl Regression {
         baseline: Option<&[&Slice]>,
         later: &[&Slice],
     ) -> Option<Vec<Option<Growth>>> {
-        let Timeline { skeleton, stages, .. } = timeline;
+        let Timeline { call_paths, stages, .. } = timeline;
         if self.function.is_empty() {
             let growth = Growth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
             let of_slice = |slice: &&Slice| {
@@ -182,7 +196,7 @@ impl Regression {
             history = timeline.history(later[later.len() / 2].span.until_ms, &[self.since_ms]);
         }
         let (kinds, paths) =
-            (learn_kinds(skeleton, &history), skeleton.find(&self.function).map_or(&[][..], |it| &it.paths));
+            (learn_kinds(call_paths, &history), call_paths.find(&self.function).map_or(&[][..], |it| &it.paths));
         let of_slice = |slice: &&Slice| {
             let expectation = Expectation::new(paths, &kinds, [&before, &slice.column], true);
             let is_judged = slice.column.of_all(&expectation.judged) * 3.0 >= slice.column.of_all(paths);

@@ -1,19 +1,20 @@
 //! Looks for the moments at which a function of a service became more expensive, in each environment, and says what coincides with them.
 //!
-//! Every boundary between two slices gets a trial. A boundary at which a version begins also gives that release its verdict.
+//! Every boundary between two slices gets a contrast. A boundary at which a version begins also gives that release its verdict.
 
 use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
-use super::fleet::{CELL_MS, Fleet, PAUSE_MS, Part, Span, Stacks, WARM_UP_MS};
-use super::growth::Obstacle;
+use super::fleet::{CELL_MS, Fleet, PAUSE_MS, Part, Span, Stacks, WARM_UP_MS, name_environment};
 use super::regression::{Cause, Course, DRIFT_SIDE_MS, Onset, Regression};
-use super::skeleton::intersect;
-use super::subject::Subject;
+use super::requests::{RequestSeries, Requests};
 use super::timeline::{SIDE_MS, Slice, Stage, Timeline, add_up, span_of};
-use super::trial::{Bar, Judgement, PERIODS, Trial};
+use crate::judge::call_paths::intersect;
+use crate::judge::contrast::{Bar, Contrast, Judgement, PERIODS};
+use crate::judge::growth::Obstacle;
+use crate::judge::subject::Subject;
 
-/// How far the history of a trial reaches back.
+/// How far the history of a contrast reaches back.
 pub const HISTORY_MS: i64 = DAY_MS;
 /// A release that keeps running can pass this long after its first profile.
 pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
@@ -25,7 +26,7 @@ const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
 /// A pass would mislead if a regression of more than this part of the service could have been missed.
 const UNSEEN_MAX: f64 = 0.25;
 
-/// What a trial says about a release in one environment.
+/// What a contrast says about a release in one environment.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Outcome {
     /// A regression of this part of the service's cost would have been seen.
@@ -62,6 +63,8 @@ pub struct Search {
     pub due: Vec<(String, String)>,
     /// If false, half an hour of a running release is enough for a pass.
     pub may_wait: bool,
+    /// The requests of the service, if they are counted.
+    pub requests: Vec<RequestSeries>,
     /// Begins with the known regressions. The search adds new ones, and the courses of all.
     pub regressions: Vec<Regression>,
     /// The result for each due version that has profiles.
@@ -70,15 +73,17 @@ pub struct Search {
 
 impl Search {
     /// Searches the environments one after the other, so that only one timeline is in memory.
-    pub fn run(&mut self, fleet: &Fleet, stacks: Stacks<'_>) {
-        for (name, fleet) in fleet.environments().into_iter().take(ENVIRONMENTS_MAX) {
+    pub fn run(&mut self, service: &Fleet, stacks: Stacks<'_>) {
+        for (name, fleet) in service.environments().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|it| it.1 == name);
             let Some(span) = fleet.span().filter(|_| is_due) else { continue };
             let timeline = Timeline::read(self.subject, Stage::list(&fleet), &fleet.part(span), stacks);
-            let courses = self.regressions.iter().map(|it| it.follow(&timeline, &fleet, None, it.since_ms)).collect();
+            let requests = Requests::new(&self.requests, &fleet, service);
+            let courses =
+                self.regressions.iter().map(|it| it.follow(&timeline, &fleet, &requests, None, it.since_ms)).collect();
             let cuts_ms = self.regressions.iter().map(|regression| regression.since_ms).collect();
-            let mut scan = Scan { search: self, timeline: &timeline, fleet: &fleet, courses, cuts_ms };
+            let mut scan = Scan { search: self, timeline: &timeline, fleet: &fleet, requests, courses, cuts_ms };
             for stage in 0..timeline.stages.len() {
                 scan.judge_release(stage, &name);
                 scan.find_steps(stage);
@@ -95,6 +100,7 @@ struct Scan<'a> {
     search: &'a mut Search,
     timeline: &'a Timeline<'a>,
     fleet: &'a Fleet,
+    requests: Requests,
     /// The course of each regression here.
     courses: Vec<Option<Course>>,
     /// When regressions began. No baseline reaches across these.
@@ -146,20 +152,22 @@ impl<'a> Scan<'a> {
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let (history, bar) =
             (timeline.history(span_of(&before).until_ms, &self.cuts_ms), obstacle.map_or(Bar::RELEASE, |_| Bar::EARLY));
-        let trial = timeline.prepare([&before, &after], history, bar);
-        let judged = trial.check_history().and_then(|()| trial.judge()).map_err(|own| obstacle.unwrap_or(own))?;
-        let mut found = judged.and_then(|judged| self.blame_release(&trial, judged, [&before, &after]));
+        let contrast = timeline.prepare([&before, &after], history, bar);
+        let judged = contrast.check_history().and_then(|()| contrast.judge()).map_err(|own| obstacle.unwrap_or(own))?;
+        let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, [&before, &after]));
         if found.is_none() && is_beside && obstacle.is_none() {
             let growth = beside::compare_processes([&old.fleet, &timeline.stages[stage].fleet], since_ms, span);
             found = growth.map(|growth| {
                 self.describe(Judgement { growth, ..Judgement::default() }, [&before, &after], Cause::Release)
             });
         }
+        let found =
+            found.or_else(|| self.compare_requests([&before, &after], Cause::Release).filter(|_| obstacle.is_none()));
         let outcome = match (found, obstacle) {
             (Some(found), _) => Outcome::Fail(self.add(Regression { since_ms, ..found }, &before)),
             (None, Some(obstacle)) => return Err(obstacle),
             (None, None) => {
-                Outcome::Pass(trial.estimate_unseen().filter(|it| *it <= UNSEEN_MAX).ok_or(Obstacle::TooNoisy)?)
+                Outcome::Pass(contrast.estimate_unseen().filter(|it| *it <= UNSEEN_MAX).ok_or(Obstacle::TooNoisy)?)
             }
         };
         *compared = Some((old.version.clone(), [timeline.part(previous, &before), timeline.part(stage, &after)]));
@@ -207,10 +215,10 @@ impl<'a> Scan<'a> {
     }
 
     /// If the sides have several releases, the first of the candidate must have most of the growth. Doubtful neighbours are named too.
-    fn blame_release(&self, trial: &Trial<'_>, judged: Judgement, sides: [&[&Slice]; 2]) -> Option<Regression> {
+    fn blame_release(&self, contrast: &Contrast<'_>, judged: Judgement, sides: [&[&Slice]; 2]) -> Option<Regression> {
         let [before, after] =
             sides.map(|side| side.chunk_by(|left, right| left.stage == right.stage).collect::<Vec<_>>());
-        let rise = |slices: &[&Slice]| trial.measure(&judged.function, &add_up(slices)).rise();
+        let rise = |slices: &[&Slice]| contrast.measure(&judged.function, &add_up(slices)).rise();
         let (full, previous) = (rise(after[after.len() - 1]), before[before.len() - 1]);
         let part = rise(after[0]) / full;
         let doubtful = [(rise(previous) > full / 4.0).then_some(&previous), after.get(1).filter(|_| part < 0.75)];
@@ -233,10 +241,15 @@ impl<'a> Scan<'a> {
             }
             let mut before = self.choose_baseline(stage, slice.span.from_ms);
             before.retain(|slice| slice.stage == stage);
-            let trial =
+            let contrast =
                 timeline.prepare([&before, after], timeline.history(slice.span.from_ms, &self.cuts_ms), Bar::STEP);
-            let Ok(Some(judged)) = trial.check_history().and_then(|()| trial.judge()) else { continue };
-            // After a change of the code, the function moves with its witnesses again. After a change of the traffic, it does not.
+            let Ok(Some(judged)) = contrast.check_history().and_then(|()| contrast.judge()) else {
+                if let Some(found) = self.compare_requests([&before, after], Cause::Unknown) {
+                    self.add(Regression { since_ms: after[0].span.from_ms, ..found }, &before);
+                }
+                continue;
+            };
+            // After a change of the code, the function moves with its controls again. After a change of the traffic, it does not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms = (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + HISTORY_MS / 2);
             let again = timeline.prepare([&before, after], timeline.history(until_ms, &cuts_ms), Bar::STEP);
@@ -244,8 +257,9 @@ impl<'a> Scan<'a> {
                 continue;
             }
             // The part of the growth that a slice has is the part of its time after the change.
-            let share =
-                |slices: &[&Slice]| trial.measure(&judged.function, &add_up(slices)).excess() / add_up(slices).total();
+            let share = |slices: &[&Slice]| {
+                contrast.measure(&judged.function, &add_up(slices)).excess() / add_up(slices).total()
+            };
             let changed_ms =
                 |it: &Slice| ((share(&[it]) / share(&after[1..])).clamp(0.0, 1.0) * it.span.length_ms() as f64) as i64;
             let since_ms = after[0].span.until_ms - changed_ms(after[0]) - changed_ms(slice);
@@ -271,20 +285,29 @@ impl<'a> Scan<'a> {
             return;
         }
         let (sides, history) = ([&stations[0][..], &stations[4]], timeline.history_for_drift());
-        let trial = timeline.prepare(sides, history, Bar::SIDES);
-        let Ok(Some(judged)) = trial.check_history().and_then(|()| trial.judge()) else { return };
-        let parts =
-            stations.each_ref().map(|own| trial.measure(&judged.function, &add_up(own)).rise() / judged.growth.rise());
+        let contrast = timeline.prepare(sides, history, Bar::SIDES);
+        let Ok(Some(judged)) = contrast.check_history().and_then(|()| contrast.judge()) else { return };
+        let parts = stations
+            .each_ref()
+            .map(|own| contrast.measure(&judged.function, &add_up(own)).rise() / judged.growth.rise());
         if parts.windows(2).all(|pair| (-0.25..0.75).contains(&(pair[1] - pair[0]))) {
             let since_ms = span_of(sides[0]).until_ms;
             self.add(Regression { since_ms, ..self.describe(judged, sides, Cause::Drift) }, sides[0]);
         }
     }
 
+    /// If no function stands out, the requests can still show that all code costs more.
+    fn compare_requests(&self, sides: [&[&Slice]; 2], cause: Cause) -> Option<Regression> {
+        let (growth, usual) = self.requests.compare(sides, &self.timeline.slices)?;
+        let found = self.describe(Judgement { growth, ..Judgement::default() }, sides, cause);
+        let per_request = [(name_environment(&self.fleet.shared_labels()), usual)].into();
+        Some(Regression { onset: Onset { per_request, ..found.onset }, ..found })
+    }
+
     fn describe(&self, judged: Judgement, sides: [&[&Slice]; 2], cause: Cause) -> Regression {
         let stages = [sides[0][sides[0].len() - 1].stage, sides[1][0].stage];
         Regression {
-            onset: Onset { cause, other_versions: Vec::new(), rise: judged.growth.rise() },
+            onset: Onset { cause, rise: judged.growth.rise(), ..Onset::default() },
             courses: vec![Course {
                 labels: self.fleet.shared_labels(),
                 seen_ms: Some(span_of(sides[1]).until_ms),
@@ -302,12 +325,12 @@ impl<'a> Scan<'a> {
 
     /// Adds a regression, unless it is known from an earlier search or another environment. Returns its position.
     fn add(&mut self, mut new: Regression, baseline: &[&Slice]) -> usize {
-        let of_trial = new.courses.pop();
-        let paths = |it: &Regression| self.timeline.skeleton.find(&it.function).map_or(&[][..], |it| &it.paths);
+        let of_contrast = new.courses.pop();
+        let paths = |it: &Regression| self.timeline.call_paths.find(&it.function).map_or(&[][..], |it| &it.paths);
         let is_same = |(old, here): (&Regression, &Option<Course>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
-            let is_related = !intersect(paths(old), paths(&new)).is_empty();
+            let is_related = new.function.is_empty() || !intersect(paths(old), paths(&new)).is_empty();
             match (old.onset.cause, new.onset.cause) {
                 (Cause::Release, Cause::Release) => old.versions[1] == new.versions[1],
                 (_, Cause::Release) => false,
@@ -322,14 +345,17 @@ impl<'a> Scan<'a> {
         if known.is_none() {
             self.search.regressions.push(new);
             self.courses.push(None);
+        } else if self.search.regressions[at].function.is_empty() {
+            new.onset.per_request.append(&mut self.search.regressions[at].onset.per_request);
+            self.search.regressions[at].onset.per_request = new.onset.per_request;
         }
         let regression = &mut self.search.regressions[at];
         if cause == Cause::Release
             || cause == regression.onset.cause && self.courses[at].as_ref().is_none_or(|it| it.seen_ms.is_none())
         {
             regression.since_ms = regression.since_ms.min(since_ms);
-            let course = regression.follow(self.timeline, self.fleet, Some(baseline), since_ms);
-            self.courses[at] = course.filter(|course| course.seen_ms.is_some()).or(of_trial);
+            let course = regression.follow(self.timeline, self.fleet, &self.requests, Some(baseline), since_ms);
+            self.courses[at] = course.filter(|course| course.seen_ms.is_some()).or(of_contrast);
         }
         at
     }

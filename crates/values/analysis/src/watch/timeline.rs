@@ -2,15 +2,16 @@
 
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
-use super::fleet::{CELL_MS, Fleet, Part, Span, Stacks, Usage, WARM_UP_MS};
-use super::kinds::History;
-use super::skeleton::{Column, Skeleton};
-use super::subject::Subject;
-use super::trial::{Bar, PERIODS, Side, Trial};
+use super::fleet::{CELL_MS, Fleet, Part, Span, Stacks, WARM_UP_MS};
+use crate::judge::call_paths::{CallPaths, Column};
+use crate::judge::contrast::{Bar, Contrast, PERIODS, Side};
+use crate::judge::growth::Usage;
+use crate::judge::kinds::History;
+use crate::judge::subject::Subject;
 
-/// A side of a trial is this long if the profiles allow it. Half of it is the least for a pass.
+/// A side of a contrast is this long if the profiles allow it. Half of it is the least for a pass.
 pub(super) const SIDE_MS: i64 = HOUR_MS;
-/// A day has this many slices, and so has the history of a trial. A timeline has at most about four times as many.
+/// A day has this many slices, and so has the history of a contrast. A timeline has at most about four times as many.
 const SLICES: usize = 48;
 /// Only the newest stages are read, which limits the memory.
 const STAGES_MAX: usize = 200;
@@ -64,7 +65,7 @@ impl Stage {
         self.span().until_ms
     }
 
-    /// Cuts the time after the warm-up. The first hour has a slice for each period of a trial, unless it is short and a later stage can help.
+    /// Cuts the time after the warm-up. The first hour has a slice for each period of a contrast, unless it is short and a later stage can help.
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<Span> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
@@ -99,13 +100,13 @@ pub(super) fn add_up(slices: &[&Slice]) -> Column {
     Column::sum(slices.iter().map(|slice| &slice.column))
 }
 
-/// Slices over one skeleton.
+/// Slices over the call paths.
 pub(super) struct Timeline<'a> {
     pub(super) subject: Subject,
     pub(super) stages: Vec<Stage>,
     /// By stage, and then by time. None is empty.
     pub(super) slices: Vec<Slice>,
-    pub(super) skeleton: Skeleton,
+    pub(super) call_paths: CallPaths,
     stacks: Stacks<'a>,
 }
 
@@ -113,8 +114,10 @@ impl<'a> Timeline<'a> {
     /// Reads the stages, of which there is at least one. The call paths are those of `whole` and of the newest hours.
     pub(super) fn read(subject: Subject, stages: Vec<Stage>, whole: &Part, stacks: Stacks<'a>) -> Self {
         let newest = &stages[stages.len() - 1];
-        let skeleton =
-            Skeleton::new(subject, [&stacks(whole), &stacks(&newest.fleet.part(newest.span().last(3 * SIDE_MS)))]);
+        let call_paths = CallPaths::new(
+            subject.usual_sample(),
+            [&stacks(whole), &stacks(&newest.fleet.part(newest.span().last(3 * SIDE_MS)))],
+        );
         let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
         let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
         let mut slices = Vec::new();
@@ -123,16 +126,16 @@ impl<'a> Timeline<'a> {
                 stage: at,
                 span,
                 process_ms: stage.fleet.time_in(span),
-                column: skeleton.lay_over(&stacks(&stage.fleet.part(span))),
+                column: call_paths.lay_over(&stacks(&stage.fleet.part(span))),
             };
             slices.extend(stage.cut(slice_ms, at + 1 == stages.len()).into_iter().map(slice));
         }
         slices.retain(|slice| slice.column.total() > 0.0);
-        Self { subject, stages, slices, skeleton, stacks }
+        Self { subject, stages, slices, call_paths, stacks }
     }
 
     pub(super) fn read_column(&self, part: &Part) -> Column {
-        self.skeleton.lay_over(&(self.stacks)(part))
+        self.call_paths.lay_over(&(self.stacks)(part))
     }
 
     pub(super) fn of_stage(&self, stage: usize) -> Vec<&Slice> {
@@ -178,12 +181,11 @@ impl<'a> Timeline<'a> {
         self.history(from_ms + 24 * HOUR_MS, &[6, 12, 18].map(|hours| from_ms + hours * HOUR_MS))
     }
 
-    /// Prepares the trial of two lists of slices, neither of which is empty.
-    pub(super) fn prepare<'b>(&'b self, sides: [&'b [&'b Slice]; 2], history: History<'b>, bar: Bar) -> Trial<'b> {
-        let (after, count) = (sides[1], PERIODS.min(sides[1].len()));
-        let periods = (0..count).map(|at| add_up(&after[after.len() * at / count..after.len() * (at + 1) / count]));
+    /// Prepares the contrast of two lists of slices, neither of which is empty.
+    pub(super) fn prepare<'b>(&'b self, sides: [&'b [&'b Slice]; 2], history: History<'b>, bar: Bar) -> Contrast<'b> {
+        let after: Vec<&Column> = sides[1].iter().map(|slice| &slice.column).collect();
         let sides = sides.map(|slices| self.to_side(slices));
-        Trial::new(&self.skeleton, self.subject, sides, periods.collect(), history, bar)
+        Contrast::new(&self.call_paths, self.subject, sides, &after, history, bar)
     }
 
     fn to_side<'b>(&'b self, slices: &'b [&'b Slice]) -> Side<'b> {

@@ -1,19 +1,13 @@
 //! Builds the observations of a side from known costs, and draws the random numbers of the simulations.
 
-use std::collections::BTreeMap;
-
-use flamelake_model::TimestampMs;
-use flamelake_model::function_series::{
-    FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries, TotalPoint,
-};
+use flamelake_model::tree::Tree;
 use rand::Rng;
 use rand::rngs::StdRng;
 
-use crate::compare::{CompareOptions, Comparison, Observations, ProcessCost, Subject, Table, compare};
+use crate::compare::{CompareOptions, Comparison, Observations, ProcessCost, Row, SLICES_MAX, Subject, Table, compare};
 use crate::reading::{Measure, Reading};
-
-/// Each profile covers this time.
-const SECONDS: f64 = 10.0;
+use crate::watch;
+use crate::weighted_tree::WeightedTree;
 
 pub(super) fn normal(random: &mut StdRng) -> f64 {
     let (radius, angle): (f64, f64) = (random.random(), random.random());
@@ -38,6 +32,8 @@ pub(super) struct Fleet {
     /// Pods of different versions are different processes.
     pub(super) version: u64,
     pub(super) measure: Measure,
+    /// The time that each profile covers.
+    pub(super) seconds: f64,
     /// Stacks of names, root first.
     pub(super) stacks: Vec<Vec<String>>,
     /// The cores, or the state, by pod, profile and stack.
@@ -55,7 +51,7 @@ impl Fleet {
         let mut profile = |pod, at| (0..names.len()).map(|function| cost(pod, at, function)).collect();
         let costs = (0..pods).map(|pod| (0..profiles).map(|at| profile(pod, at)).collect()).collect();
         let stacks = names.iter().map(|name| vec!["main".to_owned(), (*name).to_owned()]).collect();
-        Self { version, measure: Measure::Rate, stacks, costs }
+        Self { version, measure: Measure::Rate, seconds: 10.0, stacks, costs }
     }
 
     fn observe(&self) -> Observations {
@@ -68,9 +64,9 @@ impl Fleet {
         let cost: f64 = processes.iter().map(|process| process.cost).sum();
         let (together, is_rate) = (cost / profiles as f64, self.measure == Measure::Rate);
         let reading = Reading {
-            sum: (cost * SECONDS * 1e9) as i64,
+            sum: (cost * self.seconds * 1e9) as i64,
             profiles: (pods * profiles) as u64,
-            seconds: profiles as f64 * SECONDS,
+            seconds: profiles as f64 * self.seconds,
             processes: pods as f64,
             measure: self.measure,
             value_unit: if is_rate { "cores" } else { "bytes" }.to_owned(),
@@ -78,58 +74,44 @@ impl Fleet {
             together,
             ..Reading::default()
         };
-        let by_time = self.add_up(profiles, |_, at| at);
-        let mut side = Observations {
-            name: format!("1.{}.0", self.version),
-            reading: Some(reading),
-            processes,
-            ..Observations::default()
-        };
-        side.sums.add(&by_time, 1.0);
-        side.steps = Table::by_time(&[(by_time, 1.0)]);
-        side
+        Observations { name: format!("1.{}.0", self.version), reading: Some(reading), processes }
     }
 
-    /// Adds up the profiles in rows. `row` takes the numbers of a pod and a profile.
-    fn add_up(&self, rows: usize, row: impl Fn(usize, usize) -> usize) -> FunctionSeries {
-        let mut sums = vec![vec![0; rows]; self.stacks.len()];
+    /// Merges the profiles for whose pod and number `is_wanted` is true.
+    fn merge(&self, is_wanted: impl Fn(usize, usize) -> bool) -> Tree {
+        let (mut sums, mut tree) = (vec![0.0; self.stacks.len()], Tree::new());
         for (pod, profiles) in self.costs.iter().enumerate() {
-            for (at, costs) in profiles.iter().enumerate() {
-                sums.iter_mut().zip(costs).for_each(|(sums, cost)| sums[row(pod, at)] += (cost * 1e6).round() as i64);
+            for (_, costs) in profiles.iter().enumerate().filter(|(at, _)| is_wanted(pod, *at)) {
+                sums.iter_mut().zip(costs).for_each(|(sum, cost)| *sum += cost);
             }
         }
-        let times = || (0..rows as i64).map(TimestampMs);
-        let mut totals: Vec<TotalPoint> = times().map(|timestamp| TotalPoint { timestamp, value: 0 }).collect();
-        let mut functions: BTreeMap<&String, Vec<FunctionPoint>> = BTreeMap::new();
-        for (stack, sums) in self.stacks.iter().zip(&sums) {
-            totals.iter_mut().zip(sums).for_each(|(point, sum)| point.value += sum);
-            for (depth, name) in stack.iter().enumerate().filter(|(depth, name)| !stack[depth + 1..].contains(name)) {
-                let zeros = || times().map(|timestamp| FunctionPoint { timestamp, self_value: 0, total: 0 }).collect();
-                for (point, sum) in functions.entry(name).or_insert_with(zeros).iter_mut().zip(sums) {
-                    point.total += sum;
-                    point.self_value += if depth + 1 == stack.len() { *sum } else { 0 };
-                }
-            }
+        let unit = if self.measure == Measure::Rate { self.seconds * 1e9 } else { 1.0 };
+        for (stack, sum) in self.stacks.iter().zip(sums).filter(|(_, sum)| *sum > 0.0) {
+            tree.add(stack.iter().map(String::as_str), (sum * unit).round() as i64);
         }
-        let series =
-            |(name, points): (&String, _)| PartialFunctionSeries { group: Vec::new(), function: name.clone(), points };
-        FunctionSeries {
-            functions: functions.into_iter().map(series).collect(),
-            totals: vec![FunctionTotals { group: Vec::new(), points: totals }],
-        }
+        tree
     }
 }
 
 /// Compares two fleets as the querier would.
 pub(super) fn compare_fleets(fleets: [&Fleet; 2], options: &CompareOptions) -> Comparison {
-    let mut sides = fleets.map(Fleet::observe);
-    for side in [0, 1] {
-        if !sides[side].sample_processes(&sides[1 - side]).is_empty() {
-            sides[side].by_process =
-                Table::by_time(&[(fleets[side].add_up(fleets[side].costs.len(), |pod, _| pod), 1.0)]);
+    let subject = Subject {
+        unit: "nanoseconds".to_owned(),
+        has_two_selections: fleets[0].version != fleets[1].version,
+        cost: (fleets[0].measure == Measure::Rate).then_some(watch::Subject::Cpu),
+        history_seconds: None,
+    };
+    let (sides, mut trees) = (fleets.map(Fleet::observe), <[WeightedTree; 2]>::default());
+    trees.iter_mut().zip(fleets).for_each(|(tree, fleet)| tree.add(fleet.merge(|_, _| true), 1.0));
+    let mut table = Table::new(&trees, subject.usual_sample());
+    for (side, fleet) in fleets.into_iter().enumerate() {
+        let step = fleet.costs[0].len().div_ceil(SLICES_MAX);
+        for slice in 0..SLICES_MAX {
+            table.add(Row::Slice(side), &fleet.merge(|_, at| at / step == slice), 1_000_000);
+        }
+        for fingerprint in sides[side].sample_processes(&sides[1 - side]) {
+            table.add(Row::Process(side), &fleet.merge(|pod, _| pod as u64 == fingerprint % 1000), 0);
         }
     }
-    let subject =
-        Subject { unit: "nanoseconds".to_owned(), has_two_selections: fleets[0].version != fleets[1].version };
-    compare(sides.each_ref(), &subject, options)
+    compare(sides.each_ref(), &table, &subject, options)
 }

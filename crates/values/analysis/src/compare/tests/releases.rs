@@ -106,7 +106,7 @@ impl Release {
                 }
             }
             let stacks = stacks.iter().map(|stack| stack.names.clone()).collect();
-            Fleet { version: version as u64, measure: Measure::Rate, stacks, costs }
+            Fleet { version: version as u64, measure: Measure::Rate, seconds: 600.0, stacks, costs }
         });
         compare_fleets([&before, &after], &OPTIONS)
     }

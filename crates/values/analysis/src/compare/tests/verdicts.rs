@@ -101,7 +101,7 @@ fn the_gate_follows_the_history_of_a_service() {
     ] {
         let fleets = [noisy(1, 0, |_, function| usual[function]), noisy(2, 0, |_, function| after[function])];
         let mut found = compare_fleets(fleets.each_ref(), &OPTIONS);
-        found.set_release(Some(release));
+        found.release = Some(release);
         assert_eq!(blame(found.find_regression(BOUND)), expected, "{}", found.summary);
     }
 }
@@ -183,14 +183,15 @@ fn a_run_that_takes_longer_costs_more() {
         processes: vec![ProcessCost::default()],
         ..Observations::default()
     };
-    let subject = Subject { unit: "nanoseconds".to_owned(), has_two_selections: true };
-    let found = compare([&run(10), &run(20)], &subject, &SAME_LOAD);
+    let subject = Subject { unit: "nanoseconds".to_owned(), has_two_selections: true, ..Subject::default() };
+    let table = Table::new(&Default::default(), 1.0);
+    let found = compare([&run(10), &run(20)], &table, &subject, &SAME_LOAD);
     assert_eq!((found.total_change, found.candidate.text.as_str()), (Some(1.0), "20.0s"));
     assert_eq!(
         (blame(found.find_untested_regression(BOUND)), found.notes[0].kind.as_str()),
         ("total", "lengths_differ")
     );
-    assert_eq!(compare([&run(10), &run(20)], &subject, &OPTIONS).total_change, Some(0.0));
+    assert_eq!(compare([&run(10), &run(20)], &table, &subject, &OPTIONS).total_change, Some(0.0));
 }
 
 #[test]
@@ -231,4 +232,61 @@ fn a_side_without_cost_gives_finite_numbers() {
         );
         assert!(!format!("{found:?}").contains("NaN"), "{found:?}");
     }
+}
+
+#[test]
+fn the_functions_of_a_small_kind_speak_for_each_other_but_not_for_themselves() {
+    let names: Vec<String> = (0..65).map(|number| format!("f{number:02}")).collect();
+    let names: Vec<&str> = names.iter().map(String::as_str).collect();
+    // The first five functions follow one wave, and the first `grown` cost 60 % more.
+    let fleet = |version: u64, grown: usize| Fleet {
+        seconds: 600.0,
+        ..Fleet::flat(version, &names, [1, 24], |_, at, function| {
+            let wave = if function < 5 { 1.0 + 0.2 * (at as f64).sin() } else { 1.0 };
+            0.02 * wave * if function < grown { 1.6 } else { 1.0 }
+        })
+    };
+    for (grown, expected) in [(5, ""), (1, "f00")] {
+        let found = compare_fleets([&fleet(1, 0), &fleet(2, grown)], &OPTIONS);
+        assert_eq!(blame(found.find_regression(0.0)), expected, "{}", found.summary);
+    }
+}
+
+#[test]
+fn the_summary_says_that_busier_processes_may_be_slower_code() {
+    let found = compare_fleets([&exact(1, [3, 40], [0.5, 0.3, 0.2]), &exact(2, [3, 40], [0.6, 0.36, 0.24])], &OPTIONS);
+    assert!(
+        found.summary.ends_with("cannot tell more work from code that became slower as a whole."),
+        "{}",
+        found.summary
+    );
+}
+
+#[test]
+fn moved_lines_and_the_profiler_do_not_fail_the_gate() {
+    let fleet = |version: u64| {
+        let names = [&*format!("app.js:parse:{version}0"), "encode", "log", "runtime/pprof.profileWriter"];
+        let mut fleet = Fleet::flat(version, &names, [1, 40], |_, _, at| [0.5, 0.3, 0.2, 0.1 * version as f64][at]);
+        fleet.stacks[3].push("encode".to_owned());
+        fleet
+    };
+    let found = compare_fleets([&fleet(1), &fleet(2)], &OPTIONS);
+    assert_eq!((found.tested, found.changed_count, found.find_regression(0.0)), (3, 0, None));
+}
+
+#[test]
+fn growth_in_many_callees_has_one_function_and_one_amount() {
+    let fleet = |version: u64| {
+        let cost = |_, _, at: usize| if at < 20 { 0.004 * version as f64 } else { 0.046 };
+        let mut fleet = Fleet::flat(version, &[""; 40], [3, 40], cost);
+        for (at, stack) in fleet.stacks.iter_mut().enumerate() {
+            *stack = vec![["main.check", "main.serve"][at / 20].to_owned(), format!("strings.f{at}")];
+        }
+        fleet
+    };
+    let own = compare_fleets([&fleet(1), &fleet(2)], &OPTIONS);
+    assert!(own.summary.ends_with("main.check costs 100 % more for the same work, +0.240 cores."), "{}", own.summary);
+    assert_eq!(blame(own.find_regression(BOUND)), "main.check");
+    let total = compare_fleets([&fleet(1), &fleet(2)], &CompareOptions { by: FunctionValue::Total, ..OPTIONS });
+    assert_eq!((&*total.changed[0].function, &*total.changed[0].same_work.text), ("main.check", "+0.240 cores"));
 }

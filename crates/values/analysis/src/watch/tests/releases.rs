@@ -57,7 +57,15 @@ pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regressi
     let (fleet, span) = (storage.fleet(600.0), Span::new(0, now_cell * CELL_MS));
     let due =
         fleet.processes.iter().map(|it| (fleet.version_of(it).to_owned(), name_environment(&it.labels))).collect();
-    let mut search = Search { subject: Subject::Cpu, span, due, may_wait: true, regressions, rollouts: Vec::new() };
+    let mut search = Search {
+        subject: Subject::Cpu,
+        span,
+        due,
+        may_wait: true,
+        requests: Vec::new(),
+        regressions,
+        rollouts: Vec::new(),
+    };
     search.run(&fleet, &|part| storage.tree(part));
     search
 }

@@ -20,7 +20,7 @@ const PROFILERS: [&str; 9] = [
 ];
 
 /// Removes hashes, addresses and line numbers.
-pub(super) fn stable_name(name: &str) -> Cow<'_, str> {
+pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
     if let Some(end) = UNSTABLE_AFTER.iter().find_map(|mark| Some(name.find(mark)? + mark.len())) {
         return name[..end].trim_end_matches("+0x").into();
     }

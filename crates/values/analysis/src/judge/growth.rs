@@ -1,10 +1,26 @@
-//! What a trial can say: how much more a function costs, or why that cannot be known.
+//! What a contrast can say: how much more a function costs, or why that cannot be known.
 
 use std::fmt;
 
 use super::subject::Subject;
 use crate::amount::format_reading;
 use crate::percent::format_percent;
+
+/// What some processes used within a span.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct Usage {
+    /// The average value of one process.
+    pub per_process: f64,
+    /// How many ran at once, on average.
+    pub processes: f64,
+}
+
+impl Usage {
+    /// The value of all processes together.
+    pub fn together(self) -> f64 {
+        self.per_process * self.processes
+    }
+}
 
 /// What a function costs, and what it would cost for the same work if it had not changed. Both are in any one unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
@@ -22,22 +38,26 @@ impl Growth {
     }
 
     /// The additional cost as a part of the mean of both. It is 2 for a new function.
-    pub(super) fn rise(self) -> f64 {
+    pub(crate) fn rise(self) -> f64 {
         self.excess() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
 
-    pub(super) fn times(self, factor: f64) -> Self {
+    pub(crate) fn times(self, factor: f64) -> Self {
         Self { actual: self.actual * factor, expected: self.expected * factor }
     }
 
-    pub(super) fn plus(self, other: Self) -> Self {
+    pub(crate) fn plus(self, other: Self) -> Self {
         Self { actual: self.actual + other.actual, expected: self.expected + other.expected }
     }
 
     /// States a growth in stored amounts per second, as the rest of a sentence that begins with the function.
     pub fn describe(self, subject: Subject) -> String {
         let (amount, unit) = subject.to_rate(self.excess());
-        let amount = format_reading(amount, unit);
+        self.describe_amount(subject, &format_reading(amount, unit))
+    }
+
+    /// Like [`Self::describe`], with the additional cost as a text.
+    pub(crate) fn describe_amount(self, subject: Subject, amount: &str) -> String {
         let verb = if subject == Subject::Allocations { "allocates" } else { "costs" };
         match self.actual / self.expected {
             100.0.. => format!("is new and {verb} {amount}"),

@@ -6,22 +6,22 @@ use flamelake_analysis::reading::Measure;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_state, label_name};
-use flamelake_promql::{Demand, Nature, execution_error};
+use flamelake_promql::{Demand, ValueKind, execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
 use crate::service::Answer;
 
-/// The nature of each profile type, by its id.
-pub(super) type Natures = BTreeMap<String, Nature>;
+/// The kind of value of each profile type, by its id.
+pub(super) type ValueKinds = BTreeMap<String, ValueKind>;
 
 impl ProfileSource<'_> {
     /// Returns the types of the selected series. A type that the selector names is included even if all its profiles are empty.
-    pub(super) async fn natures(
+    pub(super) async fn value_kinds(
         &self,
         selected: &SelectedMetric,
         range: TimeRange,
-    ) -> Result<Answer<Natures>, StatusError> {
+    ) -> Result<Answer<ValueKinds>, StatusError> {
         let selection = selection_of(selected, range);
         let Answer { value: ids, mut excluded } = match selection.profile_type.as_ref().map(ToString::to_string) {
             Some(id) => {
@@ -30,24 +30,25 @@ impl ProfileSource<'_> {
             }
             None => self.type_ids(selection.clone()).await?,
         };
-        let by_name = |id: &str| if is_state(id) { Nature::State } else { Nature::Amount };
-        let mut natures: Natures = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
-        if natures.values().all(|nature| *nature == Nature::State) {
-            return Ok(Answer { value: natures, excluded });
+        let by_name = |id: &str| if is_state(id) { ValueKind::State } else { ValueKind::Amount };
+        let mut value_kinds: ValueKinds = ids.into_iter().map(|id| (id.clone(), by_name(&id))).collect();
+        if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
+            return Ok(Answer { value: value_kinds, excluded });
         }
         // Few clients declare states. Label queries find their types, and only the coverage query can tell which of them are meant.
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
         excluded.extend(declaring.excluded);
-        for (id, nature) in &mut natures {
-            if let (Nature::Amount, true, Ok(kind)) = (*nature, declaring.value.contains(id), ProfileType::parse(id))
+        for (id, value_kind) in &mut value_kinds {
+            if let (ValueKind::Amount, true, Ok(kind)) =
+                (*value_kind, declaring.value.contains(id), ProfileType::parse(id))
                 && self.read_coverage(selected, &kind, range, None).await?.value.readings.total().measure
                     == Measure::Average
             {
-                *nature = Nature::State;
+                *value_kind = ValueKind::State;
             }
         }
-        Ok(Answer { value: natures, excluded })
+        Ok(Answer { value: value_kinds, excluded })
     }
 
     async fn type_ids(&self, selection: Selection) -> Result<Answer<BTreeSet<String>>, StatusError> {
@@ -60,17 +61,19 @@ impl ProfileSource<'_> {
 ///
 /// Functions of states leave out amounts, and fail if no other type remains. `rate` and `increase` keep states, because rules that were
 /// written for an earlier release must not begin to fail.
-pub(super) fn apply_demand(natures: &mut Natures, demand: Demand) -> Result<Option<String>, StatusError> {
-    let Demand { function, nature } = demand;
-    let Some(id) = natures.iter().find(|(_, own)| **own != nature).map(|(id, _)| id.clone()) else { return Ok(None) };
-    if nature == Nature::Amount {
+pub(super) fn apply_demand(value_kinds: &mut ValueKinds, demand: Demand) -> Result<Option<String>, StatusError> {
+    let Demand { function, value_kind } = demand;
+    let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
+        return Ok(None);
+    };
+    if value_kind == ValueKind::Amount {
         return Ok(Some(format!(
             "{function}() has no meaning for states such as {id}, because a state does not add up over time: use avg_over_time() \
              for its level, or deriv() for its growth"
         )));
     }
-    natures.retain(|_, own| *own == nature);
-    if natures.is_empty() {
+    value_kinds.retain(|_, own| *own == value_kind);
+    if value_kinds.is_empty() {
         return Err(execution_error(format!(
             "function {function}() is not supported for amounts such as {id}, because each value covers only its own profile: use \
              rate() or increase(), or compare with an offset, as rate(x[5m]) - rate(x[5m] offset 5m)"
@@ -85,20 +88,23 @@ mod tests {
 
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
-        let both = || Natures::from([("cpu".to_owned(), Nature::Amount), ("heap".to_owned(), Nature::State)]);
-        let rate = Demand { function: "rate", nature: Nature::Amount };
-        let deriv = Demand { function: "deriv", nature: Nature::State };
-        let mut natures = both();
-        assert!(apply_demand(&mut natures, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
-        assert_eq!(natures, both());
+        let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
+        let rate = Demand { function: "rate", value_kind: ValueKind::Amount };
+        let deriv = Demand { function: "deriv", value_kind: ValueKind::State };
+        let mut value_kinds = both();
+        assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
+        assert_eq!(value_kinds, both());
         assert!(
-            apply_demand(&mut natures, deriv).unwrap().unwrap().starts_with("deriv() leaves out amounts such as cpu")
+            apply_demand(&mut value_kinds, deriv)
+                .unwrap()
+                .unwrap()
+                .starts_with("deriv() leaves out amounts such as cpu")
         );
-        assert_eq!(natures.keys().collect::<Vec<_>>(), ["heap"]);
-        assert_eq!(apply_demand(&mut natures, deriv).unwrap(), None);
-        let mut amounts = Natures::from([("cpu".to_owned(), Nature::Amount)]);
+        assert_eq!(value_kinds.keys().collect::<Vec<_>>(), ["heap"]);
+        assert_eq!(apply_demand(&mut value_kinds, deriv).unwrap(), None);
+        let mut amounts = ValueKinds::from([("cpu".to_owned(), ValueKind::Amount)]);
         assert_eq!(apply_demand(&mut amounts, rate).unwrap(), None);
         assert!(apply_demand(&mut amounts, deriv).unwrap_err().message.contains("use rate() or increase()"));
-        assert_eq!(apply_demand(&mut Natures::new(), rate).unwrap(), None);
+        assert_eq!(apply_demand(&mut ValueKinds::new(), rate).unwrap(), None);
     }
 }

@@ -9,14 +9,14 @@ const ALIKE: f64 = 0.9;
 
 /// A function that costs more than expected.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Suspect<'a> {
-    pub(super) name: &'a str,
-    pub(super) depth: usize,
-    pub(super) growth: Growth,
+pub(crate) struct Suspect<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) depth: usize,
+    pub(crate) growth: Growth,
 }
 
 impl Suspect<'_> {
-    pub(super) fn excess(&self) -> f64 {
+    pub(crate) fn excess(&self) -> f64 {
         self.growth.excess()
     }
 
@@ -27,7 +27,7 @@ impl Suspect<'_> {
 }
 
 /// Returns the position of the best suspect. Among equals, it is the innermost of the service's own code, or else the outermost.
-pub(super) fn choose_lead(suspects: &[Suspect<'_>]) -> Option<usize> {
+pub(crate) fn choose_lead(suspects: &[Suspect<'_>]) -> Option<usize> {
     let best = suspects.iter().map(Suspect::score).fold(0.0, f64::max);
     let equals = || (0..suspects.len()).filter(|at| suspects[*at].score() >= ALIKE * best);
     let own = equals().filter(|at| is_own_code(suspects[*at].name)).max_by_key(|at| suspects[*at].depth);

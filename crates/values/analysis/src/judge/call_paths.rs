@@ -4,24 +4,26 @@
 //! of two running sums.
 
 use std::cell::RefCell;
-use std::collections::HashMap;
 use std::ops::Range;
 
 use flamelake_model::common_divisor;
 use flamelake_model::tree::Tree;
+use foldhash::{HashMap, HashMapExt};
 
 use super::names::{is_overhead, stable_name};
-use super::subject::Subject;
 
 /// A path is kept if it has this part of either tree. The cost of smaller paths counts as their caller's own.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
 
+/// The nearest node of the call paths, and whether it is the same path. The profiler's overhead has none.
+pub(crate) type Place = Option<(usize, bool)>;
+
 /// The call paths. Node 0 is the root.
 #[derive(Debug, Default)]
-pub(super) struct Skeleton {
+pub(crate) struct CallPaths {
     /// The stored value of one sample. All columns count samples.
-    sample: f64,
+    pub(crate) sample: f64,
     parents: Vec<usize>,
     /// One more than the last node below each node.
     ends: Vec<usize>,
@@ -29,25 +31,25 @@ pub(super) struct Skeleton {
     numbers: HashMap<String, usize>,
     /// For each name that was laid over: whether it counts, and the number of its function.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
-    pub(super) functions: Vec<Function>,
+    pub(crate) functions: Vec<Function>,
 }
 
 /// A function, and where it occurs.
 #[derive(Debug)]
-pub(super) struct Function {
-    pub(super) name: String,
+pub(crate) struct Function {
+    pub(crate) name: String,
     /// The paths that begin with a call of it, without recursive calls. Ascending and disjoint.
-    pub(super) paths: Vec<Range<usize>>,
+    pub(crate) paths: Vec<Range<usize>>,
     /// The depth of its outermost call.
-    pub(super) depth: usize,
+    pub(crate) depth: usize,
 }
 
-/// The costs of one tree in the nodes of a skeleton, as running sums.
+/// The costs of one tree in the nodes of the call paths, as running sums.
 #[derive(Clone, Debug)]
-pub(super) struct Column(Vec<f64>);
+pub(crate) struct Column(Vec<f64>);
 
 impl Column {
-    pub(super) fn of_nodes(costs: impl IntoIterator<Item = f64>) -> Self {
+    pub(crate) fn of_nodes(costs: impl IntoIterator<Item = f64>) -> Self {
         let sums = costs.into_iter().scan(0.0, |sum, cost| {
             *sum += cost;
             Some(*sum)
@@ -56,7 +58,7 @@ impl Column {
     }
 
     /// Adds up columns, of which there is at least one.
-    pub(super) fn sum<'a>(columns: impl IntoIterator<Item = &'a Self>) -> Self {
+    pub(crate) fn sum<'a>(columns: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut sums = Vec::new();
         for Self(column) in columns {
             sums.resize(column.len(), 0.0);
@@ -65,29 +67,30 @@ impl Column {
         Self(sums)
     }
 
-    pub(super) fn count_nodes(&self) -> usize {
+    pub(crate) fn count_nodes(&self) -> usize {
         self.0.len() - 1
     }
 
-    pub(super) fn of(&self, nodes: &Range<usize>) -> f64 {
+    pub(crate) fn of(&self, nodes: &Range<usize>) -> f64 {
         self.0[nodes.end] - self.0[nodes.start]
     }
 
-    pub(super) fn of_all(&self, paths: &[Range<usize>]) -> f64 {
+    pub(crate) fn of_all(&self, paths: &[Range<usize>]) -> f64 {
         paths.iter().map(|nodes| self.of(nodes)).sum()
     }
 
-    pub(super) fn own(&self, node: usize) -> f64 {
+    pub(crate) fn own(&self, node: usize) -> f64 {
         self.0[node + 1] - self.0[node]
     }
 
-    pub(super) fn total(&self) -> f64 {
+    pub(crate) fn total(&self) -> f64 {
         self.0[self.0.len() - 1]
     }
 }
 
-impl Skeleton {
-    pub(super) fn new(subject: Subject, trees: [&Tree; 2]) -> Self {
+impl CallPaths {
+    /// `usual_sample` is the stored value that one sample has with most profilers.
+    pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
         // The union holds the sum of both trees' shares, in fixed point.
         const ONE: f64 = (1_u64 << 40) as f64;
         let mut union = Tree::new();
@@ -116,17 +119,17 @@ impl Skeleton {
         let mut below: HashMap<usize, Vec<usize>> = HashMap::new();
         kept.into_iter().for_each(|at| below.entry(nodes[at].0 as usize).or_default().push(at));
 
-        let sample = trees.map(|tree| estimate_sample(tree, subject)).into_iter().fold(1.0, f64::max);
-        let (mut skeleton, mut names) = (Self { sample, ..Self::default() }, Vec::new());
+        let sample = trees.map(|tree| estimate_sample(tree, usual_sample)).into_iter().fold(1.0, f64::max);
+        let (mut call_paths, mut names) = (Self { sample, ..Self::default() }, Vec::new());
         let mut pending = vec![(0, 0, 0)];
         while let Some((at, parent, depth)) = pending.pop() {
-            let node = skeleton.parents.len();
-            skeleton.parents.push(parent);
+            let node = call_paths.parents.len();
+            call_paths.parents.push(parent);
             names.push((nodes[at].1, depth));
             pending.extend(below.remove(&at).unwrap_or_default().into_iter().map(|child| (child, node, depth + 1)));
         }
-        skeleton.index(&names);
-        skeleton
+        call_paths.index(&names);
+        call_paths
     }
 
     fn index(&mut self, names: &[(&str, usize)]) {
@@ -149,11 +152,24 @@ impl Skeleton {
     }
 
     /// Returns the samples of a tree, without the profiler's overhead.
-    pub(super) fn lay_over(&self, tree: &Tree) -> Column {
-        let (mut costs, mut known) = (vec![0.0; self.count_nodes()], self.known.borrow_mut());
-        // For each node of the tree that counts: the nearest node of the skeleton, and whether it is the same path.
+    pub(crate) fn lay_over(&self, tree: &Tree) -> Column {
+        self.add_up(&self.locate(tree), tree.iter().map(|(_, _, value)| value.max(0) as f64 / self.sample))
+    }
+
+    /// Makes a column from the samples of the nodes that [`Self::locate`] has placed, without the root.
+    pub(crate) fn add_up(&self, places: &[Place], samples: impl Iterator<Item = f64>) -> Column {
+        let mut costs = vec![0.0; self.count_nodes()];
+        for (place, count) in places[1..].iter().zip(samples) {
+            place.iter().for_each(|(node, _)| costs[*node] += count);
+        }
+        Column::of_nodes(costs)
+    }
+
+    /// Returns the place of each node of a tree, beginning with its root.
+    pub(crate) fn locate(&self, tree: &Tree) -> Vec<Place> {
+        let mut known = self.known.borrow_mut();
         let mut places = vec![Some((0, true))];
-        for (parent, name, value) in tree.iter() {
+        for (parent, name, _) in tree.iter() {
             let place = places[parent as usize].and_then(|(above, is_same)| {
                 if !is_same {
                     return Some((above, false));
@@ -165,32 +181,31 @@ impl Skeleton {
                 let own = number.and_then(|number| self.children.get(&(above, number)));
                 counts.then(|| own.map_or((above, false), |node| (*node, true)))
             });
-            place.into_iter().for_each(|(node, _)| costs[node] += value.max(0) as f64 / self.sample);
             places.push(place);
         }
-        Column::of_nodes(costs)
+        places
     }
 
-    pub(super) fn count_nodes(&self) -> usize {
+    pub(crate) fn count_nodes(&self) -> usize {
         self.parents.len()
     }
 
     /// A node with everything below it.
-    pub(super) fn below(&self, node: usize) -> Range<usize> {
+    pub(crate) fn below(&self, node: usize) -> Range<usize> {
         node..self.ends[node]
     }
 
-    pub(super) fn parent(&self, node: usize) -> usize {
+    pub(crate) fn parent(&self, node: usize) -> usize {
         self.parents[node]
     }
 
-    pub(super) fn find(&self, name: &str) -> Option<&Function> {
+    pub(crate) fn find(&self, name: &str) -> Option<&Function> {
         self.numbers.get(&*stable_name(name)).map(|number| &self.functions[*number])
     }
 }
 
 /// The nodes that are in both lists of ascending, disjoint ranges.
-pub(super) fn intersect(left: &[Range<usize>], right: &[Range<usize>]) -> Vec<Range<usize>> {
+pub(crate) fn intersect(left: &[Range<usize>], right: &[Range<usize>]) -> Vec<Range<usize>> {
     let (mut both, mut at_left, mut at_right) = (Vec::new(), 0, 0);
     while let (Some(one), Some(other)) = (left.get(at_left), right.get(at_right)) {
         both.extend(Some(one.start.max(other.start)..one.end.min(other.end)).filter(|nodes| !nodes.is_empty()));
@@ -200,14 +215,14 @@ pub(super) fn intersect(left: &[Range<usize>], right: &[Range<usize>]) -> Vec<Ra
 }
 
 /// The nodes that are not in a list of ascending, disjoint ranges.
-pub(super) fn complement(paths: &[Range<usize>], nodes: usize) -> Vec<Range<usize>> {
+pub(crate) fn complement(paths: &[Range<usize>], nodes: usize) -> Vec<Range<usize>> {
     let starts = std::iter::once(0).chain(paths.iter().map(|path| path.end));
     let ends = paths.iter().map(|path| path.start).chain([nodes]);
     starts.zip(ends).map(|(start, end)| start..end).filter(|nodes| !nodes.is_empty()).collect()
 }
 
 /// Sorts ranges, and joins those that overlap.
-pub(super) fn join_ranges(mut paths: Vec<Range<usize>>) -> Vec<Range<usize>> {
+pub(crate) fn join_ranges(mut paths: Vec<Range<usize>>) -> Vec<Range<usize>> {
     paths.sort_by_key(|path| path.start);
     paths.dedup_by(|next, path| {
         let overlaps = next.start <= path.end;
@@ -220,10 +235,9 @@ pub(super) fn join_ranges(mut paths: Vec<Range<usize>>) -> Vec<Range<usize>> {
 }
 
 /// Profiles store time or bytes, but their noise depends on the number of samples. All values are usually multiples of one sample.
-fn estimate_sample(tree: &Tree, subject: Subject) -> f64 {
+fn estimate_sample(tree: &Tree, usual: f64) -> f64 {
     let values = || tree.iter().map(|(_, _, value)| value).filter(|value| *value > 0);
     let (common, smallest) = (common_divisor(values()) as f64, values().min().unwrap_or(1) as f64);
-    let usual = subject.usual_sample();
     // With few stacks, the common divisor can be many samples by chance. No profiler in use samples less often than ten times a second.
     if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }
@@ -241,15 +255,15 @@ mod tests {
     #[test]
     fn recursion_counts_once_and_unknown_paths_count_for_their_caller() {
         let known = tree(&[("main;a;b;a", 3), ("main;c;a", 4), ("main;c", 5)]);
-        let skeleton = Skeleton { sample: 1.0, ..Skeleton::new(Subject::Cpu, [&known, &known]) };
-        let column = skeleton.lay_over(&tree(&[
+        let call_paths = CallPaths { sample: 1.0, ..CallPaths::new(1.0, [&known, &known]) };
+        let column = call_paths.lay_over(&tree(&[
             ("main;a;b;a", 1),
             ("main;c;x;a", 2),
             ("main;c;a", 4),
             ("y", 8),
             ("main;(idle)", 9),
         ]));
-        let cost = |name| column.of_all(&skeleton.find(name).unwrap().paths);
+        let cost = |name| column.of_all(&call_paths.find(name).unwrap().paths);
         assert_eq!([cost("a"), cost("b"), cost("c"), cost("main"), column.total()], [5.0, 1.0, 6.0, 7.0, 15.0]);
     }
 }

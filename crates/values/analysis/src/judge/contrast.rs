@@ -7,30 +7,30 @@ use std::cell::LazyCell;
 
 use flamelake_model::package::{Origin, is_own_code, origin_of};
 
-use super::fleet::{Usage, quantile};
-use super::growth::{Growth, Obstacle};
+use super::call_paths::{CallPaths, Column, Function, intersect};
+use super::controls::Expectation;
+use super::growth::{Growth, Obstacle, Usage};
 use super::kinds::{History, Kind, learn_kinds};
 use super::lead::{Suspect, choose_lead};
 use super::moved::Shifts;
-use super::skeleton::{Column, Function, Skeleton, intersect};
+use super::noise::{Rows, Variance, quantile};
 use super::subject::Subject;
-use super::witnesses::Expectation;
 
 /// Each side needs this many samples, and the history this many slices that can be compared with another.
-pub(super) const SAMPLES_MIN: f64 = 500.0;
-pub(super) const FREEDOM_MIN: usize = 4;
+pub(crate) const SAMPLES_MIN: f64 = 500.0;
+pub(crate) const FREEDOM_MIN: usize = 4;
 /// A function must cost this many standard errors more than expected.
-pub(super) const ERRORS: f64 = 4.0;
+pub(crate) const ERRORS: f64 = 4.0;
 /// How much one function's cost differs between processes with the same code, because of machines, neighbours and compilers.
 const PROCESS_NOISE: f64 = 0.05;
 /// Between generations of machines, it is up to this much. A larger spread is that of one odd process.
 const MACHINE_NOISE: f64 = 0.15;
-/// Half of the additional cost must remain if the work grew more than this part of the witnesses did.
+/// Half of the additional cost must remain if the work grew more than this part of the controls did.
 const GENEROUS: f64 = 0.8;
 /// Each period, and three of four processes, must show this part of the additional cost.
-pub(super) const SHOWN: f64 = 1.0 / 3.0;
-pub(super) const PERIODS: usize = 3;
-/// Witnesses are not independent if one function has this part of their cost.
+pub(crate) const SHOWN: f64 = 1.0 / 3.0;
+pub(crate) const PERIODS: usize = 3;
+/// Controls are not independent if one function has this part of their cost.
 const DOMINANT: f64 = 0.7;
 /// At most this many functions are tested, and this many are named besides the first.
 const FUNCTIONS_MAX: usize = 2000;
@@ -38,7 +38,7 @@ const OTHERS_MAX: usize = 3;
 
 /// How large a growth must be. The less is known, and the more often it is looked for, the higher the bar.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub(super) struct Bar {
+pub(crate) struct Bar {
     /// As parts of the candidate's total, and of the function's expected cost.
     of_total: f64,
     of_function: f64,
@@ -48,18 +48,18 @@ pub(super) struct Bar {
 
 impl Bar {
     /// For the first hour of a release.
-    pub(super) const RELEASE: Self = Self { of_total: 0.0, of_function: 0.15, errors: ERRORS };
+    pub(crate) const RELEASE: Self = Self { of_total: 0.0, of_function: 0.15, errors: ERRORS };
     /// For the first minutes of a release, in which it may still warm up.
-    pub(super) const EARLY: Self = Self { of_total: 0.06, of_function: 0.5, errors: ERRORS };
+    pub(crate) const EARLY: Self = Self { of_total: 0.06, of_function: 0.5, errors: ERRORS };
     /// For a moment at which nothing else is known to have happened.
-    pub(super) const STEP: Self = Self { of_total: 0.015, of_function: 0.5, errors: 6.0 };
+    pub(crate) const STEP: Self = Self { of_total: 0.015, of_function: 0.5, errors: 6.0 };
     /// For two sides without a release between them, which are compared only once.
-    pub(super) const SIDES: Self = Self { of_total: 0.015, of_function: 0.4, errors: ERRORS };
+    pub(crate) const SIDES: Self = Self { of_total: 0.015, of_function: 0.4, errors: ERRORS };
     /// For one process against its peers, whose mix of requests may differ.
-    pub(super) const OUTLIER: Self = Self { of_total: 0.1, of_function: 1.5, errors: ERRORS };
+    pub(crate) const OUTLIER: Self = Self { of_total: 0.1, of_function: 1.5, errors: ERRORS };
 }
 
-/// A regression that a trial has found.
+/// A regression that a contrast has found.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(crate) struct Judgement {
     /// The function that explains it best.
@@ -74,7 +74,7 @@ pub(crate) struct Judgement {
 type LazyColumns<'a> = LazyCell<Vec<Column>, Box<dyn FnOnce() -> Vec<Column> + 'a>>;
 
 /// The baseline or the candidate.
-pub(super) struct Side<'a> {
+pub(crate) struct Side<'a> {
     column: Column,
     usage: Usage,
     /// The relative variance that processes add while they warm up.
@@ -84,7 +84,7 @@ pub(super) struct Side<'a> {
 }
 
 impl<'a> Side<'a> {
-    pub(super) fn new(
+    pub(crate) fn new(
         column: Column,
         usage: Usage,
         of_warm_up: f64,
@@ -95,36 +95,40 @@ impl<'a> Side<'a> {
 }
 
 /// The evidence about two sides.
-pub(crate) struct Trial<'a> {
-    skeleton: &'a Skeleton,
+pub(crate) struct Contrast<'a> {
+    call_paths: &'a CallPaths,
     sides: [Side<'a>; 2],
     /// The candidate's time in equal parts.
     periods: Vec<Column>,
     history: History<'a>,
-    kinds: Vec<Kind>,
+    pub(crate) kinds: Vec<Kind>,
     shifts: Shifts,
     bar: Bar,
     /// The smallest number of additional samples that matters.
     least: f64,
 }
 
-impl<'a> Trial<'a> {
-    pub(super) fn new(
-        skeleton: &'a Skeleton,
+impl<'a> Contrast<'a> {
+    /// `slices` are the candidate's, in the order of time.
+    pub(crate) fn new(
+        call_paths: &'a CallPaths,
         subject: Subject,
         sides: [Side<'a>; 2],
-        periods: Vec<Column>,
+        slices: &[&Column],
         history: History<'a>,
         bar: Bar,
     ) -> Self {
-        let kinds = learn_kinds(skeleton, &history);
-        let shifts = Shifts::new(skeleton, &kinds, sides.each_ref().map(|side| &side.column));
+        let (count, length) = (PERIODS.min(slices.len()), slices.len());
+        let period = |at: usize| Column::sum(slices[length * at / count..length * (at + 1) / count].iter().copied());
+        let periods = (0..count).map(period).collect();
+        let kinds = learn_kinds(call_paths, &history);
+        let shifts = Shifts::new(call_paths, &kinds, sides.each_ref().map(|side| &side.column));
         let share = bar.of_total.max(subject.share_min()).max(subject.rate_min() / sides[1].usage.together());
-        Self { least: share * sides[1].column.total(), skeleton, sides, periods, history, kinds, shifts, bar }
+        Self { least: share * sides[1].column.total(), call_paths, sides, periods, history, kinds, shifts, bar }
     }
 
     /// Sides from different times need a history, because the mix of requests changes.
-    pub(super) fn check_history(&self) -> Result<(), Obstacle> {
+    pub(crate) fn check_history(&self) -> Result<(), Obstacle> {
         if self.history.count_freedom() < FREEDOM_MIN { Err(Obstacle::TooLittleHistory) } else { Ok(()) }
     }
 
@@ -136,16 +140,16 @@ impl<'a> Trial<'a> {
         if self.shifts.vanished > 0.5 {
             return Err(Obstacle::OtherNames);
         }
-        let mut guilty: Vec<_> =
+        let mut grown: Vec<_> =
             self.list_large().filter_map(|function| Some((function, self.test(function)?))).collect();
         let mut named: Vec<Suspect<'_>> = Vec::new();
         while named.len() <= OTHERS_MAX
-            && let Some(at) = choose_lead(&guilty.iter().map(|(_, suspect)| *suspect).collect::<Vec<_>>())
+            && let Some(at) = choose_lead(&grown.iter().map(|(_, suspect)| *suspect).collect::<Vec<_>>())
         {
-            let (function, suspect) = self.find_own_caller(guilty[at], &guilty).unwrap_or(guilty[at]);
-            named.extend([suspect, guilty[at].1]);
+            let (function, suspect) = self.find_own_caller(grown[at], &grown).unwrap_or(grown[at]);
+            named.extend([suspect, grown[at].1]);
             named.dedup_by_key(|suspect| suspect.name);
-            guilty.retain(|(other, _)| intersect(&other.paths, &function.paths).is_empty());
+            grown.retain(|(other, _)| intersect(&other.paths, &function.paths).is_empty());
         }
         Ok(named.split_first().map(|(lead, others)| Judgement {
             function: lead.name.to_owned(),
@@ -160,7 +164,7 @@ impl<'a> Trial<'a> {
     }
 
     /// The part of the total that a function must add to be reported, for three in four of those that can be judged.
-    pub(super) fn estimate_unseen(&self) -> Option<f64> {
+    pub(crate) fn estimate_unseen(&self) -> Option<f64> {
         let after = &self.sides[1].column;
         let limit = |function| {
             let expectation = self.expect(function);
@@ -175,17 +179,17 @@ impl<'a> Trial<'a> {
     }
 
     /// Measures a function's growth in other samples.
-    pub(super) fn measure(&self, function: &str, column: &Column) -> Growth {
-        self.skeleton.find(function).map(|it| self.expect(it).growth_in(&it.paths, column)).unwrap_or_default()
+    pub(crate) fn measure(&self, function: &str, column: &Column) -> Growth {
+        self.call_paths.find(function).map(|it| self.expect(it).growth_in(&it.paths, column)).unwrap_or_default()
     }
 
     /// The part of the candidate's total by which a function exceeds its expected cost, without cost that has only moved. It is `None` if
     /// the history cannot speak for most of the function.
     pub(crate) fn measure_unexplained(&self, function: &str) -> Option<f64> {
-        let (function, after) = (self.skeleton.find(function)?, &self.sides[1].column);
+        let (function, after) = (self.call_paths.find(function)?, &self.sides[1].column);
         let expectation = self.expect(function);
         let is_judged = after.of_all(&expectation.judged) * 2.0 >= after.of_all(&function.paths);
-        let moved = self.shifts.moved_into(self.skeleton, function, &expectation.judged, after);
+        let moved = self.shifts.moved_into(self.call_paths, function, &expectation.judged, after);
         is_judged.then(|| (expectation.growth_in(&function.paths, after).excess() - moved) / after.total())
     }
 
@@ -195,7 +199,7 @@ impl<'a> Trial<'a> {
 
     fn list_large(&self) -> impl Iterator<Item = &'a Function> {
         let cost = |function: &Function| self.sides[1].column.of_all(&function.paths);
-        let mut large: Vec<&Function> = self.skeleton.functions.iter().filter(|it| cost(it) >= self.least).collect();
+        let mut large: Vec<&Function> = self.call_paths.functions.iter().filter(|it| cost(it) >= self.least).collect();
         large.sort_by(|left, right| cost(right).total_cmp(&cost(left)));
         large.into_iter().take(FUNCTIONS_MAX)
     }
@@ -215,10 +219,10 @@ impl<'a> Trial<'a> {
         let of_process = of_process.max(PROCESS_NOISE.powi(2));
         let of_processes: f64 =
             self.sides.iter().map(|it| of_process / it.usage.processes.max(1.0) + it.of_warm_up).sum();
-        // The function and its witnesses are each counted on both sides, whose lengths can differ.
-        let witnesses = expectation.main_testimony().map_or(f64::INFINITY, |(_, witnesses)| witnesses.cost());
+        // The function and its controls are each counted on both sides, whose lengths can differ.
+        let controls = expectation.main_part().map_or(f64::INFINITY, |(_, controls)| controls.cost());
         let growth = self.sides[1].column.total() / self.sides[0].column.total();
-        expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / witnesses
+        expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / controls
     }
 
     /// Returns the function as a suspect if it passes all tests.
@@ -231,10 +235,9 @@ impl<'a> Trial<'a> {
                 >= self.bar.errors
                     * self.estimate_variance(&expectation, f64::midpoint(actual, expected), of_process).sqrt()
         };
-        let of_process = |side: &Side<'_>| {
-            let rises: Vec<f64> = side.processes.iter().map(|column| growth_in(column).rise()).collect();
-            let mean = rises.iter().sum::<f64>() / rises.len() as f64;
-            rises.iter().map(|rise| (rise - mean).powi(2) / (rises.len() as f64 - 1.0).max(1.0)).sum::<f64>()
+        let of_process = || {
+            let rises = |side: &Side<'_>| Rows::of_levels(side.processes.iter().map(|it| growth_in(it).rise()));
+            Variance::of_process(&self.sides.each_ref().map(rises)).value
         };
         let shows = |column: &&Column| {
             // The second test is for new functions, which are expected to cost nothing.
@@ -258,35 +261,33 @@ impl<'a> Trial<'a> {
         let is_warm_up = || {
             self.bar == Bar::EARLY && (origin_of(&function.name) == Origin::Runtime || last() < (1.0 - SHOWN) * first())
         };
-        let is_guilty = !is_constant
+        let has_grown = !is_constant
             && growth.excess() >= self.least.max(self.bar.of_function * expected.max(whole.expected / 2.0))
             && actual - expectation.cost_in(after, GENEROUS) >= growth.excess() / 2.0
             && self.periods.iter().all(|period| shows(&period))
-            && self.shifts.moved_into(self.skeleton, function, &expectation.judged, after) <= growth.excess() / 2.0
+            && self.shifts.moved_into(self.call_paths, function, &expectation.judged, after) <= growth.excess() / 2.0
             && !is_warm_up()
             && is_beyond_noise(0.0)
-            && !self.have_witnesses_sped_up(function, &expectation, actual / expected)
+            && !self.have_controls_sped_up(function, &expectation, actual / expected)
             && self.sides[1].processes.iter().filter(shows).count() * 4 >= self.sides[1].processes.len() * 3
-            && is_beyond_noise(
-                f64::midpoint(of_process(&self.sides[0]), of_process(&self.sides[1])).min(MACHINE_NOISE.powi(2)),
-            );
-        is_guilty.then(|| Suspect { name: &function.name, depth: function.depth, growth: whole })
+            && is_beyond_noise(of_process().min(MACHINE_NOISE.powi(2)));
+        has_grown.then(|| Suspect { name: &function.name, depth: function.depth, growth: whole })
     }
 
-    /// If the witnesses are in effect one function, it may have become faster instead. Then the more plausible load decides.
-    fn have_witnesses_sped_up(&self, function: &Function, expectation: &Expectation, factor: f64) -> bool {
-        let Some((cost, witnesses)) = expectation.main_testimony() else { return false };
-        let ([before, after], paths) = (self.columns(), witnesses.paths());
+    /// If the controls are in effect one function, it may have become faster instead. Then the more plausible load decides.
+    fn have_controls_sped_up(&self, function: &Function, expectation: &Expectation, factor: f64) -> bool {
+        let Some((cost, controls)) = expectation.main_part() else { return false };
+        let ([before, after], paths) = (self.columns(), controls.paths());
         let per_sample = |side: usize| self.sides[side].usage.per_process / self.sides[side].column.total();
-        // The load per process changed by this factor if the witnesses are unchanged, and by `load * factor` if the function is.
-        let load = witnesses.growth(after, 0.5) * per_sample(1) / per_sample(0);
+        // The load per process changed by this factor if the controls are unchanged, and by `load * factor` if the function is.
+        let load = controls.growth(after, 0.5) * per_sample(1) / per_sample(0);
         let is_dominant = |other: &Function| {
             let shared = |paths: &[_]| before.of_all(&intersect(&other.paths, paths));
-            before.of_all(&other.paths) >= DOMINANT * witnesses.cost()
-                && shared(&paths) >= DOMINANT * witnesses.cost()
+            before.of_all(&other.paths) >= DOMINANT * controls.cost()
+                && shared(&paths) >= DOMINANT * controls.cost()
                 && shared(&function.paths) < cost / 2.0
         };
-        load < factor.powf(-1.0 / 3.0) && self.skeleton.functions.iter().any(is_dominant)
+        load < factor.powf(-1.0 / 3.0) && self.call_paths.functions.iter().any(is_dominant)
     }
 
     /// A library function is slow because of how it is used. So its nearest caller in the service's own code leads, if it is not much
@@ -294,7 +295,7 @@ impl<'a> Trial<'a> {
     fn find_own_caller(
         &self,
         (function, suspect): (&Function, Suspect<'_>),
-        guilty: &[(&'a Function, Suspect<'a>)],
+        grown: &[(&'a Function, Suspect<'a>)],
     ) -> Option<(&'a Function, Suspect<'a>)> {
         let after = &self.sides[1].column;
         let is_caller = |(other, its): &&(&Function, Suspect<'_>)| {
@@ -303,7 +304,7 @@ impl<'a> Trial<'a> {
                 && its.growth.expected <= 3.0 * its.excess()
                 && after.of_all(&intersect(&other.paths, &function.paths)) >= 0.8 * suspect.excess()
         };
-        let callers = guilty.iter().filter(|_| !is_own_code(suspect.name)).filter(is_caller);
+        let callers = grown.iter().filter(|_| !is_own_code(suspect.name)).filter(is_caller);
         callers.max_by_key(|(_, its)| its.depth).copied()
     }
 }

@@ -2,9 +2,9 @@
 
 use std::ops::Range;
 
+use super::call_paths::{CallPaths, Column, Function, complement, intersect, join_ranges};
+use super::controls::Controls;
 use super::kinds::Kind;
-use super::skeleton::{Column, Function, Skeleton, complement, intersect, join_ranges};
-use super::witnesses::Witnesses;
 
 /// A path has lost or gained cost if it differs from its expected cost by this factor, and by this many standard errors of sampling.
 const FACTOR: f64 = 1.25;
@@ -16,24 +16,24 @@ const UNNOTICED: f64 = 0.1;
 
 /// The paths whose cost clearly fell or rose.
 #[derive(Debug)]
-pub(super) struct Shifts {
+pub(crate) struct Shifts {
     expected: Column,
     losses: Column,
     gains: Column,
     /// The part of the baseline's cost whose paths no longer exist.
-    pub(super) vanished: f64,
+    pub(crate) vanished: f64,
 }
 
 impl Shifts {
-    pub(super) fn new(skeleton: &Skeleton, kinds: &[Kind], sides: [&Column; 2]) -> Self {
-        let ([before, after], nodes) = (sides, skeleton.count_nodes());
+    pub(crate) fn new(call_paths: &CallPaths, kinds: &[Kind], sides: [&Column; 2]) -> Self {
+        let ([before, after], nodes) = (sides, call_paths.count_nodes());
         let overall = after.total() / before.total();
         let mut growths = vec![overall; nodes];
         for kind in kinds {
-            let mut witnesses = Witnesses::default();
-            witnesses.add(&kind.paths, sides);
-            let is_known = witnesses.cost() * 4.0 >= before.of_all(&kind.paths);
-            let growth = if is_known { witnesses.growth(after, 0.5) } else { UNKNOWN_GROWTH * overall };
+            let mut controls = Controls::default();
+            controls.add(&kind.paths, sides);
+            let is_known = controls.cost() * 4.0 >= before.of_all(&kind.paths);
+            let growth = if is_known { controls.growth(after, 0.5) } else { UNKNOWN_GROWTH * overall };
             kind.paths.iter().for_each(|path| growths[path.clone()].fill(growth));
         }
         let expected = Column::of_nodes((0..nodes).map(|node| before.own(node) * growths[node]));
@@ -42,34 +42,34 @@ impl Shifts {
         let book = |more: &Column, less: &Column| {
             let (mut booked, mut below) = (vec![0.0; nodes], vec![0.0; nodes]);
             for node in (1..nodes).rev() {
-                let path = skeleton.below(node);
+                let path = call_paths.below(node);
                 if is_clear(more.own(node), less.own(node)) {
                     booked[node] = more.own(node) - less.own(node);
                 }
                 if is_clear(more.of(&path), less.of(&path)) {
                     booked[node] = f64::max(booked[node], more.of(&path) - less.of(&path) - below[node]);
                 }
-                below[skeleton.parent(node)] += below[node] + booked[node];
+                below[call_paths.parent(node)] += below[node] + booked[node];
             }
             Column::of_nodes(booked)
         };
         let is_gone = |path: &Range<usize>| after.of(path) < 0.5 && is_clear(before.of(path) * overall, 0.0);
-        let gone = join_ranges((1..nodes).map(|node| skeleton.below(node)).filter(is_gone).collect());
+        let gone = join_ranges((1..nodes).map(|node| call_paths.below(node)).filter(is_gone).collect());
         let vanished = before.of_all(&gone) / before.total();
         Self { losses: book(&expected, after), gains: book(after, &expected), expected, vanished }
     }
 
     /// How much of the additional cost in the `judged` paths of a function may have come from elsewhere.
-    pub(super) fn moved_into(
+    pub(crate) fn moved_into(
         &self,
-        skeleton: &Skeleton,
+        call_paths: &CallPaths,
         function: &Function,
         judged: &[Range<usize>],
         after: &Column,
     ) -> f64 {
-        let (paths, others) = (&function.paths, complement(judged, skeleton.count_nodes()));
+        let (paths, others) = (&function.paths, complement(judged, call_paths.count_nodes()));
         let grown = || paths.iter().filter(|path| self.gains.of(path) > 0.0);
-        let callers = join_ranges(grown().map(|path| skeleton.below(skeleton.parent(path.start))).collect());
+        let callers = join_ranges(grown().map(|path| call_paths.below(call_paths.parent(path.start))).collect());
         let nearby = self.losses.of_all(&intersect(&callers, &others));
         // Work that moves far arrives in new call paths. If old ones grow, a saving elsewhere is a coincidence.
         let nodes =
@@ -78,7 +78,7 @@ impl Shifts {
             (self.losses.of_all(&others) - self.gains.of_all(&others)).min(nodes.map(|node| after.own(node)).sum());
         let is_new = |path: &&Range<usize>| self.expected.of(path) * 10.0 < after.of(path);
         let of_caller =
-            |path: &Range<usize>| after.of(path).min(UNNOTICED * self.expected.own(skeleton.parent(path.start)));
+            |path: &Range<usize>| after.of(path).min(UNNOTICED * self.expected.own(call_paths.parent(path.start)));
         nearby.max(anywhere).max(grown().filter(is_new).map(of_caller).sum())
     }
 }

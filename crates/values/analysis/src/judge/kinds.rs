@@ -5,11 +5,11 @@
 
 use std::ops::Range;
 
-use super::skeleton::{Column, Skeleton};
+use super::call_paths::{CallPaths, Column};
 
 /// Two costs move together if their ratio varies by less than this, beyond the noise of sampling.
 const TOGETHER: f64 = 0.06;
-/// A kind can testify for another if their ratio varies by less than this.
+/// A kind can stand in for another if their ratio varies by less than this.
 const SIMILAR: f64 = 0.15;
 /// A path with a smaller part of the history's cost does not split its callers, and does not found a kind.
 const SHARE_MIN: f64 = 0.002;
@@ -17,8 +17,8 @@ const KINDS_MAX: usize = 64;
 
 /// Slices of time, in samples.
 #[derive(Debug, Default)]
-pub(super) struct History<'a> {
-    pub(super) columns: Vec<&'a Column>,
+pub(crate) struct History<'a> {
+    pub(crate) columns: Vec<&'a Column>,
     /// For how many milliseconds processes ran in each column, added up.
     times: Vec<f64>,
     /// The ranges of `columns` that have the same code.
@@ -27,7 +27,7 @@ pub(super) struct History<'a> {
 
 /// How much the ratio of two costs varies over time.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Scatter {
+pub(crate) struct Scatter {
     /// Pearson's statistic, its degrees of freedom, and how much it grows with the variance of the ratio.
     chi_square: f64,
     freedom: f64,
@@ -41,7 +41,7 @@ impl Scatter {
     }
 
     /// The variance to reckon with. A short history may have been calm by chance.
-    pub(super) fn cautious_variance(self) -> f64 {
+    pub(crate) fn cautious_variance(self) -> f64 {
         // With few samples, a part of the excess is chance, and the noise of sampling is counted separately.
         let excess = self.chi_square - self.freedom - (2.0 * self.freedom).sqrt();
         if self.freedom > 0.0 && excess > 0.0 { excess / self.leverage * (1.0 + 6.0 / self.freedom) } else { 0.0 }
@@ -56,7 +56,7 @@ impl Scatter {
 
 impl<'a> History<'a> {
     /// Adds slices that have the same code, each with the time of its processes.
-    pub(super) fn add_run(&mut self, columns: impl IntoIterator<Item = (&'a Column, i64)>) {
+    pub(crate) fn add_run(&mut self, columns: impl IntoIterator<Item = (&'a Column, i64)>) {
         let start = self.columns.len();
         for (column, process_ms) in columns {
             self.columns.push(column);
@@ -65,22 +65,22 @@ impl<'a> History<'a> {
         self.runs.push(start..self.columns.len());
     }
 
-    pub(super) fn series(&self, paths: &[Range<usize>]) -> Vec<f64> {
+    pub(crate) fn series(&self, paths: &[Range<usize>]) -> Vec<f64> {
         self.columns.iter().map(|column| column.of_all(paths)).collect()
     }
 
     /// Whether some paths cost about the same per process and second at all times.
-    pub(super) fn is_constant(&self, paths: &[Range<usize>]) -> bool {
+    pub(crate) fn is_constant(&self, paths: &[Range<usize>]) -> bool {
         !self.scatter(&self.series(paths), &self.times).exceeds(TOGETHER)
     }
 
     /// Number of slices that can be compared with another.
-    pub(super) fn count_freedom(&self) -> usize {
+    pub(crate) fn count_freedom(&self) -> usize {
         self.runs.iter().map(|run| run.len().saturating_sub(1)).sum()
     }
 
     /// Compares two series of sample counts.
-    pub(super) fn scatter(&self, one: &[f64], other: &[f64]) -> Scatter {
+    pub(crate) fn scatter(&self, one: &[f64], other: &[f64]) -> Scatter {
         let mut scatter = Scatter::default();
         for run in &self.runs {
             let (one, other) = (&one[run.clone()], &other[run.clone()]);
@@ -103,22 +103,22 @@ impl<'a> History<'a> {
 
 /// Call paths that rise and fall together.
 #[derive(Debug, Default)]
-pub(super) struct Kind {
+pub(crate) struct Kind {
     /// Ascending and disjoint.
-    pub(super) paths: Vec<Range<usize>>,
-    /// The kinds that can testify for this one, the most similar first.
-    pub(super) similar: Vec<usize>,
+    pub(crate) paths: Vec<Range<usize>>,
+    /// The kinds that can stand in for this one, the most similar first.
+    pub(crate) similar: Vec<usize>,
     /// Whether it follows the sum of all other work, as a garbage collector does.
-    pub(super) follows_all: bool,
+    pub(crate) follows_all: bool,
     series: Vec<f64>,
 }
 
 /// Returns the kinds. Paths without any history are in none of them.
-pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History<'_>) -> Vec<Kind> {
-    let nodes = 0..skeleton.count_nodes();
+pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &History<'_>) -> Vec<Kind> {
+    let nodes = 0..call_paths.count_nodes();
     let all = Column::of_nodes(nodes.map(|node| history.columns.iter().map(|column| column.own(node)).sum()));
     let least = all.total() * SHARE_MIN;
-    let mut pieces = cut(skeleton, history, &all, least);
+    let mut pieces = cut(call_paths, history, &all, least);
     pieces.sort_by(|left, right| all.of(right).total_cmp(&all.of(left)));
     let mut kinds: Vec<Kind> = Vec::new();
     for piece in pieces.into_iter().filter(|piece| all.of(piece) > 1e-3) {
@@ -150,7 +150,7 @@ pub(super) fn learn_kinds(skeleton: &Skeleton, history: &History<'_>) -> Vec<Kin
 }
 
 /// Returns the outermost paths that are all of a piece, and the own cost of each node above them.
-fn cut(skeleton: &Skeleton, history: &History<'_>, all: &Column, least: f64) -> Vec<Range<usize>> {
+fn cut(call_paths: &CallPaths, history: &History<'_>, all: &Column, least: f64) -> Vec<Range<usize>> {
     let is_of_a_piece = |path: &Range<usize>| {
         let (whole, cost) = (history.series(std::slice::from_ref(path)), all.of(path));
         let differs = |inner: &Range<usize>| {
@@ -158,12 +158,12 @@ fn cut(skeleton: &Skeleton, history: &History<'_>, all: &Column, least: f64) -> 
             let rest: Vec<f64> = whole.iter().zip(&own).map(|(whole, own)| (whole - own).max(0.0)).collect();
             history.scatter(&own, &rest).exceeds(TOGETHER)
         };
-        let inner = (path.start + 1..path.end).map(|node| skeleton.below(node));
+        let inner = (path.start + 1..path.end).map(|node| call_paths.below(node));
         !inner.filter(|inner| all.of(inner) >= least && cost - all.of(inner) >= least).any(|inner| differs(&inner))
     };
     let (mut pieces, mut node) = (Vec::new(), 0);
-    while node < skeleton.count_nodes() {
-        let path = skeleton.below(node);
+    while node < call_paths.count_nodes() {
+        let path = call_paths.below(node);
         let piece = if is_of_a_piece(&path) { path } else { node..node + 1 };
         node = piece.end;
         pieces.push(piece);

@@ -57,22 +57,22 @@ impl Subject {
     }
 
     /// What one sample usually stands for: 10 ms, or Go's 512 KiB between sampled allocations.
-    pub(super) fn usual_sample(self) -> f64 {
+    pub(crate) fn usual_sample(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 1e7 } else { MIB / 2.0 }
     }
 
     /// A regression must add this part of the service's total.
-    pub(super) fn share_min(self) -> f64 {
+    pub(crate) fn share_min(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 0.0075 } else { 0.03 }
     }
 
     /// A regression must add this stored amount per second, in all processes together.
-    pub(super) fn rate_min(self) -> f64 {
+    pub(crate) fn rate_min(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }
 
     /// A leak must add this much within one life of a process.
-    pub(super) fn rise_min(self) -> f64 {
+    pub(crate) fn rise_min(self) -> f64 {
         match self {
             Self::Goroutines => 30.0,
             Self::LeakedGoroutines => 0.5,

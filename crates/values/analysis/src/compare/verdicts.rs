@@ -1,0 +1,193 @@
+//! Tests for each function of a comparison whether it differs from its work by more than its noise.
+
+use super::observations::{Observations, ProcessCost};
+use super::table::{OWN, Row, Table};
+use super::work::{Estimate, Work};
+use crate::judge::noise::{ENOUGH, Rows, Variance, quantile};
+use crate::judge::significance::{TestResult, holm};
+
+/// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
+pub const PROFILES_MIN: usize = 5;
+
+/// The fraction of the significance level that is held back, because the tests are only approximate.
+const RESERVE: f64 = 0.15;
+/// The fraction of the significance level that is divided among the functions by their cost. The rest is divided evenly.
+const BY_COST: f64 = 0.85;
+/// No function counts with more than this share there. Otherwise one hot function would take what the others need.
+const COST_CAP: f64 = 0.05;
+/// The fraction of the significance level that is spent on growth, because a missed regression costs more than a missed improvement.
+const FOR_GROWTH: f64 = 0.7;
+/// A function with this share has twice the scatter. Small functions depend on rare requests, and so stray further than others.
+const SMALL_SHARE: f64 = 0.003;
+/// Under the same load, processes differ by at most this fraction by chance. A larger difference is an uneven distribution of that load.
+const MACHINE_SPREAD_MAX: f64 = 0.1;
+
+/// A function with the result of its test.
+pub(super) struct Verdict {
+    pub(super) function: usize,
+    pub(super) estimate: Estimate,
+    pub(super) result: TestResult,
+    /// The p-value, corrected for the number of functions.
+    pub(super) p_adjusted: f64,
+}
+
+/// The outcome for all functions of one kind of cost.
+#[derive(Default)]
+pub(super) struct Verdicts {
+    pub(super) tested: Vec<Verdict>,
+    /// Each with the reason.
+    pub(super) untested: Vec<(usize, Estimate, String)>,
+    /// Number of functions that were not chosen for the test.
+    pub(super) left_out: usize,
+}
+
+/// The noise of two sides. All variances are relative to the square of a function's cost.
+pub(super) struct Noise<'a> {
+    sides: [&'a Observations; 2],
+    work: &'a Work<'a>,
+    /// States may rise steadily on both sides, which is a change and not slow noise.
+    is_state: bool,
+    /// See [`Observations::process_weight`]. It is the sum of both sides.
+    pub(super) process_weight: f64,
+    scatter: Variance,
+    /// What sampling causes, times the function's cost. Jitter alone misses it in a function that most profiles lack.
+    sampling: f64,
+    /// Under the same load, the variance of the difference of the totals.
+    pub(super) of_total: Option<Variance>,
+}
+
+impl<'a> Noise<'a> {
+    pub(super) fn measure(sides: [&'a Observations; 2], work: &'a Work<'a>, same_load: bool, is_state: bool) -> Self {
+        let process_weight = sides[0].process_weight(sides[1]) + sides[1].process_weight(sides[0]);
+        let of_total = same_load.then(|| measure_total(sides, process_weight));
+        let mut noise =
+            Self { sides, work, is_state, process_weight, scatter: Variance::default(), sampling: 0.0, of_total };
+        let (mut residuals, mut samplings, mut spreads) = (Vec::new(), Vec::new(), Vec::new());
+        for (function, (_, costs)) in work.table.functions.iter().enumerate().filter(|(at, _)| work.is_control(*at)) {
+            let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
+            if !costs[OWN].rows.as_ref().is_some_and(is_common) {
+                continue;
+            }
+            let (estimate, [time, _, processes]) = (work.estimate(function, OWN), noise.of_function(function, OWN));
+            let size = f64::midpoint(estimate.before, estimate.after).max(f64::MIN_POSITIVE);
+            residuals.push((estimate.change() / size, time.value));
+            spreads.push(processes.value);
+            samplings.push(time.value * size);
+        }
+        (noise.scatter, noise.sampling) = (Variance::of_scatter(&residuals), quantile(samplings, 0.5));
+        if spreads.len() >= ENOUGH {
+            noise.scatter.value = noise.scatter.value.max(quantile(spreads, 0.5));
+        }
+        noise
+    }
+
+    /// Tests all functions that have rows.
+    pub(super) fn test_all(&self, by: usize) -> Verdicts {
+        let (mut verdicts, table) = (Verdicts::default(), self.work.table);
+        let too_few = explain_too_few(self.sides, table);
+        for function in table.rank(by) {
+            let cost = &table.functions[function].1[by];
+            let Some(rows) = cost.rows.as_ref().filter(|_| cost.samples != [0.0; 2]) else {
+                verdicts.left_out += 1;
+                continue;
+            };
+            let estimate = self.work.estimate(function, by);
+            if let Some(reason) = too_few.clone().or_else(|| self.explain_rare(rows)) {
+                verdicts.untested.push((function, estimate, reason));
+                continue;
+            }
+            let size = f64::midpoint(estimate.before, estimate.after).max(f64::EPSILON);
+            let Variance { value, freedom } = self.combine(self.of_function(function, by), size);
+            let result = TestResult::of([estimate.before, estimate.after], value.sqrt() * size, freedom);
+            verdicts.tested.push(Verdict { function, estimate, result, p_adjusted: 1.0 });
+        }
+        correct_p_values(&mut verdicts.tested);
+        verdicts
+    }
+
+    /// A few processes say little about one function, so their spread counts as far as it clearly exceeds the other noise.
+    fn combine(&self, [time, drift, processes]: [Variance; 3], size: f64) -> Variance {
+        let Some(of_total) = self.of_total else {
+            let known = time.plus(self.scatter.times(1.0 + SMALL_SHARE / size));
+            return known.plus(processes.beyond(known.value)).plus(drift.beyond(known.value));
+        };
+        let time = Variance { value: time.value.max(self.sampling / size), ..time };
+        time.plus(of_total).plus(processes.at_most(MACHINE_SPREAD_MAX.powi(2) * self.process_weight))
+    }
+
+    /// Returns the variances that a function's slices, their drift and its processes show.
+    fn of_function(&self, function: usize, by: usize) -> [Variance; 3] {
+        let (mut of_work, mut hidden) = (0.0, 1.0);
+        for (kind, part) in self.work.split(function, by) {
+            of_work += part * part * kind.variance;
+            // A function is among the controls of its kind, which hides some of its noise.
+            hidden += part * 8.0 / kind.controls.max(2).pow(2) as f64;
+        }
+        let slices = self.work.rows(function, by, Row::Slice, usize::from(self.work.skips_warm_up)).unwrap_or_default();
+        let processes = self.work.rows(function, by, Row::Process, 0).unwrap_or_default();
+        let relative = f64::midpoint(slices[0].mean(), slices[1].mean()).max(1e-100).powi(-2);
+        let independent = Variance::of_slices(&slices);
+        let time = match self.of_total {
+            Some(_) => slices[0].jitter().plus(slices[1].jitter()).at_most(independent.value),
+            None => independent.times(hidden),
+        };
+        let drift = Variance::of_drift(&slices).times(if self.is_state { 0.0 } else { relative });
+        let time = Variance { value: time.value * relative + of_work, ..time };
+        [time, drift, Variance::of_process(&processes).times(relative * self.process_weight)]
+    }
+
+    /// In how many of how many slices of each side a function has any cost.
+    fn count_seen(&self, rows: &[f64]) -> [(usize, usize); 2] {
+        let slices = |side: usize| self.work.table.positions_of(Row::Slice(side));
+        [0, 1].map(|side| (slices(side).filter(|at| rows[*at] > 0.0).count(), slices(side).count()))
+    }
+
+    /// Under the same load, even a job that ran once counts.
+    fn explain_rare(&self, rows: &[f64]) -> Option<String> {
+        let [(before, of_before), (after, of_after)] = self.count_seen(rows);
+        (self.of_total.is_none() && before.max(after) < PROFILES_MIN).then(|| {
+            format!("it has cost at {before} of {of_before} and {after} of {of_after} times only, {PROFILES_MIN} are the fewest")
+        })
+    }
+}
+
+/// The noise of the totals under the same load: the jitter of each process, and the spread between processes.
+fn measure_total(sides: [&Observations; 2], process_weight: f64) -> Variance {
+    let (mut total, levels) = (Variance::default(), |it: &ProcessCost| Rows::of_levels(it.levels.iter().copied()));
+    for side in sides {
+        let whole: f64 = side.processes.iter().map(|process| process.cost).sum();
+        for (cost, own) in side.processes.iter().map(|it| (it.cost, levels(it))).filter(|it| it.0 * it.1.mean() > 0.0) {
+            total = total.plus(own.jitter().times((cost / whole / own.mean()).powi(2)));
+        }
+    }
+    let logarithms = [0, 1].map(|side| {
+        let own = sides[side].own_processes(sides[1 - side]).into_iter();
+        Rows::of_levels(own.map(|process| levels(process).mean().ln()).filter(|it| it.is_finite()))
+    });
+    total.plus(Variance::of_process(&logarithms).at_most(MACHINE_SPREAD_MAX.powi(2)).times(process_weight))
+}
+
+/// Returns why no function can be tested, if that is so.
+pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table) -> Option<String> {
+    let count = |side: usize| table.columns_of(Row::Slice(side)).count();
+    let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < PROFILES_MIN)?;
+    Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
+        few if few < PROFILES_MIN as u64 => format!("the {name} has {few} profiles, {PROFILES_MIN} are the fewest"),
+        _ => format!("the {name} has cost at {} different times, {PROFILES_MIN} are the fewest", count(side)),
+    })
+}
+
+/// Applies Holm's correction. Dividing the significance level mostly by cost makes changes of expensive functions easier to detect.
+fn correct_p_values(verdicts: &mut [Verdict]) {
+    // Both sides are pooled, so that the weight does not depend on the difference that is being tested.
+    let cost = |verdict: &Verdict| f64::midpoint(verdict.estimate.before, verdict.estimate.after).min(COST_CAP);
+    let (sum, count) = (verdicts.iter().map(cost).sum::<f64>(), verdicts.len() as f64);
+    let weight = |verdict: &Verdict| {
+        // By chance both directions are equally likely, so the mean of this factor is 1.
+        let direction = 2.0 * if verdict.result.difference > 0.0 { FOR_GROWTH } else { 1.0 - FOR_GROWTH };
+        (1.0 - RESERVE) * direction * (BY_COST * cost(verdict) / sum + (1.0 - BY_COST) / count)
+    };
+    let weights: Vec<f64> = verdicts.iter().map(weight).collect();
+    let adjusted = holm(&verdicts.iter().map(|verdict| verdict.result.p).collect::<Vec<_>>(), &weights);
+    verdicts.iter_mut().zip(adjusted).for_each(|(verdict, p_adjusted)| verdict.p_adjusted = p_adjusted);
+}

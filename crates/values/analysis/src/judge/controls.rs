@@ -1,0 +1,188 @@
+//! Says what a function should cost if its code is unchanged: each of its stacks grows as the other stacks of its kind did.
+
+use std::ops::Range;
+
+use super::call_paths::{Column, complement, intersect};
+use super::growth::Growth;
+use super::kinds::{History, Kind};
+use super::noise::{ENOUGH, MEDIAN_SQUARE, TRIM, quantile};
+
+/// Small stacks count together, in bundles of at least this many samples. A kind has about this many bundles at most.
+const BUNDLE_SAMPLES: f64 = 200.0;
+const BUNDLES_MAX: f64 = 200.0;
+/// Controls must have this many samples, and this part of the cost that they speak about.
+const SAMPLES_MIN: f64 = 50.0;
+const PART_MIN: f64 = 0.15;
+/// Ratios that differ by this part are half as plausible to be the same.
+const TOLERANCE: f64 = 0.07;
+
+/// Stacks that show how much work of one kind was done.
+#[derive(Debug, Default)]
+pub(crate) struct Controls {
+    /// Their paths, with their cost in the baseline.
+    bundles: Vec<(Vec<Range<usize>>, f64)>,
+}
+
+impl Controls {
+    /// Adds some paths. Those that have vanished were renamed or removed, and say nothing about the work.
+    pub(crate) fn add(&mut self, paths: &[Range<usize>], [before, after]: [&Column; 2]) {
+        let size = (before.of_all(paths) / BUNDLES_MAX).max(BUNDLE_SAMPLES.min(before.total() / BUNDLES_MAX));
+        let (mut bundle, mut cost): (Vec<Range<usize>>, f64) = (Vec::new(), 0.0);
+        let mut nodes = paths.iter().flat_map(Range::clone).peekable();
+        while let Some(node) = nodes.next() {
+            match bundle.last_mut() {
+                Some(last) if last.end == node => last.end += 1,
+                _ => bundle.push(node..node + 1),
+            }
+            cost += before.own(node);
+            if cost >= size || nodes.peek().is_none() {
+                let full = (std::mem::take(&mut bundle), std::mem::take(&mut cost));
+                self.bundles.extend(Some(full).filter(|(paths, cost)| *cost >= 1.0 && after.of_all(paths) >= 0.5));
+            }
+        }
+    }
+
+    /// Their cost in the baseline.
+    pub(crate) fn cost(&self) -> f64 {
+        self.bundles.iter().map(|(_, cost)| cost).sum()
+    }
+
+    /// Whether they can speak about this cost in the baseline.
+    pub(crate) fn suffice_for(&self, cost: f64) -> bool {
+        self.cost() >= SAMPLES_MIN.max(PART_MIN * cost)
+    }
+
+    /// The factor by which they grew. `part` of them grew by less. Their votes are the roots of their costs, so that neither one hot
+    /// stack nor a crowd of small ones decides alone.
+    pub(crate) fn growth(&self, column: &Column, part: f64) -> f64 {
+        let vote = |(paths, cost): &(Vec<_>, f64)| (column.of_all(paths) / cost, cost.sqrt());
+        let mut votes: Vec<(f64, f64)> = self.bundles.iter().map(vote).collect();
+        votes.sort_by(|left, right| left.0.total_cmp(&right.0));
+        let mut left = part * votes.iter().map(|(_, weight)| weight).sum::<f64>();
+        let reached = votes.iter().find(|(_, weight)| {
+            left -= weight;
+            left <= 0.0
+        });
+        reached.or(votes.last()).map_or(1.0, |(growth, _)| *growth)
+    }
+
+    pub(crate) fn count(&self) -> usize {
+        self.bundles.len()
+    }
+
+    /// Few controls have no majority. Keeps those that agree best with each other and with `unchanged`, the growth under the same load.
+    pub(crate) fn settle(&mut self, after: &Column, unchanged: f64) {
+        if self.count() >= ENOUGH {
+            return;
+        }
+        let growth = |(paths, cost): &(Vec<_>, f64)| after.of_all(paths) / cost;
+        let agree = |one: f64, other: f64| 1.0 / (1.0 + ((one / other).ln() / TOLERANCE).powi(2));
+        let support = |own: f64| self.bundles.iter().map(|other| agree(own, growth(other))).sum::<f64>();
+        let best = |score: &dyn Fn(f64) -> f64| {
+            self.bundles.iter().map(growth).max_by(|left, right| score(*left).total_cmp(&score(*right))).unwrap_or(1.0)
+        };
+        // If most became cheaper and the others cost what they did, the code became faster. Otherwise the load would have fallen by
+        // exactly as much as the others became slower.
+        let vote_of_load = if best(&support) < (1.0 - TOLERANCE) * unchanged { 1.5 } else { 0.5 };
+        let chosen = best(&|own| support(own) + vote_of_load * agree(own, unchanged));
+        self.bundles.retain(|bundle| agree(chosen, growth(bundle)) >= 0.5);
+    }
+
+    /// Their mean growth in a column that has too few samples for a median.
+    pub(crate) fn mean_growth(&self, column: &Column) -> f64 {
+        let votes: f64 = self.bundles.iter().map(|(_, cost)| cost.sqrt()).sum();
+        self.bundles.iter().map(|(paths, cost)| column.of_all(paths) / cost.sqrt()).sum::<f64>() / votes
+    }
+
+    /// Their growth with its relative variance. The mean of those near the median is more precise than the median itself.
+    pub(crate) fn estimate(&self, after: &Column) -> (f64, f64) {
+        let median = self.growth(after, 0.5);
+        let logs =
+            || self.bundles.iter().map(|(paths, cost)| ((after.of_all(paths) / cost / median).ln(), cost.sqrt()));
+        let square = quantile(logs().map(|(log, _)| log * log), 0.5) / MEDIAN_SQUARE;
+        let near = || logs().filter(|(log, _)| log * log <= TRIM * TRIM * square);
+        let shift = near().map(|(log, vote)| log * vote).sum::<f64>() / near().map(|(_, vote)| vote).sum::<f64>();
+        (median * shift.exp(), square / self.count() as f64)
+    }
+
+    /// Their paths, ascending.
+    pub(crate) fn paths(&self) -> Vec<Range<usize>> {
+        let mut paths: Vec<_> = self.bundles.iter().flat_map(|(paths, _)| paths.iter().cloned()).collect();
+        paths.sort_by_key(|path| path.start);
+        paths
+    }
+}
+
+/// The controls for each kind of work in which a function occurs.
+#[derive(Debug)]
+pub(crate) struct Expectation {
+    /// The function's paths that can be judged. They include those without history, which are expected to cost nothing.
+    pub(crate) judged: Vec<Range<usize>>,
+    /// Its cost in the baseline for each kind, with the controls of that kind.
+    parts: Vec<(f64, Controls)>,
+}
+
+impl Expectation {
+    /// With `may_borrow`, similar kinds stand in for a kind that has too few controls.
+    pub(crate) fn new(paths: &[Range<usize>], kinds: &[Kind], sides: [&Column; 2], may_borrow: bool) -> Self {
+        let nodes = sides[0].count_nodes();
+        let (others, mut parts, mut unjudged) = (complement(paths, nodes), Vec::new(), Vec::new());
+        for kind in kinds {
+            let own = intersect(paths, &kind.paths);
+            let cost = sides[0].of_all(&own);
+            if cost < 1e-3 {
+                continue;
+            }
+            let mut controls = Controls::default();
+            let mut sources = std::iter::once(kind)
+                .chain(kind.similar.iter().filter(|_| may_borrow && !kind.follows_all).map(|at| &kinds[*at]));
+            let has_enough = sources.any(|source| {
+                controls.add(&intersect(&others, &source.paths), sides);
+                controls.suffice_for(cost)
+            });
+            if !has_enough && may_borrow && kind.follows_all {
+                controls.bundles = vec![(others.clone(), sides[0].of_all(&others))];
+            }
+            if controls.suffice_for(cost) {
+                parts.push((cost, controls));
+            } else {
+                unjudged.extend(own);
+            }
+        }
+        unjudged.sort_by_key(|path| path.start);
+        Self { judged: intersect(paths, &complement(&unjudged, nodes)), parts }
+    }
+
+    /// What the judged paths should cost in a column, if the work grew more than `part` of the controls did.
+    pub(crate) fn cost_in(&self, column: &Column, part: f64) -> f64 {
+        self.parts.iter().map(|(cost, controls)| cost * controls.growth(column, part)).sum()
+    }
+
+    /// The growth of all `paths` of the function. Those that cannot be judged are taken to cost what they should.
+    pub(crate) fn growth_in(&self, paths: &[Range<usize>], column: &Column) -> Growth {
+        let actual = column.of_all(paths);
+        Growth { actual, expected: (actual - column.of_all(&self.judged)).max(0.0) + self.cost_in(column, 0.5) }
+    }
+
+    /// The relative variance of the error that this expectation made in the history.
+    pub(crate) fn variance_in(&self, history: &History<'_>) -> f64 {
+        let whole: f64 = self.parts.iter().map(|(_, controls)| controls.cost()).sum();
+        let cost: f64 = self.parts.iter().map(|(cost, _)| cost).sum();
+        let mut reference = vec![0.0; history.columns.len()];
+        for (own, controls) in &self.parts {
+            // The sum stays as large as the controls are, because its noise is taken from its size.
+            let weight = own / cost * whole / controls.cost();
+            reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
+        }
+        if self.parts.is_empty() {
+            // A function that is not in the baseline may be a job that runs now and then.
+            reference = history.columns.iter().map(|column| column.total()).collect();
+        }
+        history.scatter(&history.series(&self.judged), &reference).cautious_variance()
+    }
+
+    /// The function's cost in the kind in which it costs most, and the controls of that kind.
+    pub(crate) fn main_part(&self) -> Option<&(f64, Controls)> {
+        self.parts.iter().max_by(|left, right| left.0.total_cmp(&right.0))
+    }
+}

@@ -1,0 +1,221 @@
+//! Estimates how far a function can differ between two sides that run the same code.
+//!
+//! The profiles of one process are not independent, so their number says little. The noise has four sources:
+//!
+//! 1. The variation from one slice of time to the next, which averages out.
+//! 2. Slow variation, which does not.
+//! 3. The differences between processes.
+//! 4. Whatever else makes functions differ between the sides. It shows as scatter among the functions, most of which did not change.
+
+/// With fewer values than this, their scatter cannot be told from changes of single ones.
+pub(crate) const ENOUGH: usize = 8;
+/// The median of the square of a standard normal value.
+pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
+/// An estimate clearly exceeds another from this many of its standard errors on.
+const CLEARLY: f64 = 2.0;
+/// The efficiency of a median: the fraction of the degrees of freedom that it retains.
+const MEDIAN_EFFICIENCY: f64 = 0.4;
+/// Functions beyond this many standard errors are left out of the scatter. The others have this mean square.
+pub(crate) const TRIM: f64 = 2.7;
+const TRIMMED_SQUARE: f64 = 0.943;
+
+/// A function's cost per work in the slices or processes of one side, each with that work.
+#[derive(Default)]
+pub(crate) struct Rows(Vec<(f64, f64)>);
+
+impl Rows {
+    /// A row without work joins the next.
+    pub(crate) fn new(costs_and_work: impl Iterator<Item = (f64, f64)>) -> Self {
+        let mut carried = 0.0;
+        let rows = costs_and_work.filter_map(|(cost, work)| {
+            carried += cost;
+            (work > 0.0).then(|| (std::mem::take(&mut carried) / work, work))
+        });
+        Self(rows.collect())
+    }
+
+    /// Rows that weigh alike.
+    pub(crate) fn of_levels(levels: impl Iterator<Item = f64>) -> Self {
+        Self(levels.map(|level| (level, 1.0)).collect())
+    }
+
+    fn work(&self) -> f64 {
+        self.0.iter().map(|(_, work)| work).sum::<f64>().max(f64::MIN_POSITIVE)
+    }
+
+    pub(crate) fn mean(&self) -> f64 {
+        self.0.iter().map(|(level, work)| level * work).sum::<f64>() / self.work()
+    }
+
+    /// The variance of the mean if the rows are independent.
+    fn variance(&self) -> Variance {
+        let (mean, whole, mut value, mut squares) = (self.mean(), self.work(), 0.0, 0.0);
+        for (level, weight) in self.0.iter().map(|(level, work)| (level, work / whole)) {
+            // A heavy row pulls the mean towards itself, which hides a part of its deviation.
+            value += ((level - mean) * weight).powi(2) / (1.0 - weight).max(0.05);
+            squares += weight * weight;
+        }
+        Variance { value, freedom: if self.0.len() < 2 { 0.0 } else { (1.0 / squares - 1.0).max(1.0) } }
+    }
+
+    fn jumps(&self) -> impl Iterator<Item = f64> {
+        self.0.windows(2).map(|pair| (pair[1].0 - pair[0].0).powi(2) / 2.0)
+    }
+
+    /// The part of one row's variance that neighbours clearly share, by von Neumann's ratio.
+    fn drift(&self) -> f64 {
+        let (mean, count) = (self.mean(), self.0.len().max(1) as f64);
+        let squares: f64 = self.0.iter().map(|(level, _)| (level - mean).powi(2)).sum();
+        (squares * (1.0 - CLEARLY / count.sqrt()) - self.jumps().sum::<f64>()).max(0.0) / count
+    }
+
+    /// The variance of the mean that is due to jitter. The phases and periodic jobs of a benchmark are a part of its load instead.
+    pub(crate) fn jitter(&self) -> Variance {
+        let (middle, count) = (quantile(self.0.iter().map(|row| row.0), 0.5), self.0.len() as f64);
+        let square = quantile(self.0.iter().map(|row| (row.0 - middle).powi(2)), 0.5).min(quantile(self.jumps(), 0.5));
+        // The smaller of two medians is too small by about a quarter.
+        let value = if count < 3.0 { 0.0 } else { square / MEDIAN_SQUARE / 0.75 / count };
+        Variance { value, freedom: (MEDIAN_EFFICIENCY * count).max(1.0) }
+    }
+}
+
+/// A variance, and the degrees of freedom that it was estimated with.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) struct Variance {
+    pub(crate) value: f64,
+    pub(crate) freedom: f64,
+}
+
+impl Variance {
+    /// Adds an independent variance. The degrees of freedom are those of Welch and Satterthwaite.
+    pub(crate) fn plus(self, other: Self) -> Self {
+        if self.value <= 0.0 || other.value <= 0.0 {
+            return if other.value > 0.0 { other } else { self };
+        }
+        let value = self.value + other.value;
+        let part = |one: Self| (one.value / value).powi(2) / one.freedom.max(1.0);
+        Self { value, freedom: 1.0 / (part(self) + part(other)) }
+    }
+
+    pub(crate) fn times(self, factor: f64) -> Self {
+        Self { value: self.value * factor, ..self }
+    }
+
+    pub(crate) fn at_most(self, value: f64) -> Self {
+        Self { value: self.value.min(value), ..self }
+    }
+
+    /// The part of this estimate that clearly exceeds the expected variance.
+    pub(crate) fn beyond(self, expected: f64) -> Self {
+        let margin = 1.0 + CLEARLY * (2.0 / self.freedom.max(1.0)).sqrt();
+        Self { value: (self.value - margin * expected).max(0.0), ..self }
+    }
+
+    /// The variance of the difference of two means, if the slices are independent.
+    pub(crate) fn of_slices(sides: &[Rows; 2]) -> Self {
+        let [short, long] =
+            if sides[0].work() < sides[1].work() { [&sides[0], &sides[1]] } else { [&sides[1], &sides[0]] };
+        let (mut own, other, ratio) = (short.variance(), long.variance(), long.work() / short.work());
+        // A much shorter side can miss the rare peaks of a function, and then looks cheap and steady by luck.
+        if ratio > 2.0 && short.mean() < long.mean() {
+            own.value = own.value.max(other.value * ratio);
+        }
+        let sum = own.plus(other);
+        Self { freedom: sum.freedom.min(own.freedom * (1.0 + 1.0 / ratio).powi(2)), ..sum }
+    }
+
+    /// The variance of the difference that slow variation causes. For a random walk, it is four times the variance within a side. The
+    /// steadier side counts, because a release in the middle of the other is a change, not noise.
+    pub(crate) fn of_drift(sides: &[Rows; 2]) -> Self {
+        Self { value: 4.0 * sides[0].drift().min(sides[1].drift()), freedom: 4.0 }
+    }
+
+    /// The variance of one process. Both sides are pooled, so that a single process is judged by the spread of the other side.
+    pub(crate) fn of_process(sides: &[Rows; 2]) -> Self {
+        let of_means = sides.each_ref().map(Rows::variance);
+        let squares: f64 = of_means.iter().map(|it| it.value * (it.freedom + 1.0) * it.freedom).sum();
+        let freedom = of_means[0].freedom + of_means[1].freedom;
+        Self { value: squares / freedom.max(1.0), freedom }
+    }
+
+    /// The variance that must be added to explain how functions scatter. Each has its residual and the variance that is known already.
+    pub(crate) fn of_scatter(functions: &[(f64, f64)]) -> Self {
+        // The median is robust but imprecise, so it only decides which functions are left out at first.
+        let mut value = quantile(functions.iter().map(|(one, known)| one * one / MEDIAN_SQUARE - known), 0.5).max(0.0);
+        for _ in 0..ENOUGH {
+            let (mut sum, mut weights) = (0.0, f64::MIN_POSITIVE);
+            for (one, known) in functions.iter().filter(|(one, known)| one * one <= TRIM * TRIM * (known + value)) {
+                let weight = (known + value).max(f64::EPSILON).powi(-2);
+                (sum, weights) = (sum + weight * (one * one / TRIMMED_SQUARE - known), weights + weight);
+            }
+            value = (sum / weights).max(0.0);
+        }
+        let freedom = functions.len() as f64 / 2.0;
+        let is_clear =
+            functions.len() >= ENOUGH && value > quantile(functions.iter().map(|it| it.1), 0.5) / freedom.sqrt();
+        Self { value: if is_clear { value } else { 0.0 }, freedom }
+    }
+}
+
+/// Returns the value that `part` of the values do not exceed, or 0 without values.
+pub(crate) fn quantile(values: impl IntoIterator<Item = f64>, part: f64) -> f64 {
+    let mut values: Vec<f64> = values.into_iter().collect();
+    let Some(last) = values.len().checked_sub(1) else { return 0.0 };
+    *values.select_nth_unstable_by((last as f64 * part).round() as usize, f64::total_cmp).1
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn near(found: f64, expected: f64) {
+        assert!((found - expected).abs() <= 1e-5 * expected.abs(), "{found} is not {expected}");
+    }
+
+    fn rows(values: &[f64]) -> Rows {
+        Rows::of_levels(values.iter().copied())
+    }
+
+    #[test]
+    fn equal_rows_give_the_textbook_variances() {
+        let sides = [rows(&[1.0, 2.0, 3.0, 4.0, 5.0]), rows(&[10.0, 20.0, 30.0])];
+        let (slices, process) = (Variance::of_slices(&sides), Variance::of_process(&sides));
+        near(slices.value, 2.5 / 5.0 + 100.0 / 3.0);
+        near(slices.freedom, 2.060_22);
+        near(process.value, (4.0 * 2.5 + 2.0 * 100.0) / 6.0);
+        near(process.freedom, 6.0);
+    }
+
+    #[test]
+    fn zeros_are_values() {
+        let sparse = Rows::new([0.0, 4.0, 0.0, 2.0, 0.0, 0.0].into_iter().zip([1.0; 6]));
+        near(sparse.mean(), 1.0);
+        near(sparse.variance().value, 2.8 / 6.0);
+    }
+
+    /// Five values that agree by luck are less certain than four hundred, so they give only a little more than 4 degrees of freedom.
+    #[test]
+    fn agreement_by_luck_gives_no_degrees_of_freedom() {
+        let side = |(count, spread): (usize, f64)| Rows::of_levels((0..count).map(|at| [spread, -spread][at % 2]));
+        let freedom = |sides: [(usize, f64); 2]| Variance::of_slices(&sides.map(side)).freedom;
+        assert!((4.0..9.0).contains(&freedom([(5, 0.1), (400, 1.0)])));
+        near(freedom([(200, 1.0), (200, 1.0)]), 398.0);
+        assert!((19.0..20.0).contains(&freedom([(20, 1.0), (400, 0.1)])));
+    }
+
+    #[test]
+    fn a_periodic_job_and_a_new_phase_are_not_jitter() {
+        let job = Rows::of_levels((0..40).map(|at| if at % 4 == 0 { 9.0 } else { 0.0 }));
+        let phases = Rows::of_levels((0..40).map(|at| f64::from(at / 10)));
+        assert_eq!((job.jitter().value, phases.jitter().value), (0.0, 0.0));
+    }
+
+    #[test]
+    fn scatter_ignores_the_functions_that_changed() {
+        let mut functions: Vec<(f64, f64)> = (0..20).map(|at| (if at % 2 == 0 { 0.1 } else { -0.1 }, 0.001)).collect();
+        functions.extend([(2.0, 0.001); 4]);
+        near(Variance::of_scatter(&functions).value, 0.01 / TRIMMED_SQUARE - 0.001);
+        functions.iter_mut().for_each(|(_, known)| *known = 0.011);
+        assert_eq!(Variance::of_scatter(&functions).value, 0.0, "what is known explains it");
+    }
+}

@@ -1,0 +1,157 @@
+//! The t-test for a difference, and Holm's correction for multiple tests.
+
+use statrs::distribution::{ContinuousCDF, StudentsT};
+
+/// Values that differ by less than this fraction are equal but for rounding.
+const ROUNDING: f64 = 1e-6;
+/// More degrees of freedom change nothing but the time that the distribution takes to compute.
+const FREEDOM_MAX: f64 = 10_000.0;
+
+/// The result of testing a difference.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub(crate) struct TestResult {
+    /// The value after minus the value before.
+    pub(crate) difference: f64,
+    /// Standard error of the difference.
+    error: f64,
+    freedom: f64,
+    /// The probability of a difference at least this large by chance alone.
+    pub(crate) p: f64,
+}
+
+impl TestResult {
+    /// Runs a t-test on the difference of two values with this standard error.
+    pub(crate) fn of([before, after]: [f64; 2], error: f64, freedom: f64) -> Self {
+        let (difference, freedom) = (after - before, freedom.clamp(1.0, FREEDOM_MAX));
+        // If both sides are constant, the t distribution does not apply. Any difference beyond rounding errors is then certain.
+        let rounding = ROUNDING * before.abs().max(after.abs());
+        let p = match (difference.abs() <= rounding, error > f64::EPSILON * difference.abs()) {
+            (true, _) => 1.0,
+            (false, true) => two_sided(difference / error, freedom),
+            (false, false) => 0.0,
+        };
+        Self { difference, error, freedom, p }
+    }
+
+    /// The bounds of the confidence interval of the difference. They take far longer to compute than `p`.
+    pub(crate) fn interval(&self, confidence: f64) -> [f64; 2] {
+        let reach = quantile(1.0 - confidence, self.freedom) * self.error;
+        [self.difference - reach, self.difference + reach]
+    }
+}
+
+fn two_sided(t: f64, freedom: f64) -> f64 {
+    StudentsT::new(0.0, 1.0, freedom).ok().filter(|_| !t.is_nan()).map_or(1.0, |student| 2.0 * student.sf(t.abs()))
+}
+
+fn quantile(two_sided: f64, freedom: f64) -> f64 {
+    StudentsT::new(0.0, 1.0, freedom).map_or(0.0, |student| -student.inverse_cdf(two_sided / 2.0))
+}
+
+/// Applies the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the input; they can all be compared with
+/// one significance level. The weights must be positive, and their expected sum must be at most 1. The remainder is kept in reserve.
+pub(crate) fn holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
+    let weighted: Vec<f64> = probabilities.iter().zip(weights).map(|(p, weight)| p / weight).collect();
+    let mut order: Vec<usize> = (0..weighted.len()).collect();
+    order.sort_by(|left, right| weighted[*left].total_cmp(&weighted[*right]));
+    let sum: f64 = weights.iter().sum();
+    let mut adjusted = vec![1.0; weighted.len()];
+    let (mut highest, mut done): (f64, f64) = (0.0, 0.0);
+    for &at in &order {
+        highest = highest.max((sum - done) / sum * weighted[at]).max(probabilities[at]).min(1.0);
+        adjusted[at] = highest;
+        done += weights[at];
+    }
+    adjusted
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn near(found: f64, expected: f64) {
+        assert!((found - expected).abs() < 5e-5 * expected.abs().max(1e-3), "{found} is not {expected}");
+    }
+
+    fn within(found: f64, expected: f64, digits: f64) {
+        assert!((found - expected).abs() <= digits * expected.abs(), "{found} is not {expected}");
+    }
+
+    /// Closed forms exist for one and two degrees of freedom. With very many degrees of freedom, the distribution becomes normal.
+    #[test]
+    fn probabilities_in_closed_form() {
+        for t in [0.0_f64, 0.3, 1.0, 2.5, 12.706, 1e4] {
+            within(two_sided(t, 1.0), 1.0 - 2.0 / std::f64::consts::PI * t.atan(), 1e-9);
+            within(two_sided(t, 2.0), 1.0 - t / (2.0 + t * t).sqrt(), 1e-7);
+        }
+        within(two_sided(1.959_963_984_540_054, FREEDOM_MAX), 0.05, 1e-3);
+        assert_eq!((two_sided(f64::INFINITY, 7.0), two_sided(0.0, 7.0)), (0.0, 1.0));
+    }
+
+    /// Each case is from a printed table of the t distribution: degrees of freedom, two-sided probability, critical value.
+    #[test]
+    fn probabilities_of_printed_tables() {
+        for (freedom, probability, t) in [
+            (1.0, 0.05, 12.706_2),
+            (4.0, 0.10, 2.131_8),
+            (5.0, 0.01, 4.032_1),
+            (10.0, 0.05, 2.228_1),
+            (10.0, 0.001, 4.586_9),
+            (30.0, 0.02, 2.457_3),
+            (60.0, 0.05, 2.000_3),
+            (120.0, 0.01, 2.617_4),
+            (1000.0, 0.001, 3.300_3),
+        ] {
+            within(two_sided(t, freedom), probability, 2e-4);
+            within(quantile(probability, freedom), t, 5e-5);
+            within(two_sided(-t, freedom), probability, 2e-4);
+        }
+    }
+
+    #[test]
+    fn quantiles_invert_probabilities() {
+        for freedom in [1.5, 7.3, 399.0, 4_000.0] {
+            for probability in [0.5, 0.05, 1e-6] {
+                within(two_sided(quantile(probability, freedom), freedom), probability, 1e-6);
+            }
+        }
+    }
+
+    #[test]
+    fn an_interval_holds_zero_if_p_is_large() {
+        let result = TestResult::of([3.0, 20.0], (0.5_f64 + 100.0 / 3.0).sqrt(), 2.0602);
+        near(result.p, two_sided(2.922_65, 2.0602));
+        let interval = result.interval(0.95);
+        near(interval[0] + interval[1], 34.0);
+        assert!(result.p > 0.05 && interval[0] < 0.0, "{result:?}");
+    }
+
+    #[test]
+    fn constants_differ_for_certain_or_not_at_all() {
+        assert_eq!(
+            [[0.1, 0.1], [0.0, 0.0], [0.1, 0.2]].map(|means| TestResult::of(means, 0.0, 6.0).p),
+            [1.0, 1.0, 0.0]
+        );
+    }
+
+    #[test]
+    fn holm_steps_down() {
+        let adjusted = holm(&[0.01, 0.04, 0.03, 0.005], &[0.25; 4]);
+        for (found, expected) in adjusted.iter().zip([0.03, 0.06, 0.06, 0.02]) {
+            near(*found, expected);
+        }
+        assert_eq!(holm(&[0.9, 0.8], &[0.5; 2]), [1.0, 1.0]);
+        assert_eq!(holm(&[], &[]), [0.0; 0]);
+    }
+
+    #[test]
+    fn weights_share_out_the_level() {
+        // The first test may use half of the significance level, and the others a fifth and a tenth. The remaining fifth is never used.
+        let adjusted = holm(&[0.01, 0.02, 0.02], &[0.5, 0.2, 0.1]);
+        for (found, expected) in adjusted.iter().zip([0.02, 0.3 / 0.8 * 0.1, 0.3 / 0.8 * 0.1]) {
+            near(*found, expected);
+        }
+        let alone = holm(&[0.03], &[0.8]);
+        near(alone[0], 0.0375);
+    }
+}

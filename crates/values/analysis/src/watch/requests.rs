@@ -1,0 +1,78 @@
+//! Compares the whole cost per request, where a tenant has said how its requests are counted.
+
+use std::collections::BTreeMap;
+
+use flamelake_model::Labels;
+
+use super::fleet::{CELL_MS, Fleet, Span};
+use super::timeline::{Slice, span_of};
+use crate::judge::contrast::{ERRORS, FREEDOM_MIN};
+use crate::judge::growth::Growth;
+use crate::judge::noise::quantile;
+
+/// Machines differ, so a smaller growth says nothing about the code.
+const GROWTH_MIN: f64 = 0.1;
+
+/// One series of requests.
+#[derive(Clone, Debug)]
+pub struct RequestSeries {
+    /// It counts for the processes that have no other value of any of these.
+    pub labels: Labels,
+    /// The requests per second by the number of the cell.
+    pub cells: BTreeMap<i64, f64>,
+}
+
+/// The cost and the requests of one environment, by the number of the cell.
+#[derive(Debug, Default)]
+pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
+
+impl Requests {
+    /// It is empty if the series also count much work of the service's other environments.
+    pub(super) fn new(all: &[RequestSeries], environment: &Fleet, service: &Fleet) -> Self {
+        let cost = |fleet: &Fleet, series: &RequestSeries| -> f64 {
+            let agrees =
+                |own: &Labels| series.labels.iter().all(|it| own.get(&it.name).is_none_or(|value| *value == *it.value));
+            fleet.processes.iter().filter(|it| agrees(&it.labels)).map(|it| it.amount_in(it.span())).sum()
+        };
+        let own = all.iter().filter(|series| cost(environment, series) > (1.0 - GROWTH_MIN) * cost(service, series));
+        let mut cells = BTreeMap::<i64, (f64, f64)>::new();
+        for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
+            let used = || environment.usage(Span::new(cell * CELL_MS, (cell + 1) * CELL_MS)).together();
+            cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
+        }
+        cells.retain(|_, (cost, _)| *cost > 0.0);
+        Self(cells)
+    }
+
+    /// The mean cost and requests per second in the cells that are mostly within a span.
+    fn mean_in(&self, span: Span) -> Option<(f64, f64)> {
+        let [first, end] = [span.from_ms, span.until_ms].map(|at_ms| (at_ms + CELL_MS / 2).div_euclid(CELL_MS));
+        let count = self.0.range(first..end).count() as f64;
+        self.0
+            .range(first..end)
+            .map(|(_, it)| (it.0 / count, it.1 / count))
+            .reduce(|sum, it| (sum.0 + it.0, sum.1 + it.1))
+    }
+
+    /// The stored amount per request.
+    pub(super) fn cost_in(&self, span: Span) -> Option<f64> {
+        self.mean_in(span).map(|(cost, requests)| cost / requests)
+    }
+
+    /// Returns the growth, and the cost per request before it, if every slice of the candidate exceeds what the history explains.
+    pub(super) fn compare(&self, sides: [&[&Slice]; 2], all: &[Slice]) -> Option<(Growth, f64)> {
+        let (before, after) = (self.mean_in(span_of(sides[0]))?, self.mean_in(span_of(sides[1]))?);
+        let earlier = all.iter().filter(|slice| slice.span.until_ms <= span_of(sides[0]).until_ms);
+        let history: Vec<(f64, f64)> = earlier.filter_map(|slice| self.mean_in(slice.span)).collect();
+        let moves = history.windows(3).map(|it| (it[2].0 / it[2].1 / it[0].0 * it[0].1).ln().abs());
+        let least = (ERRORS * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
+        // Constant work costs more per request when requests are few. So a load below all of the history is not expected to save anything.
+        let lowest = history.iter().map(|it| it.1).fold(before.1, f64::min);
+        let usual = before.0 / before.1;
+        let exceeds = |slice: &&Slice| {
+            self.mean_in(slice.span).is_some_and(|it| it.0 >= (1.0 + least) * usual * it.1.max(lowest))
+        };
+        (history.len() > FREEDOM_MIN && sides[1].iter().all(exceeds))
+            .then_some((Growth { actual: after.0, expected: usual * after.1 }, usual))
+    }
+}
