@@ -263,9 +263,11 @@ async fn a_waiting_release_gets_its_verdict_from_the_watch_and_its_waste_counts_
     );
     for (service, stacks, code) in [("same", &STEADY[..], 0), ("slow", &wasteful, 4)] {
         push_steady(&client, [service, "1"], -40..-9, &STEADY).await?;
+        // The watch finds its tenants in the bucket.
+        client.post_status("/ingester/flush").await?;
         let mut command = tokio::process::Command::new(binary()?);
         command
-            .args(["release", service, "2", "--wait", "--interval", "1s", "--url", &server.url()])
+            .args(["release", service, "2", "--wait", "--interval", "1s", "--timeout", "2m", "--url", &server.url()])
             .kill_on_drop(true);
         let mut child = command.stderr(Stdio::piped()).spawn()?;
         let mut said = BufReader::new(child.stderr.take().context("stderr")?).lines();

@@ -163,7 +163,14 @@ impl<'a> Scan<'a> {
         }
         let found =
             found.or_else(|| self.compare_requests([&before, &after], Cause::Release).filter(|_| obstacle.is_none()));
+        // What the requests have shown stands while they cannot be counted.
+        let is_counted = |it: &Regression| {
+            (it.onset.cause, &it.versions[1]) == (Cause::Release, &timeline.stages[stage].version)
+                && it.onset.per_request.contains_key(&name_environment(&self.fleet.shared_labels()))
+                && self.requests.cost_in(span).is_none()
+        };
         let outcome = match (found, obstacle) {
+            (None, _) if let Some(at) = self.search.regressions.iter().position(is_counted) => Outcome::Fail(at),
             (Some(found), _) => Outcome::Fail(self.add(Regression { since_ms, ..found }, &before)),
             (None, Some(obstacle)) => return Err(obstacle),
             (None, None) => {
