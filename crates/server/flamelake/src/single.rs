@@ -44,12 +44,14 @@ impl Takeover {
         clock: &SharedClock,
         registry: &Registry,
     ) -> anyhow::Result<Self> {
-        let open = |url: String| {
+        let open_with = |url: String, registry: &Registry| {
             let config = JournalConfig { url, ..journal.clone() };
             open_log_store(&config, bucket, Arc::clone(clock), registry).map_err(explain_lock)
         };
+        // Only the log that gets the pushes exports its metrics.
+        let open = |url: String| open_with(url, &Registry::new());
         let open_folder = |folder: &Path| open(format!("file://{}", folder.display()));
-        let current = open(journal.url.clone())?;
+        let current = open_with(journal.url.clone(), registry)?;
         let own_folder = log_folder(&journal.url)?.map(Path::canonicalize).transpose()?;
         let mut others = Vec::from_iter(own_folder.is_some().then(|| open("bucket".to_owned())).transpose()?);
         // Always open the default log folder, wherever the log is, because its lock protects the whole storage folder.
