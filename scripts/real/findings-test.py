@@ -15,7 +15,7 @@ from findings import recordings
 
 import exercised
 
-FLAGS = ["--validation.reject-older-than=0", "--distributor.ingestion-rate-limit-mb=0"]
+FLAGS = ["--validation.reject-older-than=0", "--distributor.ingestion-rate-limit-mb=0", "--findings.interval=2s"]
 
 
 def flamelake(url: str, *words: str) -> subprocess.CompletedProcess[str]:
@@ -23,10 +23,13 @@ def flamelake(url: str, *words: str) -> subprocess.CompletedProcess[str]:
 
 
 def check(url: str) -> bool:
+    # The watch finds its tenants in the bucket, and judges the versions that still run without a refresh.
+    exercised.ask(f"{url}/ingester/flush", "POST", b"")
+    live = [flamelake(url, "release", service, "1.2.0", "--wait", "--interval", "1s", "--timeout", "1m") for service in ("go-shop", "java-shop")]
     listed = flamelake(url, "findings", "--refresh", "2d", "--all")
     print(listed.stdout + listed.stderr)
     findings = json.loads(flamelake(url, "findings", "--all", "--output", "json").stdout)["findings"]
-    results = []
+    results = [(f"the live watch passes unchanged code: {release.stdout}", release.returncode == 0) for release in live]
     for language, prefix in [("go", "main"), ("java", "Shop")]:
         own = [finding for finding in findings if finding["service"].startswith(language) and finding["kind"] != "advice"]
         seen = sorted((finding["kind"], finding["service"], finding["version"], finding["function"]) for finding in own)

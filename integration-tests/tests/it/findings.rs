@@ -274,6 +274,10 @@ async fn a_waiting_release_gets_its_verdict_from_the_watch_and_its_waste_counts_
         let first = said.next_line().await?.unwrap_or_default();
         ensure!(first.contains("No profile has this version yet"), "{first}");
         push_steady(&client, [service, "2"], -9..1, stacks).await?;
+        // Only a profile of the last minute starts a round.
+        let fresh = ProfileBuilder::cpu().stack("main.main", &[1]).time_ns(now_ns()).gzip();
+        push(&client, &push_request(&[("__name__", "process_cpu"), ("service_name", "fresh")], vec![(fresh, "")]))
+            .await??;
         ensure!(child.wait().await?.code() == Some(code), "{service}");
     }
     let answer = refresh(&client).await?;

@@ -71,6 +71,7 @@ mod small_memory;
 mod sql;
 mod stack_filters;
 mod stores;
+mod sums;
 mod supervision;
 mod tls;
 mod traces;

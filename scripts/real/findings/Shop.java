@@ -20,6 +20,7 @@ import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.ThreadLocalRandom;
 import java.util.concurrent.TimeUnit;
+import java.util.concurrent.locks.LockSupport;
 import jdk.jfr.Recording;
 
 /**
@@ -121,6 +122,8 @@ public final class Shop {
     static void send(Runnable request, double mean, double period) {
         double[] due = {0};
         Executors.newSingleThreadScheduledExecutor().scheduleAtFixedRate(() -> {
+            // Requests in step with the kernel's timer would always be sampled at the same point.
+            LockSupport.parkNanos(ThreadLocalRandom.current().nextLong(40_000_000));
             double at = System.currentTimeMillis() / 1000.0;
             due[0] += mean * (1 + 0.45 * Math.sin(2 * Math.PI * at / period)) * (1 + 0.25 * Math.sin(2 * Math.PI * at / 130)) / 20;
             for (; due[0] >= 1; due[0]--) WORKERS.execute(request);

@@ -149,6 +149,8 @@ func send(url string, mean, period float64, runningMax int) {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
 	due := 0.0
 	for now := range time.Tick(50 * time.Millisecond) {
+		// Requests in step with the kernel's timer would always be sampled at the same point.
+		time.Sleep(time.Duration(rand.Intn(40_000)) * time.Microsecond)
 		at := float64(now.UnixMilli()) / 1000
 		for due += mean * (1 + 0.45*math.Sin(2*math.Pi*at/period)) * (1 + 0.25*math.Sin(2*math.Pi*at/130)) / 20; due >= 1; due-- {
 			running <- true

@@ -126,6 +126,7 @@ fn queries() -> Vec<PartialQuery> {
             labels: true,
         }),
         PartialQuery::Coverage(CoverageQuery {
+            may_pool: true,
             selection: selection(),
             profile_ids: vec![ProfileId([7; 16])],
             group_by: vec!["pod".to_owned()],

@@ -91,6 +91,8 @@ struct Entry {
     poll: Pace,
     /// The version that had nothing to merge, and the Unix time in nanoseconds at which a window of it becomes complete.
     merged: Option<(u64, i64)>,
+    /// The retention that this plan had.
+    retention_ns: Option<i64>,
     /// Whether the last check of the retention found no expired block.
     is_retained: bool,
     /// The digest of the blocks in the list for SQL engines that this process wrote last.
@@ -149,8 +151,8 @@ impl Agenda {
     /// The number of live blocks of all tenants, by level.
     pub(crate) fn levels(&self) -> [i64; 3] {
         let entries = self.entries.lock();
-        let factss = entries.values().filter_map(|entry| entry.facts);
-        factss.fold([0; 3], |sum, facts| std::array::from_fn(|level| sum[level] + facts.levels[level]))
+        let all_facts = entries.values().filter_map(|entry| entry.facts);
+        all_facts.fold([0; 3], |sum, facts| std::array::from_fn(|level| sum[level] + facts.levels[level]))
     }
 
     pub(crate) fn is_poll_due(&self, tenant: &TenantId, now: Duration) -> bool {
@@ -171,6 +173,15 @@ impl Agenda {
         if std::mem::replace(&mut *self.allowed_format.lock(), format) < format {
             self.entries.lock().values_mut().for_each(|entry| entry.merged = None);
         }
+    }
+
+    /// Weeks are cut before they expire, so another retention needs another plan.
+    pub(crate) fn note_retention(&self, tenant: &TenantId, retention_ns: Option<i64>) {
+        self.change(tenant, |entry| {
+            if std::mem::replace(&mut entry.retention_ns, retention_ns) != retention_ns {
+                entry.merged = None;
+            }
+        });
     }
 
     pub(crate) fn is_merge_due(&self, tenant: &TenantId, version: u64, now_ns: i64) -> bool {

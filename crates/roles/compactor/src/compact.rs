@@ -54,7 +54,7 @@ impl Compactor {
             let state = self.deps.catalog.load_unlisted(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
-            let tasks = self.plan(&state, &excluded, now_ns);
+            let tasks = self.plan(tenant, &state, &excluded, now_ns);
             self.update_notice(tenant, &state, &tasks).await?;
             if self.deps.ownership.owns(tenant) {
                 self.note_plan(tenant, &state, tasks.is_empty(), now_ns);
@@ -77,7 +77,7 @@ impl Compactor {
                 Some(first)
             } else {
                 excluded.extend(apart);
-                self.own_task(tenant, self.plan(&state, &excluded, now_ns))
+                self.own_task(tenant, self.plan(tenant, &state, &excluded, now_ns))
             };
             let Some(task) = task else { break };
             // Without the blocks that deletes hold, the job may have become a larger one.
@@ -94,9 +94,17 @@ impl Compactor {
         Ok(turn)
     }
 
+    fn plan_limits(&self, tenant: &TenantId) -> PlanLimits {
+        let retention = self.deps.limits.for_tenant(tenant).retention_period;
+        PlanLimits {
+            retention_ns: i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0),
+            ..PlanLimits::from(&self.config)
+        }
+    }
+
     /// Plans by the rules of the catalog's format.
-    fn plan(&self, state: &CatalogState, excluded: &BTreeSet<Ulid>, now_ns: i64) -> Vec<Task> {
-        let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), PlanLimits::from(&self.config));
+    fn plan(&self, tenant: &TenantId, state: &CatalogState, excluded: &BTreeSet<Ulid>, now_ns: i64) -> Vec<Task> {
+        let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), self.plan_limits(tenant));
         if !state.is_format_2() {
             return plan(blocks, excluded, &limits, now_ns).into_iter().map(Task::from).collect();
         }
@@ -108,7 +116,7 @@ impl Compactor {
     /// Records an owned tenant's state in the agenda, and until when it has nothing to merge.
     fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
         if is_empty {
-            let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), PlanLimits::from(&self.config));
+            let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), self.plan_limits(tenant));
             let until_ns = match state.is_format_2() {
                 true => next_change_ns(blocks, &limits, now_ns),
                 false => next_completion_ns(blocks, &limits, now_ns),
@@ -259,6 +267,7 @@ impl Compactor {
             facts = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
             info!(%tenant, version = facts.version, "the catalog has format 2 now, which earlier releases cannot read");
         }
+        self.agenda.note_retention(tenant, self.plan_limits(tenant).retention_ns);
         let is_due = self.shared.contains(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
         let turn =

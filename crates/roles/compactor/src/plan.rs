@@ -5,6 +5,7 @@
 //! reduces the number of blocks, so compaction terminates. Catalogs of format 2 follow the rules of `shards` instead.
 
 mod cuts;
+mod weeks;
 mod shards;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,7 +31,7 @@ const RESTING_SHARE: u64 = 16;
 pub struct Job {
     /// The level of the resulting block.
     pub level: u32,
-    /// The source blocks; at least two.
+    /// The source blocks.
     pub blocks: Vec<Ulid>,
 }
 
@@ -70,6 +71,8 @@ pub struct PlanLimits {
     pub services_max: usize,
     /// Whether all members read blocks that are cut by time.
     pub may_cut: bool,
+    /// The tenant's retention in nanoseconds, unless it keeps its profiles for ever.
+    pub retention_ns: Option<i64>,
 }
 
 impl PlanLimits {
@@ -95,6 +98,7 @@ impl From<&CompactorConfig> for PlanLimits {
             bytes_max: config.memory_bytes_max.0 / 4,
             services_max: config.block_services_max,
             may_cut: false,
+            retention_ns: None,
         }
     }
 }

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use flamelake_analysis::reading::{Readings, Scope, Steps};
+use flamelake_analysis::reading::{Measure, Readings, Scope, Steps};
 use flamelake_model::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{
@@ -29,6 +29,8 @@ pub(crate) struct CoverageInput {
     pub(crate) group_by: Vec<String>,
     /// `None` lets the range decide.
     pub(crate) step_ms: Option<i64>,
+    /// Whether the caller can do without single processes.
+    pub(crate) may_pool: bool,
 }
 
 /// The readings of a selection, and the weights for queries of its samples.
@@ -37,6 +39,14 @@ pub(crate) struct WeightedReadings {
     pub(crate) readings: Readings,
     /// Empty if no profile has a value.
     pub(crate) weight_groups: Vec<WeightedSelection>,
+}
+
+impl WeightedReadings {
+    /// Whether the query must be repeated without pools.
+    pub(crate) fn needs_processes(&self, reads_samples: bool) -> bool {
+        let has_filters = reads_samples && self.weight_groups.iter().any(|group| group.processes.is_some());
+        self.readings.has_pools() && (has_filters || self.readings.total().measure != Measure::Rate)
+    }
 }
 
 /// Profiles that weigh alike. A function's value is the sum over all weight groups of its sum times the factor.
@@ -114,6 +124,7 @@ impl Querier {
                     group_by: [&input.group_by[..], &[label_name::SAMPLED_BY.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),
+                    may_pool: input.may_pool,
                 };
                 let mut answer: Answer<Coverage> = self.execute(caller, PartialQuery::Coverage(query)).await?;
                 new_labels.merge(std::mem::take(&mut answer.value.new_sample_labels));

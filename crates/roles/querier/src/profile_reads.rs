@@ -44,8 +44,13 @@ impl ProfileReads for Querier {
         urgency: Urgency,
     ) -> Result<(Coverage, SampleLabels), StatusError> {
         let caller = Caller { tenants: vec![tenant.clone()], utf8_label_names: true };
-        let input =
-            CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+        let input = CoverageInput {
+            may_pool: false,
+            selections: vec![selection],
+            profile_ids: Vec::new(),
+            group_by: Vec::new(),
+            step_ms: None,
+        };
         let mut sample_labels = SampleLabels::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;

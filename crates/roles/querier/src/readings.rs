@@ -145,9 +145,15 @@ impl Querier {
         let Resolved { selections, is_stored, notes } = resolved.value;
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
         let (profile_ids, group_by) = (query.filter.profile_ids.clone(), query.group_by.clone());
-        let weighted = CoverageInput { selections, profile_ids, group_by, step_ms };
-        let Answer { value: WeightedReadings { readings, weight_groups }, excluded } =
-            self.read_coverage(caller, &weighted).await?;
+        let mut weighted = CoverageInput { selections, profile_ids, group_by, step_ms, may_pool: true };
+        let mut coverage = Box::pin(self.read_coverage(caller, &weighted)).await?;
+        let reads_samples =
+            query.filter.drops_stacks() || input.parts.iter().any(|part| !matches!(part, Part::Series | Part::Sums));
+        if coverage.value.needs_processes(reads_samples) {
+            weighted.may_pool = false;
+            coverage = Box::pin(self.read_coverage(caller, &weighted)).await?;
+        }
+        let Answer { value: WeightedReadings { readings, weight_groups }, excluded } = coverage;
 
         let (ids, unit) = (types.iter().map(ToString::to_string).collect::<Vec<_>>(), types[0].sample_unit.clone());
         let mut filter = query.filter.clone();

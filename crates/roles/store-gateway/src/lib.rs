@@ -9,6 +9,7 @@ mod config;
 mod service;
 mod shared;
 mod block_cache;
+mod answer_cache;
 mod query;
 mod total;
 mod shares;

@@ -39,7 +39,7 @@ pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> R
     let attempt = || async {
         match QueryMemory::current().is_frugal() {
             true => Box::pin(read_sequentially(&read, &blocks)).await?.finish().await,
-            false => read_concurrently(&read, &blocks).await?.finish().await,
+            false => Box::pin(read_with_cache(&read, &blocks)).await?.finish().await,
         }
     };
     let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))??;
@@ -54,6 +54,29 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<PartialQuery>,
     set_missing_aside: bool,
+}
+
+/// Takes what it can from the cache of answers, and reads the other blocks.
+async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+    let cache = &read.shared.answers;
+    let Some(question) = cache.choose(&read.tenant, blocks, &read.query) else {
+        return read_concurrently(read, blocks).await;
+    };
+    let others: Vec<Ulid> =
+        blocks.iter().copied().filter(|block| question.blocks().binary_search(block).is_err()).collect();
+    let of_question = async {
+        let mut parts = Parts::default();
+        if let Some(answer) = cache.get(&question).await {
+            parts.push(answer).await;
+        } else {
+            let answer = read_concurrently(read, question.blocks()).await?.finish().await?;
+            cache.insert(question, &answer).await;
+            parts.push(answer).await;
+        }
+        Ok(parts)
+    };
+    let (parts, total) = futures::try_join!(Box::pin(of_question), Box::pin(read_concurrently(read, &others)))?;
+    total.add(parts).await
 }
 
 /// Reads several blocks at a time. This is fast, but each block in progress holds its own answer in memory.
@@ -179,6 +202,7 @@ async fn execute_block(
     select: impl FnOnce(&BlockMeta) -> Range<usize>,
 ) -> Result<(Parts, Option<usize>), SourceError> {
     let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
+    shared.answers.note(tenant, reader.meta());
     let (before, selected) = (reader.memory_bytes(), select(reader.meta()));
     let query = widen_to_whole_days(reader.meta(), query);
     let plan = BlockPlan::of_partitions(&reader, &query, shared.symboliser.is_some(), selected.clone());

@@ -16,12 +16,16 @@ use flamelake_runtime::memory::MemoryPressure;
 use parking_lot::Mutex;
 use prometheus::Registry;
 
+use crate::answer_cache::AnswerCache;
 use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
 use crate::read_budget::ReadBudget;
 use crate::shared::Shared;
 use crate::{query, warm_up};
+
+/// Answers get this part of `store-gateway.cache-bytes-max`, and open blocks the rest.
+const ANSWERS_SHARE: u64 = 8;
 
 /// The dependencies of a [`StoreGateway`].
 #[derive(Clone, Debug)]
@@ -48,13 +52,26 @@ impl StoreGateway {
     /// Creates a store-gateway and registers its metrics.
     pub fn new(config: StoreGatewayConfig, deps: StoreGatewayDeps) -> Self {
         let metrics = Metrics::register(&deps.registry);
-        let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0, metrics.clone());
+        let answer_bytes = config.cache_bytes_max.0 / ANSWERS_SHARE;
+        let answers = AnswerCache::new(answer_bytes);
+        let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0 - answer_bytes, metrics.clone());
         let (turns, cores) = (FairTurns::new(config.blocks_concurrent_max), FairTurns::one_per_core());
         let logged_damage = Mutex::default();
         let (clock, symboliser) = (deps.clock, deps.symboliser);
         let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));
         Self {
-            shared: Arc::new(Shared { config, cache, turns, cores, symboliser, budget, metrics, clock, logged_damage }),
+            shared: Arc::new(Shared {
+                config,
+                cache,
+                answers,
+                turns,
+                cores,
+                symboliser,
+                budget,
+                metrics,
+                clock,
+                logged_damage,
+            }),
         }
     }
 

@@ -9,6 +9,7 @@ use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::fair::FairTurns;
 use parking_lot::Mutex;
 
+use crate::answer_cache::AnswerCache;
 use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
@@ -22,6 +23,7 @@ const LOGGED_DAMAGE_MAX: usize = 10_000;
 pub(crate) struct Shared {
     pub(crate) config: StoreGatewayConfig,
     pub(crate) cache: BlockCache,
+    pub(crate) answers: AnswerCache,
     /// One turn per block read, shared fairly between tenants.
     pub(crate) turns: FairTurns<TenantId>,
     /// One turn per CPU core, for computation.

@@ -6,7 +6,7 @@ use std::sync::{Arc, OnceLock};
 use async_trait::async_trait;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{TenantId, TimestampNs};
-use flamelake_query_engine::{PartitionInfo, ProfileSource, SourceError, each_function};
+use flamelake_query_engine::{BlockReader, PartitionInfo, ProfileSource, SourceError, each_function};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::{SymbolSource, unnamed_frame};
 use hashbrown::HashMap;
@@ -116,6 +116,10 @@ async fn resolve_all(
 impl ProfileSource for SymbolisedSource<'_> {
     fn name(&self) -> String {
         self.source.name()
+    }
+
+    fn sums(&self) -> Option<&BlockReader> {
+        self.source.sums()
     }
 
     fn partitions(&self) -> Vec<PartitionInfo> {

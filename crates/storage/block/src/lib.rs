@@ -4,6 +4,7 @@
 
 pub mod shard;
 pub mod summary;
+pub mod sums;
 mod log_range;
 pub mod meta;
 pub mod partition;

@@ -55,6 +55,22 @@ pub struct PartitionTables {
     pub rollups: RowRange,
     #[serde(default, skip_serializing_if = "RowRange::is_empty")]
     pub rollup_samples: RowRange,
+    #[serde(default, skip_serializing_if = "RowRange::is_empty")]
+    pub pushes: RowRange,
+    #[serde(default, skip_serializing_if = "RowRange::is_empty")]
+    pub service_rollups: RowRange,
+    #[serde(default, skip_serializing_if = "RowRange::is_empty")]
+    pub service_samples: RowRange,
+    /// The number of rows in each section of `pushes`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub push_sections: [u32; 8],
+    /// The shortest step of `service_rollups`.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub service_step_s: u32,
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
 }
 
 impl RowRange {
@@ -134,6 +150,9 @@ pub struct BlockMeta {
     /// Whether the rows of its sources were divided among this block and others, by shard or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_split: bool,
+    /// Whether it has the [sums](crate::sums) of all partitions that are worth them.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub has_sums: bool,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
     /// Partitions in order of `part`. Empty if there is a `summary`.

@@ -13,12 +13,13 @@ mod cached_samples;
 mod piece_cache;
 mod rollups;
 mod summed;
+mod sums;
 mod ahead;
 mod samples_ahead;
 
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{Coded, ErrorCode, TenantId, TimestampNs};
@@ -38,6 +39,7 @@ pub use self::samples_ahead::SamplePlan;
 use self::symbols::{BlockSymbols, LocationTable, Trees};
 use self::table_reader::TableReader;
 use crate::meta::{BlockMeta, FileMeta, META_FILE, PartitionMeta, RowRange, Ulid};
+use crate::sums::PushRow;
 use crate::table::{OPTIONAL_TABLES, TABLES, Table};
 use crate::writer::block_folder;
 
@@ -124,7 +126,12 @@ struct PartitionCache {
     rollups: OnceCell<Rollups>,
     /// Stacks and values of rollups.
     sums: SampleCache,
+    service_rollups: OnceCell<Rollups>,
+    /// By section. Most partitions of a large block have none.
+    pushes: OnceLock<Box<[PushSection; 8]>>,
 }
+
+type PushSection = OnceCell<Box<[PushRow]>>;
 
 impl BlockReader {
     /// Reads `block.json` and checks it.
@@ -230,7 +237,7 @@ impl BlockReader {
             return self.emit_samples(part, index, &wanted, sink).await;
         }
         for batch in batches(&wanted, BATCH_SAMPLES_MAX) {
-            self.read_batch(part, Table::Samples, index, &batch, columns, sink).await?;
+            self.read_batch(part, Table::Samples, Some(index), &batch, columns, sink).await?;
         }
         Ok(())
     }
@@ -294,6 +301,11 @@ impl BlockReader {
         let trees = kept.trees.get().map_or(0, |trees| trees.memory_bytes());
         let index = kept.series.get().map_or(0, SeriesIndex::memory_bytes)
             + kept.profiles.get().map_or(0, ProfileIndex::memory_bytes)
+            + kept.service_rollups.get().map_or(0, Rollups::memory_bytes)
+            + kept
+                .pushes
+                .get()
+                .map_or(0, |all| all.iter().filter_map(OnceCell::get).map(|rows| size_of_val(&**rows)).sum())
             + kept.rollups.get().map_or(0, Rollups::memory_bytes);
         *self.kept_sample_bytes.get_mut() -= samples;
         *self.kept_bytes.get_mut() -= samples + location_table + trees + index;
@@ -472,12 +484,12 @@ impl BlockReader {
         Samples::decode(&read, columns, stack_count)
     }
 
-    /// Reads some pieces, passes them to `sink`, and returns their samples.
+    /// Reads some pieces, passes them to `sink`, and returns their samples. Without an `index`, values have no scale.
     async fn read_batch(
         &self,
         part: u16,
         table: Table,
-        index: PartitionIndex<'_>,
+        index: Option<PartitionIndex<'_>>,
         batch: &[Piece<'_>],
         columns: SampleColumns,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
@@ -489,7 +501,7 @@ impl BlockReader {
         let mut since_pause = 0;
         for (piece, rows) in piece_positions(batch) {
             since_pause += rows.len();
-            samples.multiply(rows.clone(), index.scale(piece.series));
+            samples.multiply(rows.clone(), index.map_or(1, |index| index.scale(piece.series)));
             samples.emit(piece.series, piece.profiles, rows, sink);
             if since_pause >= STEPS_BETWEEN_PAUSES {
                 pause().await;
@@ -508,6 +520,9 @@ fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), Str
     for (at, partition) in meta.partitions.iter().enumerate() {
         if usize::from(partition.part) != at {
             return Err(format!("partition {at} has the number {}", partition.part));
+        }
+        if partition.tables.push_sections.into_iter().map(u64::from).sum::<u64>() != partition.tables.pushes.count {
+            return Err(format!("the sections of partition {at} are not its pushes"));
         }
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let RowRange { first, count } = table.rows(&partition.tables);

@@ -1,4 +1,4 @@
-//! The schema that writer and reader share: names, columns, types and encodings of the seven required and two optional tables.
+//! The schema that writer and reader share: names, columns, types and encodings of the seven required and five optional tables.
 
 use std::sync::Arc;
 
@@ -18,6 +18,9 @@ pub(crate) enum Table {
     Functions,
     Rollups,
     RollupSamples,
+    Pushes,
+    ServiceRollups,
+    ServiceSamples,
 }
 
 /// How the writer encodes a column. Readers do not depend on it.
@@ -45,8 +48,13 @@ pub(crate) const TABLES: [Table; 7] = [
     Table::Series,
 ];
 
-/// The rollup tables. Only merged blocks have them, and blocks from older releases do not.
-pub(crate) const OPTIONAL_TABLES: [Table; 2] = [Table::RollupSamples, Table::Rollups];
+/// Only merged blocks have these, and blocks from older releases do not.
+pub(crate) const OPTIONAL_TABLES: [Table; 5] =
+    [Table::RollupSamples, Table::Rollups, Table::Pushes, Table::ServiceSamples, Table::ServiceRollups];
+
+/// The columns of `pushes` after `part`.
+pub(crate) const PUSH_COLUMNS: [&str; 9] =
+    ["series", "owner", "first_ms", "spread_ms", "tail_ms", "pushes", "timed_pushes", "duration_ns", "total"];
 
 /// Lengths of rollups in seconds, the longest first.
 pub(crate) const ROLLUP_STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
@@ -65,6 +73,9 @@ impl Table {
             Self::Functions => "functions",
             Self::Rollups => "rollups",
             Self::RollupSamples => "rollup_samples",
+            Self::Pushes => "pushes",
+            Self::ServiceRollups => "service_rollups",
+            Self::ServiceSamples => "service_samples",
         }
     }
 
@@ -84,6 +95,9 @@ impl Table {
             Self::Functions => tables.functions,
             Self::Rollups => tables.rollups,
             Self::RollupSamples => tables.rollup_samples,
+            Self::Pushes => tables.pushes,
+            Self::ServiceRollups => tables.service_rollups,
+            Self::ServiceSamples => tables.service_samples,
         }
     }
 
@@ -99,6 +113,9 @@ impl Table {
             Self::Functions => tables.functions = rows,
             Self::Rollups => tables.rollups = rows,
             Self::RollupSamples => tables.rollup_samples = rows,
+            Self::Pushes => tables.pushes = rows,
+            Self::ServiceRollups => tables.service_rollups = rows,
+            Self::ServiceSamples => tables.service_samples = rows,
         }
     }
 
@@ -187,7 +204,11 @@ impl Table {
                 column("filename", Utf8, Dictionary),
                 column("start_line", Int64, Dictionary),
             ],
-            Self::Rollups => vec![
+            Self::Pushes => [column("part", UInt16, Dictionary)]
+                .into_iter()
+                .chain(PUSH_COLUMNS.map(|name| column(name, Int64, Measured)))
+                .collect(),
+            Self::Rollups | Self::ServiceRollups => vec![
                 column("part", UInt16, Dictionary),
                 column("series", UInt32, Delta),
                 column("step_s", UInt32, Dictionary),
@@ -196,7 +217,7 @@ impl Table {
                 column("first_sample", UInt64, Delta),
                 column("samples", UInt32, Measured),
             ],
-            Self::RollupSamples => vec![
+            Self::RollupSamples | Self::ServiceSamples => vec![
                 column("part", UInt16, Dictionary),
                 column("stack", UInt32, Measured),
                 column("value", Int64, Measured),

@@ -11,6 +11,8 @@ mod preorder;
 mod symbols;
 mod rows;
 mod rollups;
+mod service_rollups;
+mod pushes;
 mod table_writer;
 
 use std::collections::BTreeSet;
@@ -20,8 +22,10 @@ use flamelake_model::rows::SeriesRows;
 use flamelake_model::{Coded, ErrorCode, TenantId, label_name};
 
 use self::column::Column;
+use self::pushes::summarise_pushes;
 use self::rollups::RollupWriter;
 use self::rows::SeriesWriter;
+use self::service_rollups::ServiceRollups;
 pub use self::spool::PART_BYTES;
 use self::symbols::UsedSymbols;
 use self::table_writer::TableWriter;
@@ -31,7 +35,8 @@ use crate::meta::{
 };
 use crate::partition::PartitionStream;
 use crate::shard::Shard;
-use crate::table::{OPTIONAL_TABLES, TABLES, Table};
+use crate::sums::PROFILES_MIN;
+use crate::table::{TABLES, Table};
 
 /// The metadata of a block that cannot be derived from its rows.
 #[derive(Clone, Debug)]
@@ -126,7 +131,7 @@ pub fn block_folder(tenant: &TenantId, ulid: Ulid) -> String {
 /// until they are taken. Do not use it after an error.
 pub struct BlockWriter {
     block: Ulid,
-    /// In order of [`TABLES`], then [`OPTIONAL_TABLES`] if there are rollups.
+    /// In order of [`TABLES`], then the optional ones.
     tables: Vec<TableWriter>,
     with_rollups: bool,
     with_long_rollups: bool,
@@ -151,12 +156,12 @@ impl BlockWriter {
 
     /// Makes the writer compute rollups. Call it before anything is written.
     pub fn with_rollups(mut self) -> Result<Self, WriteError> {
-        self.open(&OPTIONAL_TABLES)?;
+        self.open(&[Table::RollupSamples, Table::Rollups])?;
         self.with_rollups = true;
         Ok(self)
     }
 
-    /// Makes it also compute rollups over 6 hours and a day, which readers of version 1 take for damage.
+    /// Makes it also compute rollups over 6 hours and a day, which readers of version 1 take for damage, and the [sums](crate::sums).
     #[must_use]
     pub fn with_long_rollups(self) -> Self {
         Self { with_long_rollups: true, ..self }
@@ -164,6 +169,9 @@ impl BlockWriter {
 
     fn open(&mut self, tables: &[Table]) -> Result<(), WriteError> {
         for table in tables {
+            if self.tables.iter().any(|writer| writer.table() == *table) {
+                continue;
+            }
             let failed = |source| WriteError::Table { table: table.name(), block: self.block, source };
             self.tables.push(TableWriter::new(*table).map_err(failed)?);
         }
@@ -171,7 +179,7 @@ impl BlockWriter {
     }
 
     fn table(&mut self, table: Table) -> &mut TableWriter {
-        self.tables.iter_mut().find(|writer| writer.table() == table).expect("opened by new or with_rollups")
+        self.tables.iter_mut().find(|writer| writer.table() == table).expect("opened before its first use")
     }
 
     fn on_table(
@@ -204,9 +212,12 @@ impl BlockWriter {
         for table in self.tables.iter().map(TableWriter::table).collect::<Vec<_>>() {
             self.on_table(table, TableWriter::end_partition)?;
         }
-        let mut tables = PartitionTables::default();
-        for (writer, first) in self.tables.iter().zip(first) {
-            writer.table().set_rows(&mut tables, RowRange { first, count: writer.rows() - first });
+        let mut tables = meta.tables;
+        for (writer, first) in self.tables.iter().zip(first.into_iter().chain(std::iter::repeat(0))) {
+            // `block.json` leaves out an optional table without rows.
+            if writer.rows() > first || TABLES.contains(&writer.table()) {
+                writer.table().set_rows(&mut tables, RowRange { first, count: writer.rows() - first });
+            }
         }
         self.partitions.push(PartitionMeta { tables, native_build_ids: used.native_build_ids(), ..meta });
         Ok(())
@@ -242,6 +253,7 @@ impl BlockWriter {
             .with_rollups
             .then(|| RollupWriter::new(self.table(Table::RollupSamples).rows(), self.with_long_rollups));
         let mut rows = SeriesWriter::new(part, service_name, first_sample, samples, rollups);
+        rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(samples));
         let mut types = BTreeSet::new();
         for series in all_series {
             types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
@@ -258,6 +270,7 @@ impl BlockWriter {
             self.on_table(Table::RollupSamples, |table| table.append(samples))?;
             self.on_table(Table::Rollups, |table| table.append(rollups))?;
         }
+        let tables = self.write_sums(part, &mut rows)?;
         let (last_samples, profiles, series) = rows.finish();
         self.on_table(Table::Samples, |table| table.append(last_samples))?;
         self.on_table(Table::Profiles, |table| table.append(profiles.columns))?;
@@ -272,8 +285,31 @@ impl BlockWriter {
             profiles: profiles.count,
             samples: profiles.samples,
             native_build_ids: Vec::new(),
-            tables: PartitionTables::default(),
+            tables,
         })
+    }
+
+    /// The files are begun only when a partition needs them, so a small tenant has no further requests to the bucket.
+    fn write_sums(&mut self, part: u16, rows: &mut SeriesWriter) -> Result<PartitionTables, WriteError> {
+        let mut tables = PartitionTables::default();
+        let Some(rollups) = rows.service_rollups.take() else { return Ok(tables) };
+        let profiles = rows.profiles();
+        if profiles.iter().map(|(_, own)| own.len() as u64).sum::<u64>() < PROFILES_MIN {
+            return Ok(tables);
+        }
+        if let Some((rollups, step_s)) = rollups.finish() {
+            self.open(&[Table::ServiceSamples, Table::ServiceRollups])?;
+            let (rollups, samples) = rollups.into_columns(part, self.table(Table::ServiceSamples).rows());
+            self.write_table(Table::ServiceSamples, samples)?;
+            self.write_table(Table::ServiceRollups, rollups)?;
+            tables.service_step_s = step_s;
+        }
+        if let Some((columns, sections)) = summarise_pushes(part, &profiles) {
+            self.open(&[Table::Pushes])?;
+            self.write_table(Table::Pushes, columns)?;
+            tables.push_sections = sections;
+        }
+        Ok(tables)
     }
 
     /// Whether no partition has been written.
@@ -324,6 +360,7 @@ impl BlockWriter {
             log_ranges: identity.log_ranges.into(),
             shard: shard.map_or(Shard::WHOLE, |shard| shard.shard),
             is_split: shard.is_some_and(|shard| shard.is_split),
+            has_sums: self.with_long_rollups,
             summary: None,
             sources: identity.sources,
             partitions: self.partitions,

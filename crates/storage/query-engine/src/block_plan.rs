@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader, Needs, ReadAhead, SampleNeeds, SamplePlan};
+use flamelake_block::sums::SumNeeds;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
@@ -16,11 +17,10 @@ use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 use futures::FutureExt as _;
 
-use crate::function_series::reads_rollups;
 use crate::id_filter::ID_COLUMNS;
 use crate::labels::needs_series;
 use crate::sample_filter::RowFilter;
-use crate::select::{SeriesFilter, select};
+use crate::select::{SeriesFilter, reads_rollups, select};
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
 /// A series, a profile or a function takes roughly as long to read as this many samples.
@@ -138,12 +138,17 @@ impl BlockPlan {
         let Some((samples, (_, filter))) = self.needs.samples.zip(needs(query)) else {
             return Ok(SamplePlan::default());
         };
-        if !reader.lacks_samples(parts, samples)? {
+        let has_sums = |part: &u16| reader.meta().partitions[usize::from(*part)].tables.service_step_s > 0;
+        let sums = filter.sums.filter(|_| parts.iter().any(has_sums));
+        if sums.is_none() && !reader.lacks_samples(parts, samples)? {
             return Ok(SamplePlan::default());
         }
         let selected = select(&PartitionSubset::new(reader, parts), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
+        if let Some(SumNeeds::Stacks(cells)) = sums {
+            return Ok(reader.plan_services(&wanted, cells).await?);
+        }
         Ok(reader.plan_samples(&wanted, filter.from, filter.to, samples).boxed().await?)
     }
 }
@@ -165,11 +170,11 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
             return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
         PartialQuery::Tree { filter, .. } | PartialQuery::TreeSet { filter, .. } => {
-            Needs { profiles: true, symbols: functions, samples: Some(samples(filter)), functions: false }
+            Needs { profiles: true, symbols: functions, samples: Some(samples(filter)), ..Needs::default() }
         }
         PartialQuery::Pprof { filter, .. } => {
             let symbols = Some(SymbolDetail::Locations);
-            Needs { profiles: true, symbols, samples: Some(samples(filter)), functions: false }
+            Needs { profiles: true, symbols, samples: Some(samples(filter)), ..Needs::default() }
         }
         PartialQuery::Coverage(_) => Needs { profiles: true, ..Needs::default() },
         PartialQuery::TimeSeries(series) if !series.filter.drops_stacks() => {
@@ -177,12 +182,12 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
         }
         PartialQuery::TimeSeries(_) => {
             let samples = Some(SampleNeeds::Each(SampleColumns::default()));
-            Needs { profiles: true, symbols: functions, samples, functions: false }
+            Needs { profiles: true, symbols: functions, samples, ..Needs::default() }
         }
         PartialQuery::FunctionSeries(series) => {
             let columns = RowFilter::new(&series.filter).columns();
             let samples = if reads_rollups(series) { SampleNeeds::Summed } else { SampleNeeds::Each(columns) };
-            Needs { profiles: true, symbols: functions, samples: Some(samples), functions: false }
+            Needs { profiles: true, symbols: functions, samples: Some(samples), ..Needs::default() }
         }
         PartialQuery::Heatmap(heatmap) => {
             let ids = SampleNeeds::Each(SampleColumns { spans: true, traces: true });
@@ -191,7 +196,8 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
     };
     let selects_ids = !IdMatcher::all_of(&query.selection().selector).is_empty();
     let samples = if selects_ids { Some(SampleNeeds::Each(ID_COLUMNS)) } else { needs.samples };
-    Some((Needs { samples, ..needs }, SeriesFilter::for_values(query)))
+    let filter = SeriesFilter::for_values(query);
+    Some((Needs { samples, sums: filter.sums, ..needs }, filter))
 }
 
 fn samples(filter: &SampleFilter) -> SampleNeeds {
@@ -222,6 +228,10 @@ impl<'a> PartitionSubset<'a> {
 impl ProfileSource for PartitionSubset<'_> {
     fn name(&self) -> String {
         self.source.name()
+    }
+
+    fn sums(&self) -> Option<&BlockReader> {
+        self.source.sums()
     }
 
     fn partitions(&self) -> Vec<PartitionInfo> {

@@ -18,6 +18,10 @@ impl ProfileSource for BlockReader {
         self.meta().ulid.to_string()
     }
 
+    fn sums(&self) -> Option<&BlockReader> {
+        Some(self)
+    }
+
     fn partitions(&self) -> Vec<PartitionInfo> {
         self.meta().partitions.iter().map(partition_info).collect()
     }

@@ -1,4 +1,4 @@
-//! Summarises the pushes of each process from the rows of profiles, without reading samples.
+//! Summarises the pushes of each process without reading samples: from a block's sums, and from single profiles where a step is cut.
 //!
 //! The rows are read twice. The first pass finds the pushes, whose series share a time and an id. The second adds the totals of the
 //! selected series to the push summaries of their process.
@@ -7,13 +7,15 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
+use flamelake_block::sums::{Cells, PushPlan, PushRow, Pushers, SumNeeds};
 use flamelake_model::coverage::{
-    Coverage, CoverageQuery, Group, GroupSums, ProcessCoverage, PushSummary, add_push, find_summary, join_summaries,
+    Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, PushSummary, add_push, find_summary,
+    join_summaries,
 };
 use flamelake_model::process::SampleLabels;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, TimestampNs, is_state_series, label_name};
+use flamelake_model::{Labels, LabelsBuilder, TimestampNs, is_state_series, label_name};
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::Charge;
 use foldhash::fast::RandomState;
@@ -39,10 +41,13 @@ pub(crate) async fn coverage(
     let (mut found, mut points) = (Coverage::new(coverage_query.cell_ms), 0);
     let (mut parts, mut charge) = (Vec::new(), Charge::empty());
     for partition in select(source, &filter).await? {
-        let mut scan = Scan::new(source, &partition, coverage_query, &filter, &rows);
-        scan.find_pushes(&mut found.new_sample_labels, stats).await?;
+        let mut scans =
+            Scan::plan(source, &partition, coverage_query, &filter, &rows, &mut found.new_sample_labels).await?;
+        for scan in &mut scans {
+            scan.find_pushes(&mut found.new_sample_labels, stats).await?;
+        }
         // With an unknown sample label, each of its values would count as a process. The query is repeated, so skip the rest.
-        if found.new_sample_labels.is_empty() {
+        for scan in scans.into_iter().filter(|_| found.new_sample_labels.is_empty()) {
             let part = scan.sum().await?;
             points += part.count_points();
             check_points(points)?;
@@ -57,52 +62,159 @@ pub(crate) async fn coverage(
     Ok(found)
 }
 
-/// The reading of one partition.
+/// The reading of a partition's pools, or of its other series.
+#[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
     partition: &'a SelectedPartition,
     query: &'a CoverageQuery,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
+    /// Ascending.
+    selected: Vec<u32>,
     /// The series of the query's type that the selector excludes. One of them may belong to the same push as a selected series.
     others: Vec<u32>,
-    /// An index into `processes` for each series of the query's type.
+    /// An index into `processes` for each of these series.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessCoverage>,
+    /// Runs of stored rows that count, each with one series and one owner.
+    stored: Vec<&'a [PushRow]>,
+    /// The times for which single profiles count.
+    gaps: Vec<(TimestampNs, TimestampNs)>,
 }
 
 impl<'a> Scan<'a> {
-    fn new(
+    async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
         query: &'a CoverageQuery,
         filter: &'a SeriesFilter<'a>,
         rows: &'a RowFilter,
-    ) -> Self {
-        let (mut others, mut process_of, mut processes) = (Vec::new(), HashMap::default(), Vec::new());
-        let mut numbers = HashMap::new();
-        for (series, entry) in (0_u32..).zip(partition.entries.iter()).filter(|(_, it)| filter.has_type_and_time(it)) {
-            let process = *numbers.entry(query.sample_labels.process_of(&entry.labels)).or_insert_with_key(|labels| {
-                processes.push(ProcessCoverage { labels: labels.clone(), summaries: Vec::new(), groups: Vec::new() });
-                processes.len() - 1
-            });
-            process_of.insert(series, process);
-            others.extend(partition.series.binary_search(&series).is_err().then_some(series));
+        new_labels: &mut SampleLabels,
+    ) -> Result<[Self; 2], SourceError> {
+        let (selected, others, process_of, processes, stored, gaps) = Default::default();
+        let mut single =
+            Self { source, partition, query, filter, rows, selected, others, process_of, processes, stored, gaps };
+        let (mut pools, mut plan) = (single.clone(), PushPlan::of_profiles());
+        if let Some(block) = filter.sums.and(source.sums()) {
+            let of_pools;
+            let may_pool = matches!(filter.sums, Some(SumNeeds::Pools(_)));
+            (of_pools, plan) = single.cells().plan_pushes(&block.meta().partitions[partition.part as usize], may_pool);
+            if let Some(of_pools) = of_pools {
+                pools.add_pools(block.pushes(partition.part as u16, (Pushers::Members, 0)).await?, new_labels);
+                pools.follow(of_pools).await?;
+            }
         }
-        Self { source, partition, query, filter, rows, others, process_of, processes }
+        single.add_series(&pools);
+        single.follow(plan).await?;
+        Ok([pools, single])
+    }
+
+    fn cells(&self) -> Cells {
+        Cells::new(self.filter.from, self.filter.to, self.query.cell_ms)
+    }
+
+    fn labels_of_process(&self, series: u32) -> Labels {
+        self.query.sample_labels.process_of(&self.partition.entries[series as usize].labels)
+    }
+
+    fn add_process(&mut self, labels: Labels) -> usize {
+        self.processes.push(ProcessCoverage { labels, summaries: Vec::new(), groups: Vec::new() });
+        self.processes.len() - 1
+    }
+
+    fn add_series(&mut self, pools: &Self) {
+        let mut numbers = HashMap::<Labels, usize, RandomState>::default();
+        for (series, entry) in (0_u32..).zip(self.partition.entries.iter()) {
+            if !pools.process_of.contains_key(&series) && self.filter.has_type_and_time(entry) {
+                let process = *numbers
+                    .entry(self.labels_of_process(series))
+                    .or_insert_with_key(|it| self.add_process(it.clone()));
+                self.process_of.insert(series, process);
+                let is_selected = self.partition.series.binary_search(&series).is_ok();
+                if is_selected { &mut self.selected } else { &mut self.others }.push(series);
+            }
+        }
+    }
+
+    /// A pool has the labels of its first process. Its sample labels are reported too, because they also hold for other processes.
+    fn add_pools(&mut self, members: &[PushRow], new_labels: &mut SampleLabels) {
+        let partition = self.partition;
+        for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
+            let first = member.total as u32;
+            if !self.process_of.contains_key(&first) {
+                let mut labels = LabelsBuilder::from_labels(&self.labels_of_process(first));
+                labels.set(POOL_LABEL, &member.summary.duration_ns.to_string());
+                let pool = self.add_process(labels.build());
+                self.process_of.insert(first, pool);
+            }
+            self.process_of.insert(member.series, self.process_of[&first]);
+            if member.owner != member.series {
+                add_differences(
+                    new_labels,
+                    &self.labels_of_process(member.owner),
+                    &self.labels_of_process(member.series),
+                );
+            }
+        }
+        self.selected = self.process_of.keys().copied().collect();
+        self.selected.sort_unstable();
+    }
+
+    async fn follow(&mut self, PushPlan { sections, gaps }: PushPlan) -> Result<(), SourceError> {
+        let (cells, source, part) = (self.cells(), self.source, self.partition.part);
+        self.gaps = gaps.iter().map(|gap| cells.clip(*gap)).collect();
+        let Some(block) = source.sums() else { return Ok(()) };
+        if !gaps.is_empty() {
+            // The profiles were fetched ahead. Decode them even for no series, or each query would fetch them again.
+            source.profiles(part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
+        }
+        for section in sections {
+            let runs = block
+                .pushes(part as u16, section)
+                .await?
+                .chunk_by(|one, next| (one.series, one.owner) == (next.series, next.owner));
+            for run in
+                runs.filter(|run| [run[0].series, run[0].owner].iter().all(|it| self.process_of.contains_key(it)))
+            {
+                let before = |time_ms: i64| run.partition_point(|row| row.summary.first_ms < time_ms);
+                let starts = [cells.from_ms].into_iter().chain(gaps.iter().map(|gap| gap.1 + 1));
+                let ends = gaps.iter().map(|gap| gap.0).chain([cells.to_ms + 1]);
+                self.stored.extend(
+                    starts
+                        .zip(ends)
+                        .filter_map(|(start, end)| run.get(before(start)..before(end)))
+                        .filter(|it| !it.is_empty()),
+                );
+            }
+        }
+        Ok(())
     }
 
     /// Collects the push summaries of the selected processes. If one push has series of two processes, the labels in which they differ are
-    /// added to
-    /// `new_labels`.
+    /// added to `new_labels`.
     async fn find_pushes(&mut self, new_labels: &mut SampleLabels, stats: &mut QueryStats) -> Result<(), SourceError> {
-        let Self { source, partition, filter, rows, ref process_of, .. } = *self;
+        let Self { source, partition, rows, query, ref process_of, .. } = *self;
+        let (mut shared_pushes, mut charge) = (BTreeSet::new(), Charge::empty());
+        for run in self
+            .stored
+            .iter()
+            .filter(|run| [run[0].series, run[0].owner].iter().any(|it| self.selected.binary_search(it).is_ok()))
+        {
+            let PushRow { series, owner, .. } = run[0];
+            stats.profiles += run.len() as u64;
+            if series == owner {
+                let summaries = &mut self.processes[process_of[&series]].summaries;
+                run.iter().for_each(|row| add_push(summaries, row.summary, query.cell_ms));
+            } else {
+                shared_pushes.insert((process_of[&owner], process_of[&series]));
+            }
+        }
         let hasher = foldhash::quality::FixedState::default();
         // The series in which each push was seen first. A retry that was stored twice occurs twice there, and counts as often as it is
         // summed.
         let mut first_series = HashMap::<u64, u32, RandomState>::default();
-        let (mut shared_pushes, mut charge) = (BTreeSet::new(), Charge::empty());
-        for (is_selected, all) in [(true, &partition.series), (false, &self.others)] {
+        for (is_selected, all) in [(true, &self.selected), (false, &self.others)] {
             for some in all.chunks(SERIES_PER_CALL) {
                 let mut sink = |series: u32, profiles: &[ProfileRow]| {
                     let Some(&process) = process_of.get(&series) else { return };
@@ -117,14 +229,16 @@ impl<'a> Scan<'a> {
                         if first == series {
                             let push =
                                 PushSummary::of_push(TimestampNs(profile.time_ns).to_ms().0, profile.duration_ns);
-                            add_push(&mut self.processes[process].summaries, push, self.query.cell_ms);
+                            add_push(&mut self.processes[process].summaries, push, query.cell_ms);
                         } else if first != last_partner {
                             last_partner = first;
                             shared_pushes.insert((process_of[&first], process));
                         }
                     }
                 };
-                source.profiles(partition.part, some, filter.from, filter.to, &mut sink).await?;
+                for (from, to) in &self.gaps {
+                    source.profiles(partition.part, some, *from, *to, &mut sink).await?;
+                }
                 charge.set(first_series.len() * PUSH_BYTES).await;
                 pause().await;
             }
@@ -132,7 +246,7 @@ impl<'a> Scan<'a> {
         for (left, right) in shared_pushes {
             add_differences(new_labels, &self.processes[left].labels, &self.processes[right].labels);
         }
-        self.processes.iter_mut().for_each(|process| join_summaries(&mut process.summaries, self.query.cell_ms));
+        self.processes.iter_mut().for_each(|process| join_summaries(&mut process.summaries, query.cell_ms));
         Ok(())
     }
 
@@ -140,37 +254,73 @@ impl<'a> Scan<'a> {
     async fn sum(mut self) -> Result<Coverage, SourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
-        let is_summed = |series: &u32| filter.matches_labels(labels(*series), |_| false);
-        let summed: Vec<u32> = partition.series.iter().copied().filter(is_summed).collect();
-        let (mut sums, mut points) = (BTreeMap::<(usize, Group), Vec<(u32, i64)>>::new(), 0);
-        let mut has_states = false;
-        for some in summed.chunks(SERIES_PER_CALL) {
+        self.selected
+            .retain(|series| query.sample_labels.is_empty() || filter.matches_labels(labels(*series), |_| false));
+        let (mut totals, mut has_states) = (Totals::default(), false);
+        let key = |series: u32| {
+            (self.process_of[&series], query.group_by.iter().map(|name| labels(series).get(name)).collect())
+        };
+        for run in self.stored.iter().filter(|run| self.selected.binary_search(&run[0].series).is_ok()) {
+            totals.add(&self.processes, key(run[0].series), run.iter().map(|row| (row.summary.first_ms, row.total)));
+            has_states |= is_state_series(labels(run[0].series));
+            check_points(totals.points)?;
+        }
+        for some in self.selected.chunks(SERIES_PER_CALL) {
             let mut sink = |series: u32, profiles: &[ProfileRow]| {
-                let Some(&process) = self.process_of.get(&series) else { return };
-                let group = query.group_by.iter().map(|name| labels(series).get(name).map(str::to_owned)).collect();
-                let (summaries, sums) = (&self.processes[process].summaries, sums.entry((process, group)).or_default());
-                let before = sums.len();
-                for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
-                    let summary = find_summary(summaries, TimestampNs(profile.time_ns).to_ms().0) as u32;
-                    match sums[before..].last_mut() {
-                        Some((last, sum)) if *last == summary => *sum = sum.wrapping_add(profile.total),
-                        _ => sums.push((summary, profile.total)),
-                    }
-                }
-                has_states |= sums.len() > before && is_state_series(labels(series));
-                GroupSums::normalise(sums);
-                points += sums.len() - before;
+                let accepted = || profiles.iter().filter(|profile| rows.accepts_profile(profile));
+                totals.add(
+                    &self.processes,
+                    key(series),
+                    accepted().map(|it| (TimestampNs(it.time_ns).to_ms().0, it.total)),
+                );
+                has_states |= accepted().next().is_some() && is_state_series(labels(series));
             };
-            source.profiles(partition.part, some, filter.from, filter.to, &mut sink).await?;
-            check_points(points)?;
+            for (from, to) in &self.gaps {
+                source.profiles(partition.part, some, *from, *to, &mut sink).await?;
+            }
+            check_points(totals.points)?;
             pause().await;
         }
-        for ((process, group), sums) in sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
+        for ((process, group), sums) in totals.sums.into_iter().filter(|(_, sums)| !sums.is_empty()) {
+            let group: Group = group.into_iter().map(|value| value.map(str::to_owned)).collect();
             self.processes[process].groups.push(GroupSums { group, sums });
         }
         self.processes.retain(|process| !process.summaries.is_empty());
         self.processes.sort_by(|left, right| left.labels.cmp(&right.labels));
         Ok(Coverage { has_states, processes: self.processes, ..Coverage::new(query.cell_ms) })
+    }
+}
+
+/// The number of a process, and a group.
+type Key<'a> = (usize, Vec<Option<&'a str>>);
+
+/// The [`GroupSums`] of some processes while they are added up.
+#[derive(Default)]
+struct Totals<'a> {
+    sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
+    points: usize,
+}
+
+impl<'a> Totals<'a> {
+    /// Adds totals by their time in milliseconds. Most belong to the same push summary as the one before.
+    fn add(&mut self, processes: &[ProcessCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
+        let (summaries, sums) = (&processes[key.0].summaries, self.sums.entry(key).or_default());
+        let (known, mut at, mut times) = (sums.len(), 0, 0..0);
+        for (time_ms, total) in totals.filter(|_| !summaries.is_empty()) {
+            if !times.contains(&time_ms) {
+                let summary = find_summary(summaries, time_ms);
+                times = summaries[summary].first_ms..summaries[summary].last_ms + 1;
+                at = sums[..known].binary_search_by_key(&(summary as u32), |sum| sum.0).unwrap_or_else(|_| {
+                    sums.push((summary as u32, 0));
+                    sums.len() - 1
+                });
+            }
+            sums[at].1 = sums[at].1.wrapping_add(total);
+        }
+        if sums.len() > known {
+            GroupSums::normalise(sums);
+        }
+        self.points += sums.len() - known;
     }
 }
 

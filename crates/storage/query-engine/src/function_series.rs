@@ -24,14 +24,10 @@ use crate::call_site::CallSite;
 use crate::grid::Grid;
 use crate::leaves::Leaves;
 use crate::sample_filter::RowFilter;
-use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select};
 use crate::stack_filter::function_tree;
-use crate::stack_sums::{StackSums, unknown_stack_error};
+use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
 use crate::{ProfileSource, SourceError};
-
-/// The smallest step for which rollups are used. The shortest rollups cover five minutes, but a five-minute bucket cannot hold one: the
-/// rollup starts on the edge, which belongs to the previous bucket.
-const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// Computes the points of every function and group, and each group's totals, from which shares are calculated.
 pub(crate) async fn function_series(
@@ -59,6 +55,7 @@ pub(crate) async fn function_series(
             symbols: &*symbols,
             site,
             leaves: Leaves::resolve(&*symbols, &series_query.filter.leaf_skips),
+            filter: &filter,
             rows: &rows,
             grid,
             groups,
@@ -84,13 +81,8 @@ pub(crate) async fn function_series(
     cells.finish()
 }
 
-/// Whether the query uses rollups where a source has them.
-pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
-    series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
-}
-
 /// Maps each selected series of a partition to the number of its group.
-struct Groups(HashMap<u32, u32>);
+struct Groups(HashMap<u32, u32, foldhash::fast::RandomState>);
 
 impl Groups {
     fn of(partition: &SelectedPartition, group_by: &[String], cells: &mut Cells) -> Self {
@@ -113,6 +105,7 @@ struct SliceReader<'a> {
     symbols: &'a dyn SymbolSource,
     site: CallSite,
     leaves: Leaves,
+    filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
     grid: Grid,
     groups: Groups,
@@ -123,39 +116,29 @@ impl SliceReader<'_> {
     /// Returns the sums by function node for each cell of the slice, in order.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, SourceError> {
         let (stacks, nodes) = (self.symbols.stack_count(), self.symbols.function_node_count());
-        let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(nodes)).collect();
+        let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(stacks)).collect();
         let mut in_range = true;
         let wanted = |series: &&u32| self.groups.get(**series).is_some_and(|group| slice.has_group(group));
         let series: Vec<u32> = self.partition.series.iter().filter(wanted).copied().collect();
-        for series in series.chunks(SERIES_PER_CALL) {
-            let mut sink = |batch: SampleBatch<'_>| {
-                let Some(group) = self.groups.get(batch.series) else { return };
-                for profile in batch.profiles.iter().filter(|profile| self.rows.accepts_profile(profile)) {
-                    let bucket = self.grid.bucket(profile.time_ns);
-                    let Some(cell) = bucket.and_then(|bucket| slice.find(Cell { bucket, group })) else { continue };
-                    stats.profiles += 1;
-                    stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
-                    self.rows.each_sample(&batch, profile, |stack, value| {
-                        in_range &= stack < stacks;
-                        if value <= 0 || stack >= stacks {
-                            return;
-                        }
-                        let node = self.symbols.function_node(stack);
-                        // A stack without any name ends in the root, and flame graphs leave it out.
-                        if node != 0 && self.site.accepts(node) {
-                            sums[cell].add(self.leaves.of(node), value);
-                        }
-                    });
-                }
-            };
-            let (part, (from, to)) = (self.partition.part, slice.instants(self.grid));
-            if self.by_rollups {
-                self.source.summed(part, series, from, to, &mut sink).await?;
-            } else {
-                self.source.samples(part, series, from, to, self.rows.columns(), &mut sink).await?;
+        let mut sink = |batch: SampleBatch<'_>| {
+            let Some(group) = self.groups.get(batch.series) else { return };
+            for (bucket, profiles) in self.grid.split(batch.profiles) {
+                let Some(cell) = slice.find(Cell { bucket, group }) else { continue };
+                in_range &= sums[cell].add_profiles(&SampleBatch { profiles, ..batch }, self.rows, true, stats);
             }
-            pause().await;
-        }
-        if in_range { Ok(sums) } else { Err(unknown_stack_error(self.source)) }
+        };
+        let (range, columns) = (slice.instants(self.grid), (!self.by_rollups).then(|| self.rows.columns()));
+        read_samples(self.source, (self.partition.part, &series), self.filter, range, columns, &mut sink).await?;
+        let by_node = |by_stack: StackSums| {
+            let (mut parts, mut sums) = (by_stack.into_parts(), StackSums::new(nodes));
+            self.symbols.replace_by_function_nodes(&mut parts);
+            sums.fit_to(parts.len() as u64);
+            // A stack without any name ends in the root, and flame graphs leave it out.
+            for (node, value) in parts.into_iter().filter(|(node, _)| *node != 0 && self.site.accepts(*node)) {
+                sums.add(self.leaves.of(node), value);
+            }
+            sums
+        };
+        if in_range { Ok(sums.into_iter().map(by_node).collect()) } else { Err(unknown_stack_error(self.source)) }
     }
 }

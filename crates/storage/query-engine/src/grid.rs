@@ -1,5 +1,6 @@
 //! Maps instants to time buckets and back. As in all ranges, times are compared in whole milliseconds.
 
+use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 
 /// The points `start, start + step, …`, up to the last one that is not after the end. It uses 128-bit integers, because a step can be years
@@ -39,6 +40,18 @@ impl Grid {
         // Round up, because `(t - step, t]` belongs to `t`.
         let bucket = if after_start <= 0 { 0 } else { (after_start - 1) / self.step_ms + 1 };
         if bucket <= self.last { u64::try_from(bucket).ok() } else { None }
+    }
+
+    /// Lists the runs of profiles that are in one bucket.
+    pub(crate) fn split(self, mut rest: &[ProfileRow]) -> impl Iterator<Item = (u64, &[ProfileRow])> {
+        std::iter::from_fn(move || {
+            let (at, bucket) = rest.iter().enumerate().find_map(|(at, row)| Some((at, self.bucket(row.time_ns)?)))?;
+            let run;
+            let (from, to) = self.instants(bucket);
+            (run, rest) = rest[at..]
+                .split_at(1 + rest[at + 1..].iter().take_while(|row| (from.0..=to.0).contains(&row.time_ns)).count());
+            Some((bucket, run))
+        })
     }
 
     /// Returns the right edge of a bucket.

@@ -35,7 +35,7 @@ mod bounds;
 pub use block_plan::{BlockPlan, PartitionSubset};
 pub use execute::execute;
 pub use merge::Merger;
-pub use source::{PartitionInfo, ProfileSource, SourceError, each_function};
+pub use source::{BlockReader, PartitionInfo, ProfileSource, SourceError, each_function};
 
 #[cfg(test)]
 mod tests;

@@ -2,14 +2,16 @@
 
 use std::sync::Arc;
 
+use flamelake_block::sums::{Cells, SumNeeds};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
-use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, Selection};
 use flamelake_model::rows::SeriesEntry;
-use flamelake_model::sample_ids::admits_series;
+use flamelake_model::sample_ids::{IdMatcher, admits_series};
 use flamelake_model::selector::Matcher;
 use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
 use flamelake_runtime::pause;
 
+use crate::sample_filter::RowFilter;
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
 /// Number of series that are passed to a source in one call. Between calls, the query yields to other tasks.
@@ -17,6 +19,9 @@ pub(crate) const SERIES_PER_CALL: usize = 256;
 /// Number of series that are matched between two pauses. Opening a partition counts as [`PARTITION_SERIES`] more.
 const SERIES_BETWEEN_PAUSES: usize = 2048;
 const PARTITION_SERIES: usize = 64;
+/// The smallest step for which rollups are used. The shortest rollups cover five minutes, but a five-minute bucket cannot hold one: the
+/// rollup starts on the edge, which belongs to the previous bucket.
+const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// A query's selection, with precomputed values for matching series.
 pub(crate) struct SeriesFilter<'a> {
@@ -28,6 +33,8 @@ pub(crate) struct SeriesFilter<'a> {
     /// Set only for coverage, which reads whole pushes: also empty profiles, and series that differ only in these labels.
     sample_labels: Option<&'a SampleLabels>,
     processes: Option<&'a ProcessFilter>,
+    /// Which of a block's sums can answer the query.
+    pub(crate) sums: Option<SumNeeds>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
@@ -37,7 +44,7 @@ impl<'a> SeriesFilter<'a> {
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
         let (from, to) = query.rows();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
-        Self { selection, type_id, stripped: true, sample_labels: None, processes: None, from, to }
+        Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
     }
 
     /// The filter for queries about values. It excludes series with `__sampled__="true"`, unless the selector has a matcher for that label.
@@ -45,7 +52,35 @@ impl<'a> SeriesFilter<'a> {
         let selection = query.selection();
         let stripped = selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED);
         let sample_labels = if let PartialQuery::Coverage(query) = query { Some(&query.sample_labels) } else { None };
-        Self { stripped, sample_labels, processes: query.processes(), ..Self::for_labels(query, selection) }
+        let filter =
+            Self { stripped, sample_labels, processes: query.processes(), ..Self::for_labels(query, selection) };
+        Self { sums: filter.choose_sums(query), ..filter }
+    }
+
+    fn choose_sums(&self, query: &PartialQuery) -> Option<SumNeeds> {
+        self.type_id.as_ref().filter(|_| !self.stripped && IdMatcher::all_of(&self.selection.selector).is_empty())?;
+        let cells = |cell_ms: i64| Cells::new(self.from, self.to, cell_ms);
+        let is_by_service = |group_by: &[String], or: &str| {
+            self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
+        };
+        match query {
+            PartialQuery::Coverage(query) if query.profile_ids.is_empty() => {
+                let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLED_BY);
+                Some(if is_pooled { SumNeeds::Pools } else { SumNeeds::Pushes }(cells(query.cell_ms)))
+            }
+            PartialQuery::Tree { filter, .. }
+            | PartialQuery::TreeSet { filter, .. }
+            | PartialQuery::Pprof { filter, .. } => (self.selects_only_by_service()
+                && RowFilter::new(filter).accepts_all())
+            .then(|| SumNeeds::Stacks(cells(i64::MAX))),
+            PartialQuery::FunctionSeries(query) if reads_rollups(query) && is_by_service(&query.group_by, "") => {
+                let (first, step_ms) = (query.selection.range.start(), query.step_ms);
+                let is_round = first.0.rem_euclid(step_ms) == step_ms - 1;
+                let cell_ms = if query.last_point() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
+                cell_ms.map(cells).map(SumNeeds::Stacks)
+            }
+            _ => None,
+        }
     }
 
     /// Whether the query selects only by service, so that a partition matches completely or not at all.
@@ -94,7 +129,10 @@ impl<'a> SeriesFilter<'a> {
 
     /// Whether the labels pass every matcher that is not ignored.
     pub(crate) fn matches_labels(&self, labels: &Labels, is_ignored: impl Fn(&Matcher) -> bool) -> bool {
-        let unmarked = self.sample_labels.map(|_| empty_profile::unmark(labels));
+        let unmarked = self
+            .sample_labels
+            .filter(|_| empty_profile::is_empty_series(labels))
+            .map(|_| empty_profile::unmark(labels));
         let labels = unmarked.as_ref().unwrap_or(labels);
         self.selection.selector.matchers().iter().all(|matcher| is_ignored(matcher) || admits_series(matcher, labels))
     }
@@ -102,6 +140,11 @@ impl<'a> SeriesFilter<'a> {
     fn overlaps(&self, min: TimestampNs, max: TimestampNs) -> bool {
         self.from <= max && min <= self.to
     }
+}
+
+/// Whether the query uses rollups where a source has them.
+pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
+    series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
 }
 
 fn holds(sorted: &[Arc<str>], id: &str) -> bool {

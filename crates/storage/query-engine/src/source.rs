@@ -4,6 +4,7 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use async_trait::async_trait;
+pub use flamelake_block::reader::BlockReader;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry};
 use flamelake_model::{StatusError, TimestampNs};
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
@@ -46,7 +47,7 @@ pub enum SourceError {
 }
 
 /// The rows of one tenant in an immutable snapshot of a head, or in one block. Every `part` argument comes from
-/// [`ProfileSource::partitions`]. The methods mirror those of [`flamelake_block::reader::BlockReader`], which describes their results.
+/// [`ProfileSource::partitions`]. The methods mirror those of [`BlockReader`], which describes their results.
 #[async_trait]
 pub trait ProfileSource: Send + Sync {
     /// Returns the source's name for logs and for reports of excluded blocks: a ULID, or `head`.
@@ -85,6 +86,10 @@ pub trait ProfileSource: Send + Sync {
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
         self.samples(part, series, from, to, SampleColumns::default(), sink).await
+    }
+    /// Returns the block whose [sums](flamelake_block::sums) hold for this source. A view that leaves out rows has none.
+    fn sums(&self) -> Option<&BlockReader> {
+        None
     }
     /// Returns the symbols of a partition.
     async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError>;

@@ -2,7 +2,10 @@
 
 use std::collections::HashMap;
 
+use flamelake_block::sums::Cells;
+use flamelake_model::TimestampNs;
 use flamelake_model::query::{QueryStats, SampleFilter};
+use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
 
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
@@ -40,7 +43,7 @@ impl StackSums {
 
     /// Switches to a dense array if that is cheaper for this number of samples. Counting distinct stacks is not enough, because the
     /// profiles of a service repeat the same few.
-    fn fit_to(&mut self, samples: u64) {
+    pub(crate) fn fit_to(&mut self, samples: u64) {
         match *self {
             Self::Listed { stacks, .. } if samples > u64::from(stacks / SLOTS_PER_LISTED_SAMPLE) => {
                 self.densify(stacks)
@@ -103,6 +106,35 @@ impl StackSums {
         })
     }
 
+    /// Adds the samples of a batch's profiles that `rows` accepts. Returns false like [`add`](Self::add).
+    pub(crate) fn add_profiles(
+        &mut self,
+        batch: &SampleBatch<'_>,
+        rows: &RowFilter,
+        positive: bool,
+        stats: &mut QueryStats,
+    ) -> bool {
+        let mut in_range = true;
+        // Small profiles are quicker to add as one.
+        for run in batch.profiles.chunk_by(|one, next| rows.accepts_all() && one.samples_end == next.samples_start) {
+            let profile = ProfileRow { samples_end: run[run.len() - 1].samples_end, ..run[0] };
+            if !rows.accepts_profile(&profile) {
+                continue;
+            }
+            stats.profiles += run.len() as u64;
+            stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
+            if let Some((stacks, values)) = rows.every_sample(batch, &profile) {
+                self.fit_to(stacks.len() as u64);
+                in_range &= self.add_all(stacks, values, positive);
+                continue;
+            }
+            rows.each_sample(batch, &profile, |stack, value| {
+                in_range &= positive && value <= 0 || self.add(stack, value)
+            });
+        }
+        in_range
+    }
+
     /// Calls `take(stack, sum)` for every sum or part of a sum other than 0, in no particular order.
     pub(crate) fn each(&self, mut take: impl FnMut(u32, i64)) {
         match self {
@@ -142,35 +174,43 @@ pub(crate) async fn sum_stacks(
     let rows = RowFilter::new(filter);
     let mut in_range = true;
     let samples_before = stats.samples;
-    for series in partition.series.chunks(SERIES_PER_CALL) {
-        let mut sink = |batch: flamelake_model::rows::SampleBatch<'_>| {
-            if rows.accepts_all() {
-                sums.fit_to(stats.samples - samples_before + batch.stacks.len() as u64);
-            }
-            for profile in batch.profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
-                stats.profiles += 1;
-                stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
-                if let Some((stacks, values)) = rows.every_sample(&batch, profile) {
-                    sums.fit_to(stats.samples - samples_before);
-                    in_range &= sums.add_all(stacks, values, positive);
-                    continue;
-                }
-                rows.each_sample(&batch, profile, |stack, value| {
-                    if value > 0 || !positive {
-                        in_range &= sums.add(stack, value);
-                    }
-                });
-            }
-        };
-        let SeriesFilter { from, to, .. } = *series_filter;
+    let mut sink = |batch: SampleBatch<'_>| {
         if rows.accepts_all() {
-            source.summed(partition.part, series, from, to, &mut sink).await?;
-        } else {
-            source.samples(partition.part, series, from, to, rows.columns(), &mut sink).await?;
+            sums.fit_to(stats.samples - samples_before + batch.stacks.len() as u64);
         }
-        pause().await;
-    }
+        in_range &= sums.add_profiles(&batch, &rows, positive, stats);
+    };
+    let (range, columns) = ((series_filter.from, series_filter.to), (!rows.accepts_all()).then(|| rows.columns()));
+    read_samples(source, (partition.part, &partition.series), series_filter, range, columns, &mut sink).await?;
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
+}
+
+/// Passes the samples of some series to `sink`. Without `columns`, it uses the longest rollups: of the whole service if `filter` allows it,
+/// and then those of the series.
+pub(crate) async fn read_samples(
+    source: &dyn ProfileSource,
+    (part, series): (u32, &[u32]),
+    filter: &SeriesFilter<'_>,
+    (from, to): (TimestampNs, TimestampNs),
+    columns: Option<SampleColumns>,
+    sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
+) -> Result<(), SourceError> {
+    let gaps = match (filter.sums.and(source.sums()), series.first()) {
+        (Some(block), Some(first)) => {
+            Box::pin(block.summed_service(part as u16, *first, Cells::new(from, to, i64::MAX), sink)).await?
+        }
+        _ => vec![(from, to)],
+    };
+    for (from, to) in gaps {
+        for series in series.chunks(SERIES_PER_CALL) {
+            match columns {
+                Some(columns) => source.samples(part, series, from, to, columns, sink).await?,
+                None => source.summed(part, series, from, to, sink).await?,
+            }
+            pause().await;
+        }
+    }
+    Ok(())
 }
 
 /// Returns the error for a stack id that the partition's symbols do not have.

@@ -529,6 +529,7 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     let mut sample_labels = flamelake_model::process::SampleLabels::default();
                     (0..if kind == 12 { 3 } else { 1 }).for_each(|at| sample_labels.insert(&format!("s{at}"), "core"));
                     PartialQuery::Coverage(flamelake_model::coverage::CoverageQuery {
+                        may_pool: true,
                         selection: typed,
                         profile_ids: Vec::new(),
                         group_by: vec![if flag { "pod" } else { "core" }.to_owned()],

@@ -106,6 +106,7 @@ pub fn compare(sides: [&Observations; 2], table: &Table, subject: &Subject, opti
         found.functions = rows.list_all();
     }
     found.release = rows.state_release(subject, lead.map(|lead| &*lead.name), release, &found.changed);
+    found.uncertain.retain(|row| found.release.as_ref().is_none_or(|release| release.function != row.function));
     if let Some(total) = found.total_change {
         let lead = found.release.as_ref().map_or(0.0, |release| release.growth);
         let same_work = if same_load { total } else { add_up_changes(&noise, &verdicts, lead, options) };

@@ -13,13 +13,13 @@ mod twins;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
 
-use flamelake_model::coverage::{Coverage, Group, GroupSums};
+use flamelake_model::coverage::{Coverage, Group, GroupSums, POOL_LABEL, POOL_UNIT};
 use flamelake_model::process::SampleLabels;
 use flamelake_model::{Labels, ProfileType, is_state, label_name};
 use serde::{Deserialize, Serialize};
 
 pub use self::periods::ActivePeriod;
-use self::periods::{extend_to_edges, hold_summaries, length, unite};
+use self::periods::{extend_to_edges, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::Steps;
 use self::twins::twins_note;
@@ -183,7 +183,10 @@ impl Readings {
         for (part, coverage) in parts.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
-                let mut periods = hold_summaries(&process.summaries, are_states, kept_share, steps.range().end().0);
+                let mut periods = match process.labels.get(POOL_LABEL).and_then(|weight| weight.parse::<f64>().ok()) {
+                    Some(weight) => hold_pool(&process.summaries, weight / POOL_UNIT),
+                    None => hold_summaries(&process.summaries, are_states, kept_share, steps.range().end().0),
+                };
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);
                 }
@@ -278,6 +281,11 @@ impl Readings {
     /// The processes of the selection. Empty if they are unknown.
     pub fn processes(&self) -> &[Process] {
         if self.knows_processes { &self.processes } else { &[] }
+    }
+
+    /// Whether some of the processes are pools. Only rates can be computed from these, and weight groups cannot select them.
+    pub fn has_pools(&self) -> bool {
+        self.processes.iter().any(|process| process.labels.get(POOL_LABEL).is_some())
     }
 
     /// The labels that differ between the series of one push.

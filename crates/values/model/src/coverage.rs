@@ -12,6 +12,12 @@ use crate::{Labels, ProfileId};
 /// The longest time without a profile that is never taken for a pause of the process.
 pub const SILENCE_MAX_MS: i64 = 120_000;
 
+/// Marks a *pool*: processes of one service that profile without a gap, answered as one. Its value is the time that their profiles stand
+/// for, in millionths of their duration.
+pub const POOL_LABEL: &str = "__pool__";
+/// The value of [`POOL_LABEL`] for a weight of 1.
+pub const POOL_UNIT: f64 = 1e6;
+
 /// The values of the group-by labels, in the order of the request. A missing label is `None`.
 pub type Group = Vec<Option<String>>;
 
@@ -28,6 +34,8 @@ pub struct CoverageQuery {
     pub cell_ms: i64,
     /// The sample labels that are known so far.
     pub sample_labels: SampleLabels,
+    /// Whether steady processes may be answered as pools, if the query selects and groups only by service.
+    pub may_pool: bool,
 }
 
 /// Consecutive pushes of one process.
@@ -49,6 +57,7 @@ pub struct PushSummary {
 
 impl PushSummary {
     /// The push summary of one push. A duration that is not positive is unknown.
+    #[inline]
     pub fn of_push(time_ms: i64, duration_ns: i64) -> Self {
         let duration_ns = duration_ns.max(0);
         let end_ms = time_ms.saturating_add(duration_ns / 1_000_000);
@@ -63,8 +72,9 @@ impl PushSummary {
     }
 
     /// Adds a push summary that does not begin earlier, if the two belong together. Returns whether they do.
-    fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
-        let belongs = self.first_ms.div_euclid(cell_ms) == next.first_ms.div_euclid(cell_ms)
+    #[inline]
+    pub fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
+        let belongs = next.first_ms.abs_diff(self.first_ms) < (cell_ms - self.first_ms.rem_euclid(cell_ms)) as u64
             && next.first_ms <= self.end_ms.saturating_add(SILENCE_MAX_MS);
         if belongs {
             self.last_ms = self.last_ms.max(next.last_ms);
@@ -85,6 +95,7 @@ pub fn join_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
 
 /// Appends a push to a list of push summaries. It joins the last push summary if it can, which keeps the list short while pushes come in
 /// order.
+#[inline]
 pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, cell_ms: i64) {
     if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.absorb(&push, cell_ms)) {
         summaries.push(push);

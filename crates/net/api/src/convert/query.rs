@@ -70,6 +70,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 let question = kind::Coverage {
                     group_by: query.group_by.clone(),
                     cell_ms: query.cell_ms,
+                    may_pool: query.may_pool,
                     sample_labels: encode_sample_labels(&query.sample_labels),
                 };
                 (Some(&by_id), Question::Coverage(question))
@@ -155,10 +156,10 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
                 let kind = if spans { DotKind::Span } else { DotKind::Profile };
                 Self::Heatmap(HeatmapQuery { selection, group_by, step_ms, kind, labels })
             }
-            Question::Coverage(kind::Coverage { group_by, cell_ms, sample_labels }) => {
+            Question::Coverage(kind::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
                 check_step(cell_ms)?;
                 let (profile_ids, sample_labels) = (filter.profile_ids, decode_sample_labels(&sample_labels));
-                Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels })
+                Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels, may_pool })
             }
             Question::TimeSpan(_) => Self::TimeSpan(selection),
             Question::Filtered(filtered) => decode_filtered(*filtered)?,

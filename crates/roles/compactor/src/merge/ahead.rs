@@ -12,6 +12,7 @@ use crate::error::MergeError;
 
 /// The data that every partition has. Span and trace ids are rare, so they are fetched later with their rows.
 const NEEDS: Needs = Needs {
+    sums: None,
     profiles: true,
     symbols: Some(SymbolDetail::Locations),
     functions: false,

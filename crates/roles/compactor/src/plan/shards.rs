@@ -7,12 +7,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::shard::Shard;
+use flamelake_block::sums::PROFILES_MIN;
 use flamelake_catalog::is_part_of_a_flush;
 
-use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns};
+use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns, weeks};
 
 /// One job writes at most 2 to the power of this many blocks. More would be so small that requests cost more than a second pass.
 const SPLIT_BITS_MAX: u8 = 4;
+/// One plan writes at most this many blocks again, only to add their sums.
+const REWRITES_MAX: usize = 4;
 
 /// The blocks whose newest rows are in one window, by shard and in the order of their oldest rows.
 struct Window<'a> {
@@ -35,6 +38,7 @@ pub fn plan_shards<'a>(
     let is_free = |block: &&BlockMeta| !excluded.contains(&block.ulid) && !is_part_of_a_flush(block);
     let mut blocks: Vec<&BlockMeta> = blocks.into_iter().filter(is_free).collect();
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
+    let mut by_week = weeks::take(&mut blocks, limits, now_ns);
     let (by_day, days_to_cut) = cuts::take_across_days(&mut blocks, limits, now_ns);
     let (mut tasks, mut busy_days) = (cuts::take_across_windows(&mut blocks, limits, now_ns), BTreeSet::new());
     for window in windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns) {
@@ -48,9 +52,23 @@ pub fn plan_shards<'a>(
     tasks.extend(by_day);
     // A day waits for its short windows and for its rows in other blocks. Otherwise each of them would have the day written again.
     let is_busy = |day: &i64| busy_days.contains(day) || days_to_cut.iter().any(|days| days.contains(day));
+    let mut unsummed = Vec::new();
     for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !is_busy(&day.number)) {
-        tasks.extend(day.tasks(limits, compactors, now_ns));
+        let own = day.tasks(limits, compactors, now_ns);
+        unsummed.extend(day.shards.into_values().flatten().filter(|block| own.is_empty() && lacks_sums(block, limits)));
+        tasks.extend(own);
     }
+    let taken = |tasks: &[Task]| tasks.iter().flat_map(|task| task.job.blocks.clone()).collect::<BTreeSet<_>>();
+    let (in_days, in_weeks) = (taken(&tasks), taken(&by_week));
+    by_week.retain(|task| days_to_cut.is_empty() && !task.job.blocks.iter().any(|block| in_days.contains(block)));
+    tasks.extend(by_week);
+    unsummed.retain(|block| !in_weeks.contains(&block.ulid));
+    // The newest days are read most. A few at a time leave room for the merges of new blocks.
+    let rewrite = |block: &BlockMeta| Task {
+        lane: block.ulid.random() as usize,
+        ..Job { level: 2, blocks: vec![block.ulid] }.into()
+    };
+    tasks.extend(unsummed.into_iter().rev().take(REWRITES_MAX).map(rewrite));
     tasks
 }
 
@@ -63,9 +81,21 @@ pub(crate) fn next_change_ns<'a>(
     let changes = |block: &BlockMeta| {
         let completion = |window_ns| limits.completion_ns(block.max_time_ns.div_euclid(window_ns), window_ns);
         let first_day = limits.completion_ns(block.min_time_ns.div_euclid(limits.windows_ns[1]), limits.windows_ns[1]);
-        limits.windows_ns.map(completion).into_iter().chain(rest_ends_ns(block, limits)).chain([first_day])
+        limits
+            .windows_ns
+            .map(completion)
+            .into_iter()
+            .chain(rest_ends_ns(block, limits))
+            .chain([first_day, weeks::change_ns(block, limits)])
     };
     blocks.into_iter().flat_map(changes).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
+}
+
+/// An earlier release would drop the mark from the catalog, so blocks are written again only once all members can cut.
+fn lacks_sums(block: &BlockMeta, limits: &PlanLimits) -> bool {
+    let is_worth = block.partitions.iter().any(|it| it.profiles >= PROFILES_MIN)
+        || block.profiles() > PROFILES_MIN / 4 * block.services().max(4) as u64;
+    limits.may_cut && !block.has_sums && is_worth
 }
 
 fn windows<'a>(

@@ -8,6 +8,7 @@ const HOUR: i64 = 3_600_000_000_000;
 
 const LIMITS: PlanLimits = PlanLimits {
     may_cut: false,
+    retention_ns: None,
     windows_ns: [2 * HOUR, 24 * HOUR],
     grace_ns: HOUR / 2,
     blocks_max: 4,

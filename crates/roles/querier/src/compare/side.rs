@@ -16,7 +16,7 @@ use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
-use flamelake_model::{StatusError, TimeRange, TimestampMs};
+use flamelake_model::{DAY_MS, StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::Charge;
 
 use super::slices::cut_slices;
@@ -26,6 +26,9 @@ use crate::coverage::{CoverageInput, WeightedReadings};
 use crate::merge::off_reactor;
 use crate::readings::ANY_TYPE;
 use crate::service::{Answer, Caller, merge_excluded};
+
+/// A smaller tree is added in about the time that a change of threads takes.
+const QUICK_NODES_MAX: usize = 4000;
 
 /// The profiles of one range that weigh alike.
 #[derive(Clone)]
@@ -56,6 +59,8 @@ pub(super) struct SideReader<'a> {
     /// The sum of the values of all ranges.
     values: f64,
     processes: BTreeMap<u64, ProcessCost>,
+    /// When the first and the last profile of each process began.
+    lives: BTreeMap<u64, (i64, i64)>,
     /// The times that have profiles, each with the milliseconds for which these hold.
     spans: Vec<(i64, i64, i64)>,
     /// The memory of the last tree.
@@ -85,6 +90,7 @@ impl<'a> SideReader<'a> {
             weight_groups: Vec::new(),
             values: 0.0,
             processes: BTreeMap::new(),
+            lives: BTreeMap::new(),
             spans: Vec::new(),
             charge: Charge::empty(),
         };
@@ -117,6 +123,7 @@ impl<'a> SideReader<'a> {
         self.profile_types =
             resolved.selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
         let input = CoverageInput {
+            may_pool: false,
             selections: resolved.selections,
             profile_ids: Vec::new(),
             group_by: Vec::new(),
@@ -157,6 +164,8 @@ impl<'a> SideReader<'a> {
             let fingerprint = fingerprint(&process.labels);
             let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
             let known = self.processes.entry(fingerprint).or_insert_with(new);
+            let life = self.lives.entry(fingerprint).or_insert((i64::MAX, i64::MIN));
+            process.periods.iter().for_each(|period| *life = (life.0.min(period.first_ms), life.1.max(period.last_ms)));
             known.cost += process.periods.iter().map(cost).sum::<f64>();
             known.levels.extend(process.periods.iter().filter_map(level));
             self.spans.extend(
@@ -219,7 +228,15 @@ impl<'a> SideReader<'a> {
         chosen: BTreeSet<u64>,
     ) -> Result<Table, StatusError> {
         for fingerprint in chosen {
-            let groups = self.weight_groups.iter().filter_map(|group| group.of_process(fingerprint)).collect();
+            // Whole days let the longest rollups answer.
+            let (first_ms, last_ms) = self.lives[&fingerprint];
+            let (from_ms, to_ms) =
+                (first_ms.div_euclid(DAY_MS) * DAY_MS, (last_ms.div_euclid(DAY_MS) + 1) * DAY_MS - 1);
+            let groups = self
+                .weight_groups
+                .iter()
+                .filter_map(|group| group.of_process(fingerprint)?.within(from_ms, to_ms))
+                .collect();
             table = self.add_row(table, row, groups, 0).await?;
         }
         Ok(table)
@@ -238,13 +255,14 @@ impl<'a> SideReader<'a> {
             parts.push(self.read_tree(selection, filter).await?);
             self.charge.set(3 * parts.iter().map(Tree::memory_bytes).sum::<usize>()).await;
         }
-        off_reactor(move || {
+        let is_quick = parts.iter().map(Tree::len).sum::<usize>() <= QUICK_NODES_MAX;
+        let add = move || {
             let mut tree = parts.pop().unwrap_or_default();
             parts.iter().for_each(|part| tree.merge(part));
             table.add(row, &tree, process_ms);
             table
-        })
-        .await
+        };
+        if is_quick { Ok(add()) } else { off_reactor(add).await }
     }
 
     async fn read_tree(&mut self, selection: Selection, filter: SampleFilter) -> Result<Tree, StatusError> {

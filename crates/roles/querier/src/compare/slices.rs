@@ -21,7 +21,8 @@ pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
         Some(steps.into_iter().map(|step| (step * step_ms, (step + 1) * step_ms - 1)).collect())
     };
     let short = [1000, MINUTE_MS].into_iter().flat_map(|unit| [1, 2, 5, 10, 15, 30].map(|count| count * unit));
-    let long = [1, 2, 3, 6, 12].map(|hours| hours * HOUR_MS).into_iter().chain((0..24).map(|shift| DAY_MS << shift));
+    // There are no half days, because whole ones need no single profiles.
+    let long = [1, 2, 3, 6].map(|hours| hours * HOUR_MS).into_iter().chain((0..24).map(|shift| DAY_MS << shift));
     [1, 3, 10, 30, 100, 300].into_iter().chain(short).chain(long).find_map(cut).unwrap_or_default()
 }
 

@@ -157,8 +157,13 @@ impl Querier {
     }
 
     async fn read_coverage_of(&self, caller: &Caller, selection: Selection) -> Result<Answer<Readings>, StatusError> {
-        let input =
-            CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms: None };
+        let input = CoverageInput {
+            may_pool: false,
+            selections: vec![selection],
+            profile_ids: Vec::new(),
+            group_by: Vec::new(),
+            step_ms: None,
+        };
         Ok(Box::pin(self.read_coverage(caller, &input)).await?.map(|weighted| weighted.readings))
     }
 

@@ -27,7 +27,13 @@ impl Querier {
         let selection =
             Selection { profile_type: Some(query.profile_type.clone()), selector: query.selector.clone(), range };
         let group_by = query.group_by.clone();
-        let input = CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by, step_ms: None };
+        let input = CoverageInput {
+            may_pool: false,
+            selections: vec![selection],
+            profile_ids: Vec::new(),
+            group_by,
+            step_ms: None,
+        };
         let Answer { value: WeightedReadings { readings, weight_groups }, excluded } =
             self.read_coverage(caller, &input).await?;
         let total = readings.total();

@@ -18,7 +18,8 @@ use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::PartitionMeta;
-use crate::table::{OPTIONAL_TABLES, TABLES, Table};
+use crate::sums::SumNeeds;
+use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
 /// What a query reads of each partition that it touches. Series are always read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -31,6 +32,8 @@ pub struct Needs {
     pub functions: bool,
     /// How the query reads samples, if it does.
     pub samples: Option<SampleNeeds>,
+    /// The sums that replace profiles and samples where a partition has them.
+    pub sums: Option<SumNeeds>,
 }
 
 /// How a query reads samples.
@@ -79,7 +82,11 @@ impl Needs {
         let has_symbols = self.symbols.is_some();
         let has_locations = self.symbols == Some(SymbolDetail::Locations);
         let if_so = |is_read: bool, columns: &[&'static str]| if is_read { columns.to_vec() } else { Vec::new() };
+        let is_by_service = matches!(self.sums, Some(SumNeeds::Stacks(_)));
         let mut columns = match table {
+            Table::Pushes => if_so(self.sums.is_some() && !is_by_service, &PUSH_COLUMNS),
+            Table::ServiceRollups => if_so(is_by_service, &ROLLUP_COLUMNS),
+            Table::ServiceSamples => if_so(is_by_service, &["stack", "value"]),
             Table::Series => SERIES_COLUMNS.to_vec(),
             Table::Profiles => if_so(self.profiles || self.samples.is_some(), &PROFILE_COLUMNS),
             Table::Stacks => if_so(has_symbols, &["fnstack"]),
@@ -176,7 +183,9 @@ impl BlockReader {
                     continue;
                 }
                 is_needed = true;
-                if self.reads_all_rows(part, table, needs, &mut room)? {
+                if table == Table::Pushes {
+                    self.missing_pushes(part, needs)?.into_iter().for_each(|range| push(&mut rows, range));
+                } else if self.reads_all_rows(part, table, needs, &mut room)? {
                     push(&mut rows, range);
                 }
             }
@@ -227,7 +236,7 @@ impl BlockReader {
             bytes = (rows.end - rows.start).saturating_mul(PROFILE_BYTES).saturating_add(bytes);
         }
         let mut wanted = self.table_rows(&parts, if bytes > AHEAD_BYTES_MAX / 4 { Needs::default() } else { index })?;
-        wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups].contains(&rows.table));
+        wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
     }
 
@@ -267,7 +276,15 @@ impl BlockReader {
             Some(SymbolDetail::Functions) => kept.trees.get().is_some(),
             Some(SymbolDetail::Locations) => kept.locations.get().is_some(),
         };
+        let partition = self.partition(part)?;
         Ok(match table {
+            Table::Profiles | Table::Samples | Table::Rollups | Table::RollupSamples
+                if needs.sums.is_some_and(|sums| !sums.plan(partition).1) =>
+            {
+                true
+            }
+            Table::Pushes => self.missing_pushes(part, needs)?.is_empty(),
+            Table::ServiceRollups | Table::ServiceSamples => kept.service_rollups.initialized(),
             Table::Series => kept.series.get().is_some(),
             Table::Profiles => kept.profiles.get().is_some(),
             Table::Functions => has_symbols && !needs.functions,
@@ -278,6 +295,16 @@ impl BlockReader {
         })
     }
 
+    /// The rows of `pushes` that a query needs and that are not cached.
+    fn missing_pushes(&self, part: u16, needs: Needs) -> Result<Vec<Range<u64>>, ReadError> {
+        let (partition, kept, mut missing) = (self.partition(part)?, self.kept(part)?.pushes.get(), Vec::new());
+        for section in needs.sums.into_iter().flat_map(|sums| sums.plan(partition).0) {
+            let (at, rows) = self.find_section(part, section)?;
+            missing.extend(kept.is_none_or(|kept| !kept[at].initialized()).then_some(rows));
+        }
+        Ok(missing)
+    }
+
     /// Whether all rows of a partition are read, regardless of the query's series and time range. `room` is the number of sample bytes that
     /// can still be cached.
     fn reads_all_rows(&self, part: u16, table: Table, needs: Needs, room: &mut usize) -> Result<bool, ReadError> {
@@ -286,6 +313,7 @@ impl BlockReader {
                 needs.has_ids() || (needs.samples == Some(SampleNeeds::Summed) && self.has_rollups(part)?)
             }
             Table::RollupSamples => !Self::may_cache_sums(&self.rows(part, table)?),
+            Table::ServiceSamples => true,
             _ => return Ok(true),
         };
         Ok(!by_time && try_reserve(room, &self.rows(part, table)?))

@@ -64,7 +64,8 @@ impl BlockReader {
                 Some(kept) => emit_cached(kept, first, pieces, sink).await,
                 None => {
                     for batch in batches(pieces, BATCH_SAMPLES_MAX) {
-                        self.read_batch(part, Table::Samples, index, &batch, SampleColumns::default(), sink).await?;
+                        self.read_batch(part, Table::Samples, Some(index), &batch, SampleColumns::default(), sink)
+                            .await?;
                     }
                 }
             }

@@ -22,6 +22,7 @@ const ENTRY_BYTES: usize = 256;
 pub(super) enum PieceOrigin {
     Profiles(u16),
     Rollups(u16),
+    Service(u16),
 }
 
 /// An LRU cache of decoded pieces, limited in bytes. The default value has no capacity.

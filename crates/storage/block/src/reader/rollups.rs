@@ -92,6 +92,12 @@ impl Rollups {
         cover
     }
 
+    /// Lists the series that have rollups.
+    pub(super) fn series(&self) -> impl Iterator<Item = u32> {
+        let next = |last: &&Rollup| self.rows.get(self.rows.partition_point(|row| row.series <= last.series));
+        std::iter::successors(self.rows.first(), next).map(|row| row.series)
+    }
+
     /// Returns the rollups of consecutive series, in row order.
     pub(super) fn of_series(&self, series: &Range<u32>) -> impl Iterator<Item = (u32, &Rollup)> {
         self.rows_of(series).iter().map(|rollup| (rollup.series, rollup))

@@ -13,6 +13,7 @@ use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};
+use crate::sums::Cells;
 use crate::table::Table;
 
 /// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
@@ -28,12 +29,13 @@ pub struct SamplePlan {
     piece_bytes: usize,
 }
 
-/// Rows of `samples` and of `rollup_samples`, in order and relative to the partition's first row.
-#[derive(Debug)]
+/// Rows of `samples`, `rollup_samples` and `service_samples`, in order and relative to the partition's first row.
+#[derive(Debug, Default)]
 struct MissingRows {
     part: u16,
     samples: Vec<Range<u64>>,
     sums: Vec<Range<u64>>,
+    of_service: Vec<Range<u64>>,
 }
 
 impl SamplePlan {
@@ -73,11 +75,13 @@ impl SamplePlan {
     }
 
     async fn table_rows(&self, reader: &BlockReader, parts: &[u16]) -> Result<Vec<TableRows>, ReadError> {
-        let (mut samples, mut sums) = (Vec::new(), Vec::new());
+        let (mut samples, mut sums, mut of_service) = (Vec::new(), Vec::new(), Vec::new());
         for missing in self.partitions.iter().filter(|missing| parts.binary_search(&missing.part).is_ok()) {
-            for (table, rows, in_file) in
-                [(Table::Samples, &missing.samples, &mut samples), (Table::RollupSamples, &missing.sums, &mut sums)]
-            {
+            for (table, rows, in_file) in [
+                (Table::Samples, &missing.samples, &mut samples),
+                (Table::RollupSamples, &missing.sums, &mut sums),
+                (Table::ServiceSamples, &missing.of_service, &mut of_service),
+            ] {
                 let first = reader.rows(missing.part, table)?.start;
                 rows.iter().for_each(|rows| push(in_file, first + rows.start..first + rows.end));
             }
@@ -89,7 +93,11 @@ impl SamplePlan {
         let of = |table, columns, rows: Vec<Range<u64>>| {
             (!rows.is_empty()).then(|| TableRows { table, columns: column_names(columns), rows })
         };
-        let wanted = [of(Table::Samples, columns, samples), of(Table::RollupSamples, SampleColumns::default(), sums)];
+        let wanted = [
+            of(Table::Samples, columns, samples),
+            of(Table::RollupSamples, SampleColumns::default(), sums),
+            of(Table::ServiceSamples, SampleColumns::default(), of_service),
+        ];
         Ok(wanted.into_iter().flatten().collect())
     }
 }
@@ -131,6 +139,39 @@ impl BlockReader {
         Ok(plan)
     }
 
+    /// Like [`plan_samples`](Self::plan_samples), for a query that reads each cell with [`summed_service`](Self::summed_service) first.
+    #[boxed]
+    pub async fn plan_services(&self, wanted: &[(u16, &[u32])], cells: Cells) -> Result<SamplePlan, ReadError> {
+        let mut plan = SamplePlan { room: self.sample_room(), ..SamplePlan::default() };
+        for &(part, series) in wanted.iter().filter(|(_, series)| !series.is_empty()) {
+            let (mut missing, room) = (MissingRows { part, ..MissingRows::default() }, plan.room);
+            let (is_cached, mut left) = (self.kept(part)?.samples.is_complete(), room);
+            for cell in cells.each(self.partition(part)?) {
+                let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
+                missing.of_service.extend(plan.missing(
+                    self,
+                    PieceOrigin::Service(part),
+                    &as_pieces(&as_profiles(&rollups)),
+                ));
+                for (from, to) in gaps.into_iter().filter(|_| !is_cached) {
+                    let more = self.missing_rows(part, series, from, to, SampleNeeds::Summed, &mut plan).await?;
+                    missing.samples.extend(more.samples);
+                    missing.sums.extend(more.sums);
+                    // Each gap reserves room for the same profile type.
+                    left = left.min(std::mem::replace(&mut plan.room, room));
+                }
+            }
+            for rows in [&mut missing.samples, &mut missing.sums, &mut missing.of_service] {
+                rows.sort_unstable_by_key(|rows| (rows.start, std::cmp::Reverse(rows.end)));
+                rows.dedup_by(|next, outer| next.end <= outer.end);
+            }
+            plan.room = left;
+            plan.partitions.push(missing);
+        }
+        self.pieces.make_room(plan.piece_bytes);
+        Ok(plan)
+    }
+
     /// Returns the rows that [`samples`](Self::samples) and [`summed`](Self::summed) will have to fetch.
     async fn missing_rows(
         &self,
@@ -161,7 +202,12 @@ impl BlockReader {
             (pieces(index, series, from, to), true)
         };
         if plan.columns != SampleColumns::default() {
-            return Ok(MissingRows { part, samples: singles.iter().map(Piece::rows).collect(), sums });
+            return Ok(MissingRows {
+                part,
+                samples: singles.iter().map(Piece::rows).collect(),
+                sums,
+                of_service: Vec::new(),
+            });
         }
         let runs = by_run(index, &singles, |piece| piece.series);
         for (run, pieces) in runs.filter(|(run, _)| !kept.samples.has(*run)) {
@@ -172,6 +218,6 @@ impl BlockReader {
                 SampleNeeds::Each(_) => samples.extend(pieces.iter().map(Piece::rows)),
             }
         }
-        Ok(MissingRows { part, samples, sums })
+        Ok(MissingRows { part, samples, sums, of_service: Vec::new() })
     }
 }

@@ -41,7 +41,7 @@ impl BlockReader {
             let pieces = as_pieces(&profiles);
             match self.cached_sums(part, index, rollups, run).await? {
                 Some(kept) => emit_cached(kept, first, &pieces, sink).await,
-                None => self.emit_pieces(PieceOrigin::Rollups(part), index, &pieces, sink).await?,
+                None => self.emit_pieces(PieceOrigin::Rollups(part), Some(index), &pieces, sink).await?,
             }
         }
         // Decode and cache a whole profile type only if no rollup applies, because only then does the query need most of it.
@@ -86,17 +86,17 @@ impl BlockReader {
         for (run, pieces) in by_run(index, wanted, |piece| piece.series) {
             match self.cached_samples(part, index, run, keep).await? {
                 Some(kept) => emit_cached(kept, index.samples_of(index.series_of(run)).start, pieces, sink).await,
-                None => self.emit_pieces(PieceOrigin::Profiles(part), index, pieces, sink).await?,
+                None => self.emit_pieces(PieceOrigin::Profiles(part), Some(index), pieces, sink).await?,
             }
         }
         Ok(())
     }
 
     /// Passes pieces to `sink`: first the cached parts, then the rest, which is read and cached.
-    async fn emit_pieces(
+    pub(super) async fn emit_pieces(
         &self,
         origin: PieceOrigin,
-        index: PartitionIndex<'_>,
+        index: Option<PartitionIndex<'_>>,
         pieces: &[Piece<'_>],
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
@@ -112,6 +112,7 @@ impl BlockReader {
         let (part, table) = match origin {
             PieceOrigin::Profiles(part) => (part, Table::Samples),
             PieceOrigin::Rollups(part) => (part, Table::RollupSamples),
+            PieceOrigin::Service(part) => (part, Table::ServiceSamples),
         };
         for batch in batches(&missing, BATCH_SAMPLES_MAX) {
             let read = self.read_batch(part, table, index, &batch, SampleColumns::default(), sink).await?;

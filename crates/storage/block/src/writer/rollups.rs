@@ -23,7 +23,7 @@ pub(super) struct RollupWriter {
 
 /// Rollups and their samples.
 #[derive(Default)]
-struct Rows {
+pub(super) struct Rows {
     series: Vec<u32>,
     step_s: Vec<u32>,
     time_ns: Vec<i64>,
@@ -79,7 +79,7 @@ impl RollupWriter {
     pub(super) fn end_series(&mut self, series: u32, scale: i64) {
         (0..self.levels.len()).for_each(|level| self.end_period(level, scale));
         self.levels.iter_mut().rev().for_each(|(_, rows)| self.done.append(rows));
-        self.done.series.resize(self.done.step_s.len(), series);
+        self.done.end_series(series);
     }
 
     /// Finishes the current period of one length, and adds its sums to the next longer one.
@@ -97,28 +97,7 @@ impl RollupWriter {
 
     /// Returns the columns of `rollups` and of `rollup_samples`.
     pub(super) fn finish(self, part: u16) -> (Vec<Column>, Vec<Column>) {
-        let rows = self.done;
-        let first = rows.count.iter().scan(self.first_sample, |next, count| {
-            let first = *next;
-            *next += u64::from(*count);
-            Some(first)
-        });
-        let first = UInt64Array::from_iter_values(first);
-        let rollups = vec![
-            part_column(part, rows.series.len()),
-            values(UInt32Array::from(rows.series)),
-            values(UInt32Array::from(rows.step_s)),
-            values(Int64Array::from(rows.time_ns)),
-            values(UInt32Array::from(rows.profiles)),
-            values(first),
-            values(UInt32Array::from(rows.count)),
-        ];
-        let samples = vec![
-            part_column(part, rows.stacks.len()),
-            values(UInt32Array::from(rows.stacks)),
-            values(Int64Array::from(rows.values)),
-        ];
-        (rollups, samples)
+        self.done.into_columns(part, self.first_sample)
     }
 }
 
@@ -127,6 +106,53 @@ fn step_ns(step_s: u32) -> i64 {
 }
 
 impl Rows {
+    pub(super) fn push(
+        &mut self,
+        step_s: u32,
+        time_ns: i64,
+        profiles: u32,
+        sums: impl ExactSizeIterator<Item = (u32, i64)>,
+    ) {
+        self.step_s.push(step_s);
+        self.time_ns.push(time_ns);
+        self.profiles.push(profiles);
+        self.count.push(sums.len() as u32);
+        for (stack, value) in sums {
+            self.stacks.push(stack);
+            self.values.push(value);
+        }
+    }
+
+    /// Assigns the rollups that were pushed since the last call.
+    pub(super) fn end_series(&mut self, series: u32) {
+        self.series.resize(self.step_s.len(), series);
+    }
+
+    /// Returns the columns of the rollups and of their samples, which begin at the row `first_sample` of their file.
+    pub(super) fn into_columns(self, part: u16, first_sample: u64) -> (Vec<Column>, Vec<Column>) {
+        let first = self.count.iter().scan(first_sample, |next, count| {
+            let first = *next;
+            *next += u64::from(*count);
+            Some(first)
+        });
+        let first = UInt64Array::from_iter_values(first);
+        let rollups = vec![
+            part_column(part, self.series.len()),
+            values(UInt32Array::from(self.series)),
+            values(UInt32Array::from(self.step_s)),
+            values(Int64Array::from(self.time_ns)),
+            values(UInt32Array::from(self.profiles)),
+            values(first),
+            values(UInt32Array::from(self.count)),
+        ];
+        let samples = vec![
+            part_column(part, self.stacks.len()),
+            values(UInt32Array::from(self.stacks)),
+            values(Int64Array::from(self.values)),
+        ];
+        (rollups, samples)
+    }
+
     fn append(&mut self, more: &mut Self) {
         self.step_s.append(&mut more.step_s);
         self.time_ns.append(&mut more.time_ns);
@@ -160,12 +186,12 @@ impl PeriodSums {
         let step_s = self.step_s;
         if let Some(start) = self.start(step_s).filter(|_| self.is_worth_it(scale)) {
             self.touched.sort_unstable();
-            out.step_s.push(step_s);
-            out.time_ns.push(start);
-            out.profiles.push(self.profiles);
-            out.count.push(self.touched.len() as u32);
-            out.stacks.extend_from_slice(&self.touched);
-            out.values.extend(self.touched.iter().map(|stack| self.dense[*stack as usize]));
+            out.push(
+                step_s,
+                start,
+                self.profiles,
+                self.touched.iter().map(|stack| (*stack, self.dense[*stack as usize])),
+            );
         }
         for stack in self.touched.drain(..) {
             self.dense[stack as usize] = 0;

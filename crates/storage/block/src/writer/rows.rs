@@ -7,7 +7,9 @@ use flamelake_model::{Labels, common_divisor, label_name};
 
 use super::column::{Column, Run, labels_builder, part_column, push_run, values};
 use super::exact::ExactDivisor;
+use super::pushes::SeriesProfiles;
 use super::rollups::RollupWriter;
+use super::service_rollups::ServiceRollups;
 use super::symbols::UsedSymbols;
 
 /// Number of samples that are buffered before they are passed on.
@@ -29,6 +31,7 @@ pub(super) struct SeriesWriter {
     /// half.
     order: Vec<u64>,
     rollups: Option<RollupWriter>,
+    pub(super) service_rollups: Option<ServiceRollups>,
 }
 
 #[derive(Default)]
@@ -97,6 +100,7 @@ impl SeriesWriter {
             service_name,
             order: Vec::new(),
             rollups,
+            service_rollups: None,
         }
     }
 
@@ -122,8 +126,21 @@ impl SeriesWriter {
         self.rollups.take()
     }
 
+    /// Lists the profiles so far.
+    pub(super) fn profiles(&self) -> Vec<SeriesProfiles<'_>> {
+        let Series { labels, first_profile, profiles, .. } = &self.series;
+        let rows = first_profile
+            .iter()
+            .zip(profiles)
+            .map(|(first, count)| &self.profiles.rows[*first as usize..][..*count as usize]);
+        labels.iter().zip(rows).collect()
+    }
+
     fn start_series(&mut self, rows: &SeriesRows, scale: i64) {
         let series = &mut self.series;
+        if let Some(rollups) = &mut self.service_rollups {
+            rollups.start_series(series.labels.len() as u32, &rows.labels);
+        }
         series.labels.push(rows.labels.clone());
         series.min_time_ns.push(rows.profiles.first().map_or(0, |row| row.time_ns));
         series.max_time_ns.push(rows.profiles.last().map_or(0, |row| row.time_ns));
@@ -150,8 +167,11 @@ impl SeriesWriter {
         samples.add_spans(&self.order, rows);
         samples.stack.extend(self.order.iter().map(|key| (key >> 32) as u32));
         samples.value.extend(self.order.iter().map(|key| scale.divide(rows.values[*key as u32 as usize])));
+        let written = samples.stack.len() - range.len();
+        if let Some(rollups) = &mut self.service_rollups {
+            rollups.add(row.time_ns, scale.get(), &samples.stack[written..], &samples.value[written..]);
+        }
         if let Some(rollups) = &mut self.rollups {
-            let written = samples.stack.len() - range.len();
             rollups.add(row.time_ns, scale.get(), &samples.stack[written..], &samples.value[written..]);
         }
         push_run(&mut self.profiles.series, series, 1);

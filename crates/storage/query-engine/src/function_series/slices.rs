@@ -74,13 +74,27 @@ impl Slices {
         groups: &Groups,
         by_bucket: bool,
     ) -> Result<Self, SourceError> {
+        // A whole service is one group, so each bucket is a slice, and no profile has to be read to know that.
+        let stored =
+            filter.sums.and(source.sums()).and_then(|block| block.meta().partitions.get(partition.part as usize));
+        if let Some(stored) = stored.filter(|stored| stored.tables.service_step_s > 0)
+            && let Some(group) = groups.get(partition.series[0])
+            && let [Some(first), Some(last)] =
+                [filter.from.0.max(stored.min_time_ns), filter.to.0.min(stored.max_time_ns)].map(|it| grid.bucket(it))
+        {
+            check_function_points(last.saturating_sub(first) as usize)?;
+            return Ok(Self::of((first..=last).map(|bucket| (Cell { bucket, group }, 0)).collect(), true));
+        }
         let mut cells: BTreeMap<Cell, u64> = BTreeMap::new();
         for series in partition.series.chunks(SERIES_PER_CALL) {
             let mut sink = |series: u32, profiles: &[ProfileRow]| {
                 let Some(group) = groups.get(series) else { return };
-                for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
-                    if let Some(bucket) = grid.bucket(profile.time_ns) {
-                        let samples = u64::from(profile.samples_end.saturating_sub(profile.samples_start));
+                for (bucket, run) in grid.split(profiles) {
+                    let accepted = run.iter().filter(|profile| rows.accepts_profile(profile));
+                    if let Some(samples) = accepted
+                        .map(|it| u64::from(it.samples_end.saturating_sub(it.samples_start)))
+                        .reduce(u64::saturating_add)
+                    {
                         *cells.entry(Cell { bucket, group }).or_default() += samples;
                     }
                 }

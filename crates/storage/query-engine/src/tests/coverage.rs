@@ -23,6 +23,7 @@ fn pushes() -> Vec<TestProfile> {
 
 fn coverage(profiles: &[TestProfile], selector: &str, sample_labels: &SampleLabels) -> Coverage {
     let query = CoverageQuery {
+        may_pool: true,
         selection: selection(selector, 0, 100),
         profile_ids: Vec::new(),
         group_by: vec!["handler".to_owned()],

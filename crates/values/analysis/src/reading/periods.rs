@@ -189,6 +189,36 @@ pub(super) fn hold_summaries(
     summaries.iter().enumerate().map(period).collect()
 }
 
+/// Like [`hold_summaries`], for a pool whose profiles all have this weight.
+pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
+    let mut periods: Vec<ActivePeriod> = Vec::with_capacity(summaries.len());
+    for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
+        let next_ms =
+            summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
+        // The last profiles of the processes end one after the other. They count as if as many processes as before ended together.
+        let even_ms = |before: &ActivePeriod| {
+            first_ms + (before.held_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64) as i64
+        };
+        let until_ms = next_ms
+            .unwrap_or_else(|| periods.last().map_or(end_ms, even_ms).min(2 * end_ms - last_ms).max(last_ms + 1));
+        let (from_ms, sum, opening_ms, closing_ms) = (first_ms, 0, 0, 0);
+        periods.push(ActivePeriod {
+            first_ms,
+            last_ms,
+            from_ms,
+            until_ms,
+            pushes,
+            sum,
+            duration_ns,
+            weight,
+            end_ms,
+            opening_ms,
+            closing_ms,
+        });
+    }
+    periods
+}
+
 /// Extends the processes that were running at the edges of the time with profiles, and returns the spans of that time.
 pub(super) fn extend_to_edges(periods: &mut [&mut ActivePeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));

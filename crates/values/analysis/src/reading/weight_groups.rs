@@ -86,8 +86,14 @@ impl Readings {
         }
         let weight = |run: &Run| run.weighted_sum / run.sum;
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
-        let tolerance = if is_few { FINE_TOLERANCE } else { RATE_TOLERANCE };
-        let floors = cluster(members.iter().map(|(_, _, run)| weight(run)).collect(), tolerance);
+        let tolerance = if is_few && !self.has_pools() { FINE_TOLERANCE } else { RATE_TOLERANCE };
+        // In a large fleet, some process has always just begun, and its few pushes have an odd weight.
+        let (all, is_short) =
+            (|| members.iter().map(|(_, _, run)| run), |run: &&Run| run.pushes * RATE_TOLERANCE < 1.0);
+        let [short, whole] = [true, false]
+            .map(|only| all().filter(|run| !only || is_short(run)).map(|run| run.weighted_sum.abs()).sum::<f64>());
+        let skips_short = self.has_pools() && short < whole * RATE_TOLERANCE / 4.0;
+        let floors = cluster(all().filter(|run| !(skips_short && is_short(run))).map(weight).collect(), tolerance);
         let mut weight_groups = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
             let (ranges, sum, weighted_sum) = &mut weight_groups[find_cluster(&floors, weight(&run))];

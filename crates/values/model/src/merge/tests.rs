@@ -86,6 +86,7 @@ fn queries() -> Vec<PartialQuery> {
         }),
         PartialQuery::TimeSpan(selection()),
         PartialQuery::Coverage(CoverageQuery {
+            may_pool: true,
             selection: selection(),
             profile_ids: Vec::new(),
             group_by: vec!["pod".to_owned()],

@@ -18,6 +18,7 @@ struct Store {
     live: BTreeMap<Ulid, (BlockMeta, Rows)>,
     /// The rows that one job may read.
     rows_max: u64,
+    retention_days: Option<i64>,
     written: u128,
 }
 
@@ -40,8 +41,15 @@ impl Store {
     /// Runs one task at a time, as a compactor does.
     fn settle(&mut self, minute: i64) {
         let (windows_ns, bytes_max) = ([120 * MINUTE, DAY * MINUTE], self.rows_max);
-        let limits =
-            PlanLimits { windows_ns, grace_ns: 30 * MINUTE, blocks_max: 8, bytes_max, services_max: 64, may_cut: true };
+        let limits = PlanLimits {
+            windows_ns,
+            grace_ns: 30 * MINUTE,
+            blocks_max: 8,
+            bytes_max,
+            services_max: 64,
+            may_cut: true,
+            retention_ns: self.retention_days.map(|days| days * DAY * MINUTE),
+        };
         for _ in 0..5000 {
             let tasks =
                 plan_shards(self.live.values().map(|(meta, _)| meta), &BTreeSet::new(), &limits, 1, minute * MINUTE);
@@ -94,8 +102,35 @@ fn copies_on_two_ingesters_meet_when_their_own_window_is_complete() {
     }
 }
 
+#[test]
+fn a_year_has_a_block_a_week_and_expires_by_the_day() {
+    let mut store = Store { rows_max: 1 << 20, retention_days: Some(400), ..Store::default() };
+    (0..364).for_each(|day| store.flush(0, day * DAY..=day * DAY + 9, 0));
+    for (day, blocks) in [(366, 52), (398, 52), (399, 51 + 7), (406, 50 + 14)] {
+        store.settle(day * DAY);
+        assert_eq!((store.live.len(), store.rows().len()), (blocks, 3640), "day {day}");
+    }
+}
+
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
+
+    #[test]
+    fn late_copies_meet_in_a_week_and_no_week_outlasts_a_retention(
+        flushes in proptest::collection::vec((0..15 * DAY, 0..900_i64, proptest::option::of(1..60_i64)), 0..24),
+        rows_max in prop_oneof![1000..9000_u64, Just(1 << 20)],
+    ) {
+        let (mut store, mut all) = (Store { rows_max, ..Store::default() }, Rows::new());
+        for (day, (start, length, retention_days)) in (18..).zip(flushes) {
+            store.flush(0, start..=start + length, 0);
+            all.extend(store.rows());
+            store.retention_days = retention_days;
+            store.settle(day * DAY);
+            prop_assert_eq!(store.rows(), Vec::from_iter(all.clone()));
+            let expires = |days: &RangeInclusive<i64>| retention_days.is_some_and(|kept| days.start() + kept <= day);
+            prop_assert!(store.live.values().map(|(meta, _)| windows_of(meta, DAY * MINUTE)).filter(expires).all(|days| days.count() == 1));
+        }
+    }
 
     #[test]
     fn in_the_end_each_row_is_stored_once_in_its_own_day_however_large_the_service_is(
@@ -110,7 +145,7 @@ proptest! {
                 store.settle(step * 300);
             }
         }
-        store.settle(9 * DAY);
+        store.settle(7 * DAY);
         prop_assert_eq!(store.rows(), Vec::from_iter(all));
         prop_assert!(store.live.values().all(|(meta, _)| windows_of(meta, DAY * MINUTE).count() == 1));
     }

@@ -13,6 +13,7 @@ const LIMITS: PlanLimits = PlanLimits {
     bytes_max: 1 << 30,
     services_max: 64,
     may_cut: true,
+    retention_ns: None,
 };
 
 #[derive(Default)]

@@ -52,8 +52,13 @@ impl ProfileSource<'_> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
         let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
-        let input =
-            CoverageInput { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms };
+        let input = CoverageInput {
+            may_pool: false,
+            selections: vec![selection],
+            profile_ids: Vec::new(),
+            group_by: Vec::new(),
+            step_ms,
+        };
         Box::pin(self.querier.read_coverage(self.caller, &input)).await
     }
 }

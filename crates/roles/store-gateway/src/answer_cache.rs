@@ -1,0 +1,144 @@
+//! Keeps the part of recent answers that merged days and weeks gave. A range that moves still covers the same blocks whole, so only its
+//! ends are read again.
+//!
+//! A block never changes, and a delete replaces it with another. So no entry can be outdated.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_api::flamelake::query::v1;
+use flamelake_block::meta::{BlockMeta, Ulid};
+use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialQuery, PartialResult};
+use flamelake_model::{MINUTE_MS, TenantId, TimeRange, TimestampMs, TimestampNs};
+use foldhash::HashMap;
+use moka::future::Cache;
+use moka::policy::EvictionPolicy;
+use parking_lot::Mutex;
+
+/// One answer takes at most this part of the cache.
+const ANSWER_SHARE: u64 = 8;
+/// An answer that nobody asks for, such as one from a deleted block, is dropped after this time.
+const IDLE_MAX: Duration = Duration::from_secs(3600);
+/// The times of at most this many blocks are known. At the limit, all are forgotten.
+const BLOCKS_MAX: usize = 20_000;
+/// A flame graph is merged by name to be kept. That is worth it from this many blocks on, which share most of their paths.
+const TREES_MIN: usize = 4;
+
+type Key = (TenantId, Vec<Ulid>, String);
+
+/// What a query asks of some of its blocks.
+pub(crate) struct Question {
+    key: Key,
+    /// The timestamp of a table of functions that has a single step.
+    timestamp: Option<TimestampMs>,
+}
+
+impl Question {
+    /// `range` is the part of the query's range in which the blocks have profiles.
+    fn new(tenant: &TenantId, blocks: Vec<Ulid>, range: TimeRange, mut query: PartialQuery) -> Option<Self> {
+        let mut timestamp = None;
+        match &mut query {
+            PartialQuery::TreeSet { selection, .. } if blocks.len() >= TREES_MIN => selection.range = range,
+            PartialQuery::Tree { selection, .. } => selection.range = range,
+            PartialQuery::Coverage(query) => query.selection.range = range,
+            PartialQuery::FunctionSeries(query) => {
+                timestamp = Some(query.last_point()).filter(|last| *last == query.selection.range.start());
+                // Of the grid, only the step and its phase matter.
+                let FunctionSeriesQuery { selection, filter, step_ms, .. } = query;
+                *step_ms = if timestamp.is_some() { 0 } else { *step_ms };
+                let phase_ms = selection.range.start().0.rem_euclid(1.max(*step_ms));
+                // The first step also has the instant before it, which a later step would not have.
+                if *step_ms > 0 && range.start().0.rem_euclid(*step_ms) == phase_ms {
+                    return None;
+                }
+                (selection.range, filter.within) = (TimeRange::since(TimestampMs(phase_ms)), Some(range));
+            }
+            _ => return None,
+        }
+        Some(Self { key: (tenant.clone(), blocks, format!("{:?}", v1::PartialQuery::from(&query))), timestamp })
+    }
+
+    /// In the order in which they were given.
+    pub(crate) fn blocks(&self) -> &[Ulid] {
+        &self.key.1
+    }
+}
+
+/// Bounded by memory.
+#[derive(Debug)]
+pub(crate) struct AnswerCache {
+    answers: Cache<Key, Arc<PartialAnswer>, foldhash::fast::RandomState>,
+    answer_bytes_max: usize,
+    /// The first and last time of each block whose answers may be kept. With them, a kept answer needs no open block.
+    spans: Mutex<HashMap<(TenantId, Ulid), [TimestampMs; 2]>>,
+}
+
+impl AnswerCache {
+    pub(crate) fn new(bytes_max: u64) -> Self {
+        let weigh = |key: &Key, answer: &Arc<PartialAnswer>| {
+            u32::try_from(2 * (size_of_val(&*key.1) + key.2.len()) + answer.result.memory_bytes()).unwrap_or(u32::MAX)
+        };
+        let builder = Cache::builder().max_capacity(bytes_max).weigher(weigh).time_to_idle(IDLE_MAX);
+        let answers = builder.eviction_policy(EvictionPolicy::lru()).build_with_hasher(Default::default());
+        Self { answers, answer_bytes_max: (bytes_max / ANSWER_SHARE) as usize, spans: Mutex::default() }
+    }
+
+    /// Records a block that a query has opened. Lower levels are soon merged, and native addresses can get their names later.
+    pub(crate) fn note(&self, tenant: &TenantId, block: &BlockMeta) {
+        if block.level >= 2 && block.partitions.iter().all(|partition| partition.native_build_ids.is_empty()) {
+            let mut spans = self.spans.lock();
+            if spans.len() >= BLOCKS_MAX {
+                spans.clear();
+            }
+            spans.insert(
+                (tenant.clone(), block.ulid),
+                [block.min_time_ns, block.max_time_ns].map(|it| TimestampNs(it).to_ms()),
+            );
+        }
+    }
+
+    /// Chooses the blocks that the range covers whole. If there are none, it takes those that the range cuts at round times, as the slices
+    /// of a comparison do.
+    pub(crate) fn choose(&self, tenant: &TenantId, blocks: &[Ulid], query: &PartialQuery) -> Option<Question> {
+        let (from, to) = (query.rows().0.to_ms(), query.rows().1.to_ms());
+        let spans = self.spans.lock();
+        let mut known: Vec<_> =
+            blocks.iter().filter_map(|block| Some((*block, *spans.get(&(tenant.clone(), *block))?))).collect();
+        drop(spans);
+        let is_whole = |(_, [first, last]): &(Ulid, [TimestampMs; 2])| from <= *first && *last <= to;
+        if known.iter().any(is_whole) || (from.0 % MINUTE_MS, to.0 % MINUTE_MS) != (0, MINUTE_MS - 1) {
+            known.retain(is_whole);
+        }
+        let times = || known.iter().flat_map(|(_, span)| *span);
+        let range = TimeRange::new(times().min()?.max(from), times().max()?.min(to)).ok()?;
+        Question::new(tenant, known.iter().map(|(block, _)| *block).collect(), range, query.clone())
+    }
+
+    pub(crate) async fn get(&self, question: &Question) -> Option<PartialAnswer> {
+        let mut answer = PartialAnswer::clone(&*self.answers.get(&question.key).await?);
+        if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut answer.result, question.timestamp) {
+            series.functions.iter_mut().flat_map(|it| &mut it.points).for_each(|point| point.timestamp = timestamp);
+            series.totals.iter_mut().flat_map(|it| &mut it.points).for_each(|point| point.timestamp = timestamp);
+        }
+        Some(answer)
+    }
+
+    /// Keeps an answer if it is complete and small enough.
+    pub(crate) async fn insert(&self, question: Question, answer: &PartialAnswer) {
+        let shrinks_by = if matches!(answer.result, PartialResult::TreeSet(_)) { TREES_MIN } else { 1 };
+        if !answer.stats.excluded.is_empty() || answer.result.memory_bytes() / shrinks_by > self.answer_bytes_max {
+            return;
+        }
+        let mut kept = answer.clone();
+        if let PartialResult::TreeSet(mut trees) = kept.result {
+            let shrink = move || {
+                trees.shrink();
+                trees
+            };
+            let Ok(trees) = flamelake_runtime::spawn_blocking(shrink).await else { return };
+            kept.result = PartialResult::TreeSet(trees);
+        }
+        self.answers.insert(question.key, Arc::new(kept)).await;
+        self.answers.run_pending_tasks().await;
+    }
+}

@@ -1,0 +1,106 @@
+//! Reads the [sums](crate::sums) of a partition. That needs its series, but not its profiles.
+
+use std::ops::Range;
+
+use arrow_array::types::Int64Type;
+use flamelake_model::coverage::PushSummary;
+use flamelake_model::rows::SampleBatch;
+use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
+
+use super::piece_cache::PieceOrigin;
+use super::rollups::{ROLLUP_COLUMNS, Rollup, Rollups, as_pieces, as_profiles};
+use super::{BlockReader, ReadError};
+use crate::sums::{Cells, PushRow, Pushers, SECTIONS, Section, span_of};
+use crate::table::{PUSH_COLUMNS, Table};
+
+/// Inclusive ranges for which single series must be read.
+type Gaps = Vec<(TimestampNs, TimestampNs)>;
+
+impl BlockReader {
+    /// Returns a section of the table `pushes`, sorted by series, owner and time. It is decoded once and cached.
+    pub async fn pushes(&self, part: u16, section: Section) -> Result<&[PushRow], ReadError> {
+        let (at, rows) = self.find_section(part, section)?;
+        let read = || async {
+            let (series, rows) = (0..self.series_index(part).await?.entries.len() as i64, [rows]);
+            let read = self.table(Table::Pushes).await?.read(&PUSH_COLUMNS, &rows).await?;
+            let columns: Vec<Vec<i64>> =
+                PUSH_COLUMNS.iter().map(|name| read.numbers::<Int64Type>(name)).collect::<Result<_, _>>()?;
+            let rows =
+                (0..read.rows()).map(|row| decode(std::array::from_fn(|at| columns[at][row]), section.0, &series));
+            let rows: Box<[PushRow]> =
+                rows.collect::<Option<_>>().ok_or_else(|| read.damaged("a row has an unknown series, or no time"))?;
+            self.count_cached(size_of_val(&*rows));
+            Ok(rows)
+        };
+        Ok(self.kept(part)?.pushes.get_or_init(Box::default)[at].get_or_try_init(|| Box::pin(read())).await?)
+    }
+
+    /// Returns the position of a section, and its rows in the file.
+    pub(super) fn find_section(&self, part: u16, section: Section) -> Result<(usize, Range<u64>), ReadError> {
+        let (tables, at) = (&self.partition(part)?.tables, SECTIONS.iter().position(|it| *it == section));
+        let at = at.ok_or_else(|| self.damaged_meta(format!("no section {section:?}")))?;
+        let first = tables.pushes.first + tables.push_sections[..at].iter().copied().map(u64::from).sum::<u64>();
+        Ok((at, first..first + u64::from(tables.push_sections[at])))
+    }
+
+    /// Like [`summed`](Self::summed), for all series that have the type of `series` and their stacks. Returns the times that it has left out.
+    pub async fn summed_service(
+        &self,
+        part: u16,
+        series: u32,
+        range: Cells,
+        sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
+    ) -> Result<Gaps, ReadError> {
+        let (rollups, gaps) = self.cover_service(part, series, range).await?;
+        let mut as_series = |batch: SampleBatch<'_>| sink(SampleBatch { series, ..batch });
+        self.emit_pieces(PieceOrigin::Service(part), None, &as_pieces(&as_profiles(&rollups)), &mut as_series).await?;
+        Ok(gaps)
+    }
+
+    pub(super) async fn cover_service(
+        &self,
+        part: u16,
+        series: u32,
+        range: Cells,
+    ) -> Result<(Vec<(u32, Rollup)>, Gaps), ReadError> {
+        let partition = self.partition(part)?;
+        if partition.tables.service_step_s == 0 {
+            return Ok((Vec::new(), vec![range.clip((i64::MIN, i64::MAX))]));
+        }
+        let read = || async {
+            let rows = [self.rows(part, Table::ServiceRollups)?];
+            let columns = self.table(Table::ServiceRollups).await?.read(&ROLLUP_COLUMNS, &rows).await?;
+            Rollups::decode(&columns, self.rows(part, Table::ServiceSamples)?)
+                .inspect(|it| self.count_cached(it.memory_bytes()))
+        };
+        let all = self.kept(part)?.service_rollups.get_or_try_init(|| Box::pin(read())).await?;
+        let entries = &self.series_index(part).await?.entries;
+        let type_of = |series: u32| entries.get(series as usize).and_then(|it| it.labels.get(label_name::PROFILE_TYPE));
+        // Beyond the partition's profiles, a rollup may reach out of the range.
+        let (first_ms, last_ms) = span_of(partition);
+        let from = TimestampMs(if range.from_ms <= first_ms { first_ms - DAY_MS } else { range.from_ms }).to_ns();
+        let to = TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns();
+        let own = all.series().find(|first| type_of(*first) == type_of(series));
+        let mut rollups = own.map(|own| all.cover(own, from.0, to.0).rollups).unwrap_or_default();
+        rollups.sort_by_key(|rollup| (rollup.samples().start, rollup.samples().end));
+        rollups.iter_mut().for_each(|rollup| rollup.time_ns = rollup.time_ns.max(partition.min_time_ns));
+        let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
+        Ok((
+            rollups.into_iter().map(|it| (series, it)).collect(),
+            gaps.into_iter().map(|gap| range.clip(gap)).collect(),
+        ))
+    }
+}
+
+fn decode(row: [i64; 9], pushers: Pushers, known: &Range<i64>) -> Option<PushRow> {
+    let [series, owner, first_ms, spread_ms, tail_ms, pushes, timed_pushes, duration_ns, total] = row;
+    let (last_ms, pushes, timed_pushes) =
+        (first_ms.checked_add(spread_ms)?, pushes.try_into().ok()?, timed_pushes.try_into().ok()?);
+    let summary =
+        PushSummary { first_ms, last_ms, end_ms: last_ms.checked_add(tail_ms)?, pushes, timed_pushes, duration_ns };
+    let is_valid = pushes > 0
+        && known.contains(&series)
+        && known.contains(&owner)
+        && (pushers != Pushers::Members || known.contains(&total));
+    is_valid.then_some(PushRow { series: series as u32, owner: owner as u32, summary, total })
+}

@@ -1,0 +1,222 @@
+//! Computes the table `pushes`: the times and totals of a partition's profiles by step, for each series and for pools of steady processes.
+
+use std::collections::BTreeMap;
+
+use arrow_array::Int64Array;
+use flamelake_model::coverage::{POOL_UNIT, PushSummary};
+use flamelake_model::rows::ProfileRow;
+use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, is_state_series, label_name};
+
+use super::column::{Column, part_column, values};
+use crate::sums::{POOL_MS_MIN, PushRow, Pushers, SECTIONS};
+use crate::table::PUSH_COLUMNS;
+
+/// A step is stored only if it reduces the number of rows by at least this factor.
+const REDUCTION_MIN: usize = 6;
+/// The profiles of a steady process stand for this multiple of their duration. With more, the missing ones could be in another block.
+const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
+/// The weights within a pool differ by at most this much, as those within a weight group do.
+const WEIGHT_TOLERANCE: f64 = 0.02;
+
+/// The profiles of one series, in the order of time.
+pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
+
+/// Processes with the same type, label names and weight.
+#[derive(Default)]
+struct Pool {
+    /// The series of each process.
+    processes: Vec<Vec<u32>>,
+    cost: f64,
+    weighted_cost: f64,
+}
+
+struct Pushes<'a> {
+    series: &'a [SeriesProfiles<'a>],
+    /// For each profile of each series, see [`PushRow::owner`].
+    owners: Vec<Vec<u32>>,
+}
+
+/// Returns the columns, and the number of rows in each section. Returns `None` if the table would save too little.
+pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
+    let pushes = Pushes { series, owners: find_owners(series) };
+    let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
+    let (mut members, mut of_pools) = (Vec::new(), Vec::new());
+    for pool in pushes.find_pools() {
+        let (first, weight) = (pool.processes[0][0], (pool.weighted_cost / pool.cost * POOL_UNIT).round() as i64);
+        let rows = pushes.summarise_pool(&pool);
+        if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
+            of_pools.extend(rows);
+            let summary = PushSummary::of_push(0, weight);
+            for own in &pool.processes {
+                members.extend(own.iter().map(|&series| PushRow {
+                    series,
+                    owner: own[0],
+                    summary,
+                    total: first.into(),
+                }));
+            }
+        }
+    }
+    members.sort_unstable_by_key(|row| row.series);
+    let (all, pooled) = (count(&mut (0..series.len() as u32)), count(&mut members.iter().map(|row| row.series)));
+    let short: Vec<PushRow> =
+        (0..series.len() as u32).flat_map(|at| join(pushes.rows_of(at).collect(), 5 * MINUTE_MS)).collect();
+    let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
+    let sections = SECTIONS.map(|(pushers, step_ms)| match pushers {
+        Pushers::Members => members.clone(),
+        Pushers::Pools => {
+            Some(join(of_pools.clone(), step_ms)).filter(|it| it.len() * REDUCTION_MIN <= pooled).unwrap_or_default()
+        }
+        Pushers::Loose | Pushers::Pooled => {
+            let rows = if step_ms == HOUR_MS { &long } else { &short };
+            let is_pooled = |row: &PushRow| members.binary_search_by_key(&row.series, |it| it.series).is_ok();
+            rows.iter()
+                .copied()
+                .filter(|row| rows.len() * REDUCTION_MIN <= all && is_pooled(row) == (pushers == Pushers::Pooled))
+                .collect()
+        }
+    });
+    let column =
+        |at: usize| values(Int64Array::from(Vec::from_iter(sections.iter().flatten().map(|row| encode(row)[at]))));
+    let first = part_column(part, sections.iter().map(Vec::len).sum());
+    Some((
+        [first].into_iter().chain((0..PUSH_COLUMNS.len()).map(column)).collect(),
+        sections.each_ref().map(|it| it.len() as u32),
+    ))
+}
+
+fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
+    let PushSummary { first_ms, last_ms, end_ms, pushes, timed_pushes, duration_ns } = summary;
+    [
+        series.into(),
+        owner.into(),
+        first_ms,
+        last_ms - first_ms,
+        end_ms - last_ms,
+        pushes as i64,
+        timed_pushes as i64,
+        duration_ns,
+        total,
+    ]
+}
+
+/// Sorts rows, and joins those that belong together within a step.
+fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
+    rows.sort_by_key(|row| (row.series, row.owner, row.summary.first_ms));
+    rows.dedup_by(|next, row| {
+        let belongs =
+            (row.series, row.owner) == (next.series, next.owner) && row.summary.absorb(&next.summary, step_ms);
+        row.total = row.total.wrapping_add(if belongs { next.total } else { 0 });
+        belongs
+    });
+    rows
+}
+
+fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
+    let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
+    for (at, (labels, rows)) in (0..).zip(series) {
+        let own = by_type.entry((empty_profile::type_of(labels), labels.get(label_name::SAMPLED))).or_default();
+        own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
+    }
+    let mut owners: Vec<Vec<u32>> = series.iter().map(|(_, rows)| vec![0; rows.len()]).collect();
+    let id = |it: &(i64, u32, u32)| series[it.1 as usize].1[it.2 as usize].id;
+    for mut profiles in by_type.into_values() {
+        profiles.sort_by(|left, right| left.0.cmp(&right.0).then_with(|| id(left).cmp(&id(right))));
+        for push in profiles.chunk_by(|left, right| left.0 == right.0 && id(left) == id(right)) {
+            push.iter().for_each(|(_, at, number)| owners[*at as usize][*number as usize] = push[0].1);
+        }
+    }
+    owners
+}
+
+impl Pushes<'_> {
+    /// One row for each profile.
+    fn rows_of(&self, series: u32) -> impl Iterator<Item = PushRow> {
+        self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
+            let summary = PushSummary::of_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
+            PushRow { series, owner, summary, total: row.total }
+        })
+    }
+
+    /// Groups the series that share a push, or that differ only in being empty.
+    fn find_processes(&self) -> impl Iterator<Item = Vec<u32>> {
+        let (mut roots, mut by_labels): (Vec<u32>, _) = ((0..self.series.len() as u32).collect(), BTreeMap::new());
+        let find = |roots: &mut [u32], mut at: u32| {
+            while roots[at as usize] != at {
+                roots[at as usize] = roots[roots[at as usize] as usize];
+                at = roots[at as usize];
+            }
+            at
+        };
+        for (at, ((labels, _), owners)) in (0..).zip(self.series.iter().zip(&self.owners)) {
+            let twin = *by_labels.entry(empty_profile::unmark(labels)).or_insert(at);
+            for other in owners.chunk_by(u32::eq).map(|same| same[0]).chain([twin]) {
+                let (one, other) = (find(&mut roots, at), find(&mut roots, other));
+                roots[one.max(other) as usize] = one.min(other);
+            }
+        }
+        let mut processes = BTreeMap::<u32, Vec<u32>>::new();
+        (0..roots.len() as u32).for_each(|at| processes.entry(find(&mut roots, at)).or_default().push(at));
+        processes.into_values()
+    }
+
+    fn find_pools(&self) -> impl Iterator<Item = Pool> {
+        let mut pools = BTreeMap::<_, Pool>::new();
+        for process in self.find_processes() {
+            let Some(weight) = self.weigh_if_steady(&process) else { continue };
+            let labels = self.series[process[0] as usize].0;
+            // Two profilers have other labels, and a reader must be able to warn of them.
+            let names: Vec<&str> =
+                labels.iter().map(|label| &*label.name).filter(|name| !name.starts_with("__")).collect();
+            let pool = pools
+                .entry((empty_profile::type_of(labels), names, (weight / WEIGHT_TOLERANCE).round() as i64))
+                .or_default();
+            let cost =
+                1.0 + process.iter().flat_map(|at| self.rows_of(*at)).map(|row| (row.total as f64).abs()).sum::<f64>();
+            (pool.cost, pool.weighted_cost) = (pool.cost + cost, pool.weighted_cost + weight * cost);
+            pool.processes.push(process);
+        }
+        pools.into_values().filter(|pool| pool.processes.len() > 1)
+    }
+
+    /// A process is steady if each of its profiles ends about when the next begins.
+    fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
+        let is_special = |labels: &Labels| {
+            is_state_series(labels)
+                || [label_name::SAMPLED, label_name::SAMPLED_BY].iter().any(|name| labels.get(name).is_some())
+        };
+        if process.iter().any(|at| is_special(self.series[*at as usize].0)) {
+            return None;
+        }
+        let rows = process.iter().flat_map(|at| self.rows_of(*at)).filter(|row| row.owner == row.series);
+        let mut pushes: Vec<PushSummary> = rows.map(|row| row.summary).collect();
+        pushes.sort_by_key(|push| push.first_ms);
+        let follows =
+            |pair: &[PushSummary]| 2 * (pair[1].first_ms - pair[0].end_ms).abs() < pair[0].end_ms - pair[0].first_ms;
+        let is_short = |push: &PushSummary| (1..=MINUTE_MS + MINUTE_MS / 10).contains(&(push.end_ms - push.first_ms));
+        let (last, others) = pushes.split_last()?;
+        let weight = (last.first_ms - pushes[0].first_ms) as f64 * 1e6
+            / others.iter().map(|it| it.duration_ns as f64).sum::<f64>();
+        (pushes.windows(2).all(follows) && pushes.iter().all(is_short) && STEADY_WEIGHTS.contains(&weight))
+            .then_some(weight)
+    }
+
+    /// One row for each minute.
+    fn summarise_pool(&self, pool: &Pool) -> Vec<PushRow> {
+        let (first, mut all) = (pool.processes[0][0], Vec::new());
+        let to_pool = |row: PushRow| {
+            let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
+            PushRow {
+                series: first,
+                owner: first,
+                summary: if row.owner == row.series { row.summary } else { uncounted },
+                ..row
+            }
+        };
+        for series in pool.processes.iter().flatten() {
+            all.extend(self.rows_of(*series).map(to_pool));
+            all = join(all, MINUTE_MS);
+        }
+        all
+    }
+}

@@ -1,0 +1,115 @@
+//! Computes the rollups of a whole service: the sums of all series of a type over a day, an hour and 5 minutes.
+
+use std::collections::BTreeMap;
+
+use flamelake_model::{Labels, SECOND_NS, label_name};
+
+use super::rollups::Rows;
+
+const STEPS_S: [u32; 3] = [86_400, 3600, 300];
+/// All steps together have at most one row for this many samples. The shortest steps are left out first.
+const REDUCTION_MIN: usize = 16;
+
+/// By the first series of the type and the number of the period: the number of profiles, and their stacks and values.
+type Periods = BTreeMap<(u32, i64), (u32, Vec<(u32, i64)>)>;
+
+/// Collects the samples of a partition at the shortest step that may still be worth storing.
+#[derive(Default)]
+pub(super) struct ServiceRollups {
+    /// Empty if nothing is worth storing, or if a sum would differ from that of the samples.
+    steps_s: &'static [u32],
+    first_of_type: BTreeMap<String, u32>,
+    /// That of the current series, unless queries leave the series out.
+    current: Option<u32>,
+    periods: Periods,
+    rows: usize,
+    rows_max: usize,
+    /// All 0 between two uses.
+    dense: Vec<i64>,
+}
+
+impl ServiceRollups {
+    pub(super) fn new(samples: u64) -> Self {
+        Self { steps_s: &STEPS_S, rows_max: samples as usize / REDUCTION_MIN, ..Self::default() }
+    }
+
+    pub(super) fn start_series(&mut self, series: u32, labels: &Labels) {
+        let id = labels.get(label_name::PROFILE_TYPE).filter(|_| labels.get(label_name::SAMPLED) != Some("true"));
+        self.current = id.map(|id| *self.first_of_type.entry(id.to_owned()).or_insert(series));
+    }
+
+    /// Adds a profile of the current series. The values are the stored ones, already divided by `scale`.
+    pub(super) fn add(&mut self, time_ns: i64, scale: i64, stacks: &[u32], values: &[i64]) {
+        if time_ns.unsigned_abs() > u64::MAX / 4 || values.iter().any(|value| *value <= 0) {
+            self.steps_s = &[];
+        }
+        let (Some(series), Some(step_s)) = (self.current, self.steps_s.last()) else { return };
+        let (profiles, sums) =
+            self.periods.entry((series, time_ns.div_euclid(i64::from(*step_s) * SECOND_NS))).or_default();
+        *profiles += 1;
+        sums.extend(stacks.iter().zip(values).map(|(stack, value)| (*stack, value * scale)));
+        self.rows += stacks.len();
+        if self.rows > 2 * self.rows_max {
+            self.add_up();
+            while self.rows > self.rows_max {
+                self.lengthen();
+            }
+        }
+    }
+
+    /// Returns the rollups with their shortest step, if there are any.
+    pub(super) fn finish(mut self) -> Option<(Rows, u32)> {
+        self.add_up();
+        let mut levels = Vec::new();
+        while let Some(&step_s) = self.steps_s.last() {
+            levels.insert(0, (step_s, self.rows, self.periods.clone()));
+            self.lengthen();
+        }
+        levels.first().filter(|level| level.0 == STEPS_S[0] && level.1 > 0)?;
+        while levels.iter().map(|level| level.1).sum::<usize>() > self.rows_max {
+            levels.pop();
+        }
+        let (shortest_s, mut rows) = (levels.last()?.0, Rows::default());
+        let mut all: Vec<_> =
+            levels.into_iter().flat_map(|(step_s, _, own)| own.into_iter().map(move |it| (step_s, it))).collect();
+        all.sort_by_key(|(_, ((series, _), _))| *series);
+        for (step_s, ((series, number), (profiles, mut sums))) in all {
+            sums.sort_unstable();
+            rows.push(step_s, number * i64::from(step_s) * SECOND_NS, profiles, sums.into_iter());
+            rows.end_series(series);
+        }
+        Some((rows, shortest_s))
+    }
+
+    /// Leaves one row for each stack of a period.
+    fn add_up(&mut self) {
+        for (_, sums) in self.periods.values_mut() {
+            sums.retain(|&(stack, value)| {
+                self.dense.resize(self.dense.len().max(stack as usize + 1), 0);
+                let before = self.dense[stack as usize];
+                self.dense[stack as usize] = before.saturating_add(value);
+                before == 0
+            });
+            sums.iter_mut().for_each(|(stack, sum)| *sum = std::mem::take(&mut self.dense[*stack as usize]));
+            sums.shrink_to_fit();
+            if sums.iter().any(|(_, sum)| *sum == i64::MAX) {
+                self.steps_s = &[];
+            }
+        }
+        self.rows = self.periods.values().map(|(_, sums)| sums.len()).sum();
+    }
+
+    /// Gives up the shortest step.
+    fn lengthen(&mut self) {
+        let shorter = std::mem::take(&mut self.periods);
+        if let [.., long_s, short_s] = self.steps_s {
+            for ((series, number), (profiles, sums)) in shorter {
+                let whole = self.periods.entry((series, number.div_euclid((long_s / short_s).into()))).or_default();
+                whole.0 += profiles;
+                whole.1.extend(sums);
+            }
+        }
+        self.steps_s = &self.steps_s[..self.steps_s.len().saturating_sub(1)];
+        self.add_up();
+    }
+}

@@ -1,0 +1,156 @@
+//! The sums of merged days and weeks give the answers of single profiles, for random fleets, ranges and steps, with late rows and deletes.
+
+use anyhow::{Context as _, ensure};
+use flamelake_integration_tests::faults::files;
+use flamelake_integration_tests::pushes::push;
+use flamelake_integration_tests::{Server, ServerOptions, now_ns, push_request, until};
+use flamelake_testkit::{ProfileBuilder, rounds, seeded_rng};
+use rand::Rng;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use serde_json::Value;
+
+const HOUR_MS: i64 = 3_600_000;
+const DAY_MS: i64 = 24 * HOUR_MS;
+
+/// A profile as the ledger knows it.
+#[derive(Clone, Copy)]
+struct Pushed {
+    service: &'static str,
+    pod: i64,
+    time_ms: i64,
+    duration_ms: i64,
+    /// The costs of `parse` and of `save`. Both are 0 in an idle pod.
+    costs: [i64; 2],
+}
+
+/// Some hours around midnight. `steady` has only pods without a gap. In `mixed`, pod 0 is scraped, pod 1 loses pushes, and `save` has a
+/// sample label.
+fn draw_fleet(random: &mut StdRng, midnight_ms: i64) -> Vec<Pushed> {
+    let mut all = Vec::new();
+    for (service, pod) in ["steady", "mixed"].into_iter().flat_map(|service| (0..5).map(move |pod| (service, pod))) {
+        let end_ms = midnight_ms + if pod == 4 { HOUR_MS / 3 } else { 2 * HOUR_MS };
+        let (step_ms, duration_ms) = if (service, pod) == ("mixed", 0) { (60_000, 10_000) } else { (15_000, 14_900) };
+        for time_ms in (midnight_ms - 2 * HOUR_MS + random.random_range(0..15_000)..end_ms).step_by(step_ms) {
+            let costs = [(); 2].map(|()| i64::from(random.random_bool(0.8)) * random.random_range(40..60) * 10_000_000);
+            let pushed = Pushed { service, pod, time_ms: time_ms + random.random_range(0..100), duration_ms, costs };
+            all.extend(((service, pod) != ("mixed", 1) || random.random_bool(0.95)).then_some(pushed));
+        }
+    }
+    all
+}
+
+async fn send(servers: &[Server], profiles: &[Pushed]) -> anyhow::Result<()> {
+    let encode = |it: &Pushed| {
+        let profile =
+            ProfileBuilder::cpu().stack("main;parse", &it.costs[..1]).sample("main;save", &it.costs[1..], |extras| {
+                if it.service == "mixed" {
+                    extras.label("route", "save");
+                }
+            });
+        (profile.time_ns(it.time_ms * 1_000_000).duration_ns(it.duration_ms * 1_000_000).plain(), "")
+    };
+    for server in servers {
+        for own in profiles.chunk_by(|one, next| (one.service, one.pod) == (next.service, next.pod)) {
+            let labels =
+                [("__name__", "process_cpu"), ("service_name", own[0].service), ("pod", &own[0].pod.to_string())];
+            push(&server.client(), &push_request(&labels, own.iter().map(encode).collect())).await??;
+        }
+    }
+    servers[0].flush().await
+}
+
+/// Checks sums against the ledger, and rates against the second server if there is one.
+async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midnight_ms: i64) -> anyhow::Result<()> {
+    type Selects = fn(&Pushed) -> bool;
+    let selectors: [(&str, Selects); 4] = [
+        ("", |_| true),
+        (r#"service_name="steady""#, |it| it.service == "steady"),
+        (r#"service_name="mixed""#, |it| it.service == "mixed"),
+        (r#"pod=~"1|2""#, |it| [1, 2].contains(&it.pod)),
+    ];
+    for _ in 0..rounds(60, 600) {
+        let mut reach =
+            || [random.random_range(HOUR_MS..2 * HOUR_MS), HOUR_MS, DAY_MS / 2, 9 * DAY_MS][random.random_range(0..4)];
+        let (from_ms, until_ms) = (midnight_ms - reach(), midnight_ms + reach() - 1);
+        let (selector, selects) = selectors.choose(random).context("selector")?;
+        let step = [300, 360, 1777, 3600, 86_400].choose(random).context("step")?;
+        let more = ["", "&groupBy=service_name", "&groupBy=route", ",functions,function_series,tree"]
+            .choose(random)
+            .context("parts")?;
+        let path = format!(
+            "/api/v1/readings?query=cpu{{{selector}}}&from={from_ms}&until={until_ms}&step={step}&include=series,sums{more}"
+        );
+        let text = servers[0].client().get_text(&path).await?;
+        let answer: Value = serde_json::from_str(&text).context(text)?;
+        let own = || ledger.iter().filter(|it| selects(it) && (from_ms..=until_ms).contains(&it.time_ms));
+        let by_step = |functions: std::ops::Range<usize>| {
+            let mut sums = vec![0; (until_ms / 1000 / step - from_ms / 1000 / step + 1) as usize];
+            own().for_each(|it| {
+                sums[(it.time_ms / 1000 / step - from_ms / 1000 / step) as usize] +=
+                    it.costs[functions.clone()].iter().sum::<i64>()
+            });
+            sums
+        };
+        let sums =
+            |list: &Value| Vec::from_iter(list.as_array().into_iter().flatten().map(|sum| sum.as_i64().unwrap_or(0)));
+        ensure!(
+            answer["total"]["profiles"] == own().count() && sums(&answer["sums"]) == by_step(0..2),
+            "{path}: {}",
+            answer["total"]
+        );
+        if more.contains("functions") {
+            let parse = answer["functions"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .find(|row| row["function"] == "parse")
+                .context("parse")?;
+            ensure!(sums(&parse["total_sums"]) == by_step(0..1), "{path}");
+        }
+        let Some(unmerged) = servers.get(1) else { continue };
+        let other: Value = serde_json::from_str(&unmerged.client().get_text(&path).await?)?;
+        let totals = ["/total/value", "/total/per_process", "/groups/0/value", "/functions/0/self/value"]
+            .map(|at| (at.to_owned(), 0.005));
+        let midnight = (format!("/series/{}", midnight_ms / 1000 / step - from_ms / 1000 / step), 0.05);
+        for (at, tolerance) in totals.into_iter().chain([midnight]) {
+            let [own, expected] = [&answer, &other].map(|it| it.pointer(&at).and_then(Value::as_f64).unwrap_or(0.0));
+            ensure!((own - expected).abs() <= tolerance * expected, "{path}: {at} is {own}, not {expected}");
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result<()> {
+    let random = &mut seeded_rng("sums_of_days_and_weeks");
+    let options = || ServerOptions::new().fast_pushes().flags(["validation.reject-older-than=0", "retention-period=0"]);
+    let merging = options().flag("compactor.compaction-interval=100ms").flags(crate::delete::FLAGS);
+    let servers =
+        [Server::start(merging).await?, Server::start(options().flag("compactor.compaction-interval=1h")).await?];
+    let midnight_ms = ((now_ns() / 1_000_000 / DAY_MS / 7 - 3) * 7 + 3) * DAY_MS;
+    let (late, mut ledger): (Vec<_>, Vec<_>) =
+        draw_fleet(random, midnight_ms).into_iter().partition(|it| it.pod == 3 && random.random_bool(0.05));
+    let merged = async |weeks: u32| {
+        let line = format!("flamelake_compactor_merges_total{{level=\"3\"}} {weeks}");
+        until("a week", async || Ok(servers[0].client().get_text("/metrics").await?.contains(&line))).await
+    };
+    ensure!(!servers[0].log().contains("cannot export a metric"));
+    send(&servers, &ledger).await?;
+    merged(1).await?;
+    for table in ["pushes.parquet", "service_samples.parquet"] {
+        ensure!(files(&servers[0].data())?.iter().any(|file| file.ends_with(table)), "{table}");
+    }
+    check(&servers, &ledger, random, midnight_ms).await?;
+
+    send(&servers, &late).await?;
+    ledger.extend(late);
+    check(&servers, &ledger, random, midnight_ms).await?;
+    merged(2).await?;
+    check(&servers, &ledger, random, midnight_ms).await?;
+
+    let client = servers[0].client();
+    crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{pod="2"}"#).await?).await?;
+    ledger.retain(|it| it.pod != 2);
+    check(&servers[..1], &ledger, random, midnight_ms).await
+}

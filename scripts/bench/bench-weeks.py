@@ -1,0 +1,98 @@
+#!/usr/bin/env python3
+"""Measures the CPU time of the web UI's requests over an hour, a day and all days, for one build or for several side by side.
+Usage: scripts/bench/bench-weeks.py [--days 14] [--services 4] [--pods 25] [PROGRAM...].
+Each pod sends a small profile every 15 seconds, and is replaced once a day."""
+import argparse
+import itertools
+import json
+import pathlib
+import random
+import statistics
+import time
+import urllib.parse
+
+import measuring
+
+import exercised
+
+DAY, INTERVAL, FUNCTIONS, STACKS = 86_400, 15, 600, 1000
+HEADERS = {"X-Scope-OrgID": measuring.TENANT}
+ONE = '{service_name="service-1"}'
+READINGS = {
+    "start page": {"query": "cpu{}", "groupBy": "service_name", "include": "series"},
+    "flame graph and table": {"query": f"cpu{ONE}", "include": "tree,functions", "maxNodes": "8192"},
+    "functions of the fleet": {"query": "cpu{}", "include": "functions"},
+    "functions over time": {"query": f"cpu{ONE}", "include": "series,functions,function_series", "limit": "8"},
+}
+
+
+def encode(*fields: tuple[int, int | bytes]) -> bytes:
+    """A protobuf message from pairs of a field's number and value."""
+    return b"".join(bytes([at << 3]) + exercised.varint(it) if isinstance(it, int) else bytes([at << 3 | 2]) + exercised.varint(len(it)) + it for at, it in fields)
+
+
+def draw_profile(draw: random.Random, stacks: list[list[int]]) -> bytes:
+    own = draw.choices(stacks, [1 / (rank + 3) for rank in range(len(stacks))], k=8)
+    functions, kind = sorted({function for stack in own for function in stack}), encode((1, 1), (2, 2))
+    return encode((1, kind), (11, kind), (12, 10**7), (6, b""), (6, b"cpu"), (6, b"nanoseconds"), *((6, b"main.f%d" % it) for it in functions),
+                  *((2, encode((1, b"".join(map(exercised.varint, stack))), (2, 10**7))) for stack in own),
+                  *((4, encode((1, it), (4, encode((1, it))))) for it in functions), *((5, encode((1, it), (2, 3 + at))) for at, it in enumerate(functions)))
+
+
+def post(server: measuring.Server, path: str, body: bytes, kind: str) -> None:
+    status, text = exercised.ask(server.url + path, "POST", body, {**HEADERS, "Content-Type": f"application/{kind}"})
+    assert status < 300, text
+
+
+def fill(servers: list[measuring.Server], end: int, shape: argparse.Namespace) -> None:
+    draw, stacks = random.Random(1), [[1]]
+    while len(stacks) < STACKS:
+        stacks.append([draw.randint(1, FUNCTIONS), *draw.choice(stacks)])
+    pool = [draw_profile(draw, stacks) for _ in range(400)]
+    for start in range(end - shape.days * DAY, end, DAY // 8):
+        for service, pod in itertools.product(range(shape.services), range(shape.pods)):
+            labels = {"__name__": "process_cpu", "pod": f"{start // DAY}-{pod}", "service_name": f"service-{service}", "version": str(start // DAY)}
+            times = (at * 10**9 + draw.randrange(10**8) for at in range(start + pod % INTERVAL, start + DAY // 8, INTERVAL))
+            series = encode(*((1, encode((1, name.encode()), (2, value.encode()))) for name, value in labels.items()),
+                            *((2, encode((1, draw.choice(pool) + encode((9, at), (10, INTERVAL * 10**9 - draw.randrange(10**8)))))) for at in times))
+            for server in servers:
+                post(server, "/push.v1.PusherService/Push", encode((1, series)), "proto")
+        for server in servers if (start + DAY // 8) % (DAY // 2) == 0 else []:
+            post(server, "/ingester/flush", b"", "json")
+
+
+def cpu_ms(server: measuring.Server) -> float:
+    """Reads the clock of the whole process, whose id Linux derives from the pid."""
+    return time.clock_gettime(~server.pids[0] << 3 | 2) * 1000
+
+
+def measure(server: measuring.Server, name: str, start: int, end: int) -> float:
+    began = cpu_ms(server)
+    if name in READINGS:
+        query = urllib.parse.urlencode({**READINGS[name], "from": start, "until": end})
+        status, text = exercised.ask(f"{server.url}/api/v1/readings?{query}", headers=HEADERS)
+        assert status == 200 and json.loads(text)["total"]["profiles"] > 0, text[:500]
+    else:
+        sides = [{"query": ONE, "from": str(first), "until": str(last)} for first, last in itertools.pairwise([start, (start + end) // 2, end])]
+        post(server, "/api/v1/compare", json.dumps({"profile_type": "cpu", "baseline": sides[0], "candidate": sides[1]}).encode(), "json")
+    return cpu_ms(server) - began
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    for name, default in [("days", 14), ("services", 4), ("pods", 25)]:
+        parser.add_argument(f"--{name}", type=int, default=default)
+    parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
+    shape, end = parser.parse_args(), int(time.time() - 3600) // DAY * DAY
+    with measuring.folder() as data, measuring.side_by_side(shape.programs, data, "--compactor.compaction-interval=1s") as servers:
+        fill(servers, end, shape)
+        for program, server in zip(shape.programs, servers):
+            measuring.wait_until_merged(server, 20)
+            # The range moves, as that of a page that refreshes.
+            ends, lengths = range(end - 7 * INTERVAL, end, INTERVAL), [3600, DAY, shape.days * DAY - 3600]
+            measuring.print_table([f"CPU ms of {program.name}", "an hour", "a day", f"{shape.days} days"], (
+                [name, *(statistics.median(measure(server, name, at - length, at) for at in ends) for length in lengths)] for name in [*READINGS, "comparison"]))
+
+
+if __name__ == "__main__":
+    main()
