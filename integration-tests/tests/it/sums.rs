@@ -107,6 +107,13 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
                 .find(|row| row["function"] == "parse")
                 .context("parse")?;
             ensure!(sums(&parse["total_sums"]) == by_step(0..1), "{path}");
+            let number = |at: &str| answer.pointer(at).and_then(Value::as_f64).context(at.to_owned());
+            let bar = number("/tree/flamebearer/levels/2/1")? * number("/tree/scale")?;
+            ensure!(
+                (bar / parse["total"]["value"].as_f64().context("value")? - 1.0).abs() < 5e-4,
+                "{path}: {}",
+                answer["tree"]
+            );
         }
         let Some(unmerged) = servers.get(1) else { continue };
         let other: Value = serde_json::from_str(&unmerged.client().get_text(&path).await?)?;

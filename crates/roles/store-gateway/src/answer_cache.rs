@@ -105,6 +105,13 @@ impl AnswerCache {
         let mut known: Vec<_> =
             blocks.iter().filter_map(|block| Some((*block, *spans.get(&(tenant.clone(), *block))?))).collect();
         drop(spans);
+        // A moving range covers its outermost blocks only now and then. They must not change the key of all others.
+        let [firsts, lasts] = [0, 1].map(|end| known.iter().map(move |(_, span)| span[end]));
+        let (newest, oldest) = (firsts.max()?, lasts.min()?);
+        let is_inner = |(_, [first, last]): &(Ulid, [TimestampMs; 2])| oldest < *first && *last < newest;
+        if known.iter().filter(|it| is_inner(it)).count() >= TREES_MIN {
+            known.retain(is_inner);
+        }
         let is_whole = |(_, [first, last]): &(Ulid, [TimestampMs; 2])| from <= *first && *last <= to;
         if known.iter().any(is_whole) || (from.0 % MINUTE_MS, to.0 % MINUTE_MS) != (0, MINUTE_MS - 1) {
             known.retain(is_whole);

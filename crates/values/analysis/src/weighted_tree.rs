@@ -10,6 +10,8 @@ use crate::report::{Flamebearer, ScaledTree};
 
 /// The total of a flame graph whose profiles have different weights. JavaScript adds integers of this size exactly.
 const TICKS: f64 = (1_u64 << 46) as f64;
+/// Rounding changes a whole weight of this size by at most 0.05 %, which is below the digits that are shown.
+const WHOLE_WEIGHT_MIN: f64 = 1000.0;
 
 /// A tree that holds the stored sum and the weighted value of each stack.
 #[derive(Debug, Default)]
@@ -79,6 +81,34 @@ pub fn draw_scaled(tree: &Tree, scale: f64, max_nodes: Option<usize>) -> ScaledT
 pub fn draw_view(view: &TreeView<'_>, scale: f64) -> ScaledTree {
     let FlameGraph { names, levels, total, max_self } = FlameGraph::new(view);
     ScaledTree { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
+}
+
+/// Returns whole numbers in the proportions of `factors`, by which `sum` can be multiplied, and the value of one unit. Returns `None` if
+/// they would be too coarse.
+pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
+    if let [only] = factors {
+        return Some((vec![1], *only));
+    }
+    let scale = factors.iter().copied().reduce(f64::max)? * sum.max(1) as f64 / (i64::MAX / 4) as f64;
+    let weight =
+        |factor: &f64| (scale > 0.0 && factor / scale >= WHOLE_WEIGHT_MIN).then(|| (factor / scale).round() as i64);
+    Some((factors.iter().map(weight).collect::<Option<_>>()?, scale))
+}
+
+/// Makes the numbers of a flame graph small enough for JavaScript. It divides the edges of the bars, so that each stays within its parent.
+pub fn reduce_ticks(ScaledTree { mut flamebearer, scale }: ScaledTree) -> ScaledTree {
+    let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
+    (flamebearer.num_ticks, flamebearer.max_self) = (flamebearer.num_ticks / divisor, 0);
+    for level in &mut flamebearer.levels {
+        let mut end = 0;
+        for [gap, total, own, _] in level.as_chunks_mut().0 {
+            let [before, start, own_end, after] = [end, end + *gap, end + *gap + *own, end + *gap + *total];
+            (*gap, end) = (start / divisor - before / divisor, after);
+            [*total, *own] = [after, own_end].map(|edge| edge / divisor - start / divisor);
+            flamebearer.max_self = flamebearer.max_self.max(*own);
+        }
+    }
+    ScaledTree { flamebearer, scale: scale * divisor as f64 }
 }
 
 #[cfg(test)]

@@ -9,6 +9,12 @@ pub(crate) fn merge_sorted<T>(
     order: impl Fn(&T, &T) -> Ordering,
     mut add: impl FnMut(&mut T, T) -> bool,
 ) -> Vec<T> {
+    // Each function of a table has one point, which needs no new list.
+    if let ([one], [other]) = (&mut left[..], &right[..])
+        && order(one, other) == Ordering::Equal
+    {
+        return if add(one, right.remove(0)) { left } else { Vec::new() };
+    }
     let is_after = |early: &[T], late: &[T]| {
         early.last().zip(late.first()).is_none_or(|(early, late)| order(early, late) == Ordering::Less)
     };

@@ -97,6 +97,16 @@ impl TreeSet {
         }
     }
 
+    /// Adds all trees of another tree set, multiplied by a positive weight. Whole numbers keep ties, so the cut is the same for any layout.
+    pub fn append_weighted(&mut self, other: Self, weight: i64) {
+        for mut tree in other.into_trees() {
+            if weight != 1 {
+                tree.multiply(weight);
+            }
+            self.add(tree);
+        }
+    }
+
     /// Whether appending these tree sets to each other only moves their trees, so that nothing is merged by name or copied.
     pub(crate) fn append_quickly(tree_sets: &[&Self], bytes_max: usize) -> bool {
         tree_sets.iter().all(|tree_set| tree_set.merged.is_empty())

@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use flamelake_analysis::function_table::FunctionTable;
 use flamelake_analysis::reading::Steps;
+use flamelake_analysis::report::ScaledTree;
 use flamelake_analysis::step_costs::StepCosts;
 use flamelake_analysis::totals::Samples;
-use flamelake_analysis::weighted_tree::WeightedTree;
+use flamelake_analysis::weighted_tree::{WeightedTree, draw_view, reduce_ticks, to_whole_weights};
 use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
 use flamelake_model::sample_ids::IdMatcher;
@@ -142,23 +143,28 @@ impl<'a> SampleReader<'a> {
         Ok((table, charge))
     }
 
-    /// Reads only the nodes that a flame graph shows, with their weight. Returns `None` if that takes the whole tree, as it does if the
-    /// profiles have different weights.
+    /// Reads only the nodes that a flame graph shows. `sum` is that of all profiles. Returns `None` if it takes the whole tree.
     pub(super) async fn top_k(
         &mut self,
         max_nodes: Option<usize>,
-    ) -> Result<Option<(GlobalTopK<1>, f64)>, StatusError> {
-        let Ok([(selection, filter, factor)]) = <[_; 1]>::try_from(self.each_weight_group(&self.filter)) else {
-            return Ok(None);
+        sum: i64,
+    ) -> Result<Option<ScaledTree>, StatusError> {
+        let groups = self.each_weight_group(&self.filter);
+        let factors: Vec<f64> = groups.iter().map(|(.., factor)| *factor).collect();
+        let Some((weights, scale)) = to_whole_weights(&factors, sum) else { return Ok(None) };
+        let side = groups
+            .into_iter()
+            .zip(weights)
+            .map(|((selection, filter, _), weight)| (selection, filter, weight))
+            .collect();
+        let is_weighted = factors.len() > 1;
+        let draw = move |top_k: GlobalTopK<1>| {
+            let drawn = draw_view(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });
+            if is_weighted { reduce_ticks(drawn) } else { drawn }
         };
-        let Some(answer) =
-            self.querier.top_k(self.caller, [Some((selection, filter))], max_nodes, std::convert::identity).await?
-        else {
-            return Ok(None);
-        };
+        let Some(answer) = self.querier.top_k(self.caller, [side], max_nodes, draw).await? else { return Ok(None) };
         self.excluded = merge_excluded(std::mem::take(&mut self.excluded), answer.excluded);
-        let factor = if answer.value.node_count() == 0 { 1.0 } else { factor };
-        Ok(Some((answer.value, factor)))
+        Ok(Some(answer.value))
     }
 
     /// Reads the exact tree.

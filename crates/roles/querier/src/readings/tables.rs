@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use flamelake_analysis::function_table::count_services;
 use flamelake_analysis::reading::Note;
 use flamelake_analysis::report::Report;
-use flamelake_analysis::weighted_tree::{draw_scaled, draw_view};
+use flamelake_analysis::weighted_tree::draw_scaled;
 use flamelake_model::StatusError;
 use flamelake_model::function_series::FunctionMatch;
 use flamelake_model::stack_filter::Position;
@@ -105,9 +105,9 @@ pub(super) async fn add_calls(
         return Ok(());
     }
     if !(with_callers || with_callees)
-        && let Some((top_k, scale)) = reader.top_k(checked.max_nodes).await?
+        && let Some(tree) = reader.top_k(checked.max_nodes, report.total.sum).await?
     {
-        report.tree = Some(off_reactor(move || draw_view(&top_k.view(), scale)).await?);
+        report.tree = Some(tree);
         return Ok(());
     }
     let (tree, charge) = reader.tree().await?;

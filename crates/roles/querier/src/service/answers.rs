@@ -284,7 +284,7 @@ impl Querier {
 }
 
 fn side(checked: &Option<CheckedTree>) -> Side {
-    checked.as_ref().map(|checked| (checked.selection.clone(), checked.filter.clone()))
+    checked.iter().map(|it| (it.selection.clone(), it.filter.clone(), 1)).collect()
 }
 
 /// Returns the node limit of the request. `None` means that the tree is not truncated.

@@ -69,7 +69,7 @@ impl Querier {
         max_nodes: usize,
         reader: ProfileConsumer,
     ) -> Result<Answer<(PprofBuilder, Charge)>, StatusError> {
-        let side = Some((checked.selection.clone(), checked.filter.clone()));
+        let side = vec![(checked.selection.clone(), checked.filter.clone(), 1)];
         let can_cut = checked.go_pgo.is_none() && checked.filter.stacks.is_none();
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.map(|top_k| top_k.value).filter(|top_k| top_k.node_count() >= max_nodes);

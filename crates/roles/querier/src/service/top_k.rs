@@ -12,14 +12,13 @@ use futures::future::try_join_all;
 
 use super::{Answer, Caller, Querier, merge_excluded};
 use crate::budget::{charge_drawing, hold_until_sent, try_charge_drawing};
-use crate::error::QuerierError;
 use crate::merge::off_reactor;
 
 /// Three rounds always suffice if no rows change.
 const ROUNDS_MAX: usize = 4;
 
-/// The samples of one side, or `None` if it is empty.
-pub(crate) type Side = Option<(Selection, SampleFilter)>;
+/// The samples of one side, in parts with a positive weight.
+pub(crate) type Side = Vec<(Selection, SampleFilter, i64)>;
 
 /// How far a round has come on its blocking thread.
 enum Round<const SIDES: usize, T> {
@@ -45,17 +44,18 @@ impl Querier {
         let mut demand = Demand::first(max_nodes);
         for _ in 0..ROUNDS_MAX {
             let (mut tree_sets, mut charges, mut excluded) = (Vec::new(), Vec::new(), Vec::new());
-            for (answer, charge) in
-                try_join_all(sides.iter().map(|side| self.tree_set(caller, side, &demand, max_nodes))).await?
-            {
-                tree_sets.push(answer.value);
+            let parts = || (0..SIDES).flat_map(|side| sides[side].iter().map(move |part| (side, part)));
+            let asked: Vec<_> = parts().map(|(_, part)| self.tree_set(caller, part, &demand, max_nodes)).collect();
+            for ((answer, charge), (side, (.., weight))) in try_join_all(asked).await?.into_iter().zip(parts()) {
+                tree_sets.push((side, answer.value, *weight));
                 charges.push(charge);
                 excluded = merge_excluded(excluded, answer.excluded);
             }
-            let tree_sets = tree_sets.try_into().map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
             let mut drawing = Charge::empty();
             let find = move || {
-                let verdict = GlobalTopK::<SIDES>::find(tree_sets, max_nodes, &demand);
+                let mut sums: [TreeSet; SIDES] = std::array::from_fn(|_| TreeSet::default());
+                tree_sets.into_iter().for_each(|(side, trees, weight)| sums[side].append_weighted(trees, weight));
+                let verdict = GlobalTopK::find(sums, max_nodes, &demand);
                 drop(charges);
                 match verdict {
                     // Drawing at once saves a change of thread, and the global top-k is still in the CPU's cache.
@@ -86,16 +86,14 @@ impl Querier {
     async fn tree_set(
         &self,
         caller: &Caller,
-        side: &Side,
+        part: &(Selection, SampleFilter, i64),
         demand: &Demand,
         max_nodes: usize,
     ) -> Result<(Answer<TreeSet>, Charge), StatusError> {
-        let answer: Answer<TreeSet> = match side.clone() {
-            Some((selection, filter)) => {
-                self.execute(caller, PartialQuery::TreeSet { selection, filter, demand: demand.clone() }).await?
-            }
-            None => Answer::default(),
-        };
+        let (selection, filter, weight) = part.clone();
+        let demand =
+            Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };
+        let answer: Answer<TreeSet> = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
         let charge = Charge::of(answer.value.memory_bytes() + answer.value.merge_bytes(max_nodes)).await;
         Ok((answer, charge))
     }

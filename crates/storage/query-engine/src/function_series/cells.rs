@@ -1,11 +1,10 @@
 //! Accumulates the answer: points by group and function.
 
-use std::collections::HashMap;
-
 use flamelake_model::function_series::{
     FUNCTION_POINTS_MAX, FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries, TotalPoint,
 };
 use flamelake_symbols::SymbolSource;
+use foldhash::{HashMap, HashMapExt};
 
 use super::fold::Fold;
 use super::slices::Cell;
@@ -29,7 +28,7 @@ pub(super) struct Cells {
     /// Maps each name id of the current partition to its number in `functions`.
     function_of_name: Vec<u32>,
     /// Points by group and function.
-    points: HashMap<(u32, u32), Points<(i64, i64)>, foldhash::fast::RandomState>,
+    points: HashMap<(u32, u32), Points<(i64, i64)>>,
     /// The totals of each group.
     totals: Vec<Points<i64>>,
     /// Number of points. Points of the same bucket count separately until they are merged.

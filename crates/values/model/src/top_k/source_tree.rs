@@ -212,6 +212,14 @@ impl SourceTree {
         })
     }
 
+    /// Multiplies all values by a positive number. After an overflow, the tree is no longer ordered.
+    pub(super) fn multiply(&mut self, factor: i64) {
+        for value in self.sums.iter_mut().chain(&mut self.rests).chain([&mut self.bound]) {
+            self.is_ordered &= value.checked_mul(factor).is_some();
+            *value = value.saturating_mul(factor);
+        }
+    }
+
     /// Replaces a shared call trie of which it uses little by a copy of its own paths.
     pub(super) fn detach(&mut self) {
         if !self.is_shared || self.leaves.len() * SPARSE_SHARE > self.len() {
