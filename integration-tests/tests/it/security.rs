@@ -50,7 +50,7 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     let mut yaml = String::new();
     for (n, key) in secret_keys()?.iter().enumerate() {
         // The secret of a webhook is its path.
-        let start = if key.ends_with("webhook-url") { "http://127.0.0.1:9/" } else { "" };
+        let start = if key.starts_with("findings.") && key.ends_with("-url") { "http://127.0.0.1:9/" } else { "" };
         // Alternate between the three sources of a secret: a literal, an environment variable and a file.
         match n % 3 {
             0 => yaml += &format!("{key}: {start}{}\n", canary("literal")),

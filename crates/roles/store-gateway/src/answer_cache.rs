@@ -17,7 +17,7 @@ use parking_lot::Mutex;
 
 /// One answer takes at most this part of the cache.
 const ANSWER_SHARE: u64 = 8;
-/// An answer that nobody asks for, such as one from a deleted block, is dropped after this time.
+/// An answer that no query asks for, such as one from a deleted block, is dropped after this time.
 const IDLE_MAX: Duration = Duration::from_secs(3600);
 /// The times of at most this many blocks are known. At the limit, all are forgotten.
 const BLOCKS_MAX: usize = 20_000;
@@ -43,7 +43,7 @@ impl Question {
             PartialQuery::Coverage(query) => query.selection.range = range,
             PartialQuery::FunctionSeries(query) => {
                 timestamp = Some(query.last_point()).filter(|last| *last == query.selection.range.start());
-                // Of the grid, only the step and its phase matter.
+                // The grid matters only by its step and its phase.
                 let FunctionSeriesQuery { selection, filter, step_ms, .. } = query;
                 *step_ms = if timestamp.is_some() { 0 } else { *step_ms };
                 let phase_ms = selection.range.start().0.rem_euclid(1.max(*step_ms));
@@ -97,7 +97,7 @@ impl AnswerCache {
         }
     }
 
-    /// Chooses the blocks that the range covers whole. If there are none, it takes those that the range cuts at round times, as the slices
+    /// Chooses the blocks that the range covers whole. Without any, it takes those that the range cuts at round times, as the slices
     /// of a comparison do.
     pub(crate) fn choose(&self, tenant: &TenantId, blocks: &[Ulid], query: &PartialQuery) -> Option<Question> {
         let (from, to) = (query.rows().0.to_ms(), query.rows().1.to_ms());

@@ -21,14 +21,13 @@ mod picture;
 
 use flamelake_model::function_series::FunctionValue;
 
-pub use self::observations::{Observations, ProcessCost};
+pub use self::observations::{Observations, ProcessCost, Subject};
 pub use self::release::ReleaseJudgement;
 use self::release::prepare_contrast;
 pub use self::result::{Change, Comparison, FunctionShares, Regression, SameWork, Side, UntestedFunction};
 use self::summary::WORK_NOTED;
 use self::table::{OWN, TOTAL, position};
 pub use self::table::{Row, SLICES_MAX, Table};
-pub use self::totals::Subject;
 use self::totals::compare_totals;
 pub use self::verdicts::PROFILES_MIN;
 use self::verdicts::{Noise, Verdict, Verdicts, explain_too_few};

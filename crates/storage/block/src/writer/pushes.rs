@@ -203,7 +203,7 @@ impl Pushes<'_> {
 
     /// One row for each minute.
     fn summarise_pool(&self, pool: &Pool) -> Vec<PushRow> {
-        let (first, mut all) = (pool.processes[0][0], Vec::new());
+        let (first, mut all, mut joined) = (pool.processes[0][0], Vec::new(), 0);
         let to_pool = |row: PushRow| {
             let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
             PushRow {
@@ -215,8 +215,12 @@ impl Pushes<'_> {
         };
         for series in pool.processes.iter().flatten() {
             all.extend(self.rows_of(*series).map(to_pool));
-            all = join(all, MINUTE_MS);
+            // Joining after each of many small series would take quadratic time.
+            if all.len() > 2 * joined {
+                all = join(all, MINUTE_MS);
+                joined = all.len();
+            }
         }
-        all
+        join(all, MINUTE_MS)
     }
 }

@@ -1,11 +1,32 @@
-//! What a comparison knows about one side before it reads any stacks.
+//! What a comparison knows about its sides before it reads any stacks.
 
 use std::collections::BTreeSet;
 
+use crate::judge::subject::Subject as Watched;
 use crate::reading::Reading;
 
 /// The spread between processes is taken from at most this many processes of a side.
 const PROCESSES_MAX: usize = 8;
+
+/// What a comparison knows about its sides before it reads any profile.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct Subject {
+    /// The unit of the stored values, such as `nanoseconds`.
+    pub unit: String,
+    /// Whether the sides select different series. They are then compared per process, because a canary is not cheaper for being alone.
+    pub has_two_selections: bool,
+    /// What is measured, if it is time or allocations. Only these can have a regression.
+    pub cost: Option<Watched>,
+    /// If the sides are two versions of a service, for how long the table has profiles from before the baseline.
+    pub history_seconds: Option<f64>,
+}
+
+impl Subject {
+    /// The stored value that one sample has with most profilers.
+    pub fn usual_sample(&self) -> f64 {
+        self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })
+    }
+}
 
 /// The totals of one side.
 #[derive(Clone, Debug, Default)]

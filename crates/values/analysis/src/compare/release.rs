@@ -2,9 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::observations::Observations;
+use super::observations::{Observations, Subject};
 use super::table::{Row, Table};
-use super::totals::Subject;
 use super::verdicts::PROFILES_MIN;
 use crate::finding::Verdict;
 use crate::judge::call_paths::Column;

@@ -58,7 +58,7 @@ impl Comparison {
         )
     }
 
-    /// Profiles do not count requests. So if each process is busier, nobody may conclude that the code is as fast as before.
+    /// Profiles do not count requests. So if each process is busier, a reader must not conclude that the code is as fast as before.
     fn state_doubt(&self) -> &'static str {
         let [before, after] = [&self.baseline, &self.candidate].map(|side| side.reading.per_process);
         let is_busier = self.per_profile || after > (1.0 + WORK_NOTED) * before;

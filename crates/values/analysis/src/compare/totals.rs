@@ -1,35 +1,14 @@
 //! Chooses the two numbers that stand for the totals of the sides: of all processes together, per process or per profile.
 
-use super::observations::Observations;
+use super::observations::{Observations, Subject};
 use super::result::{Comparison, Side};
 use crate::amount::format_reading;
-use crate::judge::subject::Subject as Watched;
 use crate::reading::{Measure, Note, Reading};
 
 /// Numbers of processes that differ by less than this fraction are equal.
 const PROCESSES_TOLERANCE: f64 = 0.01;
 /// Under the same load, a note says so if the sides differ in length by more than this fraction.
 const LENGTH_TOLERANCE: f64 = 0.1;
-
-/// What a comparison knows about its sides before it reads any profile.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct Subject {
-    /// The unit of the stored values, such as `nanoseconds`.
-    pub unit: String,
-    /// Whether the sides select different series. They are then compared per process, because a canary is not cheaper for being alone.
-    pub has_two_selections: bool,
-    /// What is measured, if it is time or allocations. Only these can have a regression.
-    pub cost: Option<Watched>,
-    /// If the sides are two versions of a service, for how long the table has profiles from before the baseline.
-    pub history_seconds: Option<f64>,
-}
-
-impl Subject {
-    /// The stored value that one sample has with most profilers.
-    pub fn usual_sample(&self) -> f64 {
-        self.cost.map_or(1.0, |cost| cost.usual_sample() / if self.unit == "microseconds" { 1000.0 } else { 1.0 })
-    }
-}
 
 /// Returns a comparison that has only its sides, their unit and the change of the total.
 pub(super) fn compare_totals(sides: [&Observations; 2], subject: &Subject, same_load: bool) -> Comparison {

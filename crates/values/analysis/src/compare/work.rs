@@ -39,7 +39,7 @@ pub(super) struct KindOfWork {
 /// The work of both sides.
 pub(super) struct Work<'a> {
     pub(super) table: &'a Table,
-    /// The first is all work together. It stands in for kinds without controls.
+    /// The first is all work together. It is used for kinds without controls.
     pub(super) kinds: Vec<KindOfWork>,
     /// Whether the first slice of each side is left out of tested functions, because its processes are new.
     pub(super) skips_warm_up: bool,
@@ -48,7 +48,7 @@ pub(super) struct Work<'a> {
 }
 
 impl<'a> Work<'a> {
-    /// The paths of a `regression` are no controls. The samples grow by `unchanged` under the same load, which `is_known` to hold or not.
+    /// The paths of a `regression` are not controls. The samples grow by `unchanged` under the same load, which `is_known` to hold or not.
     pub(super) fn new(
         table: &'a Table,
         kinds: &[Kind],

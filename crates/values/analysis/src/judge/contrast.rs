@@ -44,19 +44,21 @@ pub(crate) struct Bar {
     of_function: f64,
     /// In standard errors.
     errors: f64,
+    /// Whether similar kinds may serve as controls. Sooner or later their traffic parts, so the sides must be close in time.
+    pub(crate) may_borrow: bool,
 }
 
 impl Bar {
     /// For the first hour of a release.
-    pub(crate) const RELEASE: Self = Self { of_total: 0.0, of_function: 0.15, errors: ERRORS };
+    pub(crate) const RELEASE: Self = Self { of_total: 0.0, of_function: 0.15, errors: ERRORS, may_borrow: true };
     /// For the first minutes of a release, in which it may still warm up.
-    pub(crate) const EARLY: Self = Self { of_total: 0.06, of_function: 0.5, errors: ERRORS };
+    pub(crate) const EARLY: Self = Self { of_total: 0.06, of_function: 0.5, errors: ERRORS, may_borrow: true };
     /// For a moment at which nothing else is known to have happened.
-    pub(crate) const STEP: Self = Self { of_total: 0.015, of_function: 0.5, errors: 6.0 };
+    pub(crate) const STEP: Self = Self { of_total: 0.015, of_function: 0.5, errors: 6.0, may_borrow: false };
     /// For two sides without a release between them, which are compared only once.
-    pub(crate) const SIDES: Self = Self { of_total: 0.015, of_function: 0.4, errors: ERRORS };
+    pub(crate) const SIDES: Self = Self { of_total: 0.015, of_function: 0.4, errors: ERRORS, may_borrow: false };
     /// For one process against its peers, whose mix of requests may differ.
-    pub(crate) const OUTLIER: Self = Self { of_total: 0.1, of_function: 1.5, errors: ERRORS };
+    pub(crate) const OUTLIER: Self = Self { of_total: 0.1, of_function: 1.5, errors: ERRORS, may_borrow: false };
 }
 
 /// A regression that a contrast has found.
@@ -205,13 +207,7 @@ impl<'a> Contrast<'a> {
     }
 
     fn expect(&self, function: &Function) -> Expectation {
-        // Sooner or later, the traffic of two kinds parts. That must not be taken for a step.
-        Expectation::new(
-            &function.paths,
-            &self.kinds,
-            self.columns(),
-            self.bar == Bar::RELEASE || self.bar == Bar::EARLY,
-        )
+        Expectation::new(&function.paths, &self.kinds, self.columns(), self.bar.may_borrow)
     }
 
     /// The relative variance of a function of `size` samples. `of_process` is the one that single processes were seen to have.
@@ -259,7 +255,8 @@ impl<'a> Contrast<'a> {
         let [first, last] = [self.periods.first(), self.periods.last()]
             .map(|it| move || it.map_or(0.0, |it| growth_in(it).excess() / it.total()));
         let is_warm_up = || {
-            self.bar == Bar::EARLY && (origin_of(&function.name) == Origin::Runtime || last() < (1.0 - SHOWN) * first())
+            Bar { may_borrow: true, ..self.bar } == Bar::EARLY
+                && (origin_of(&function.name) == Origin::Runtime || last() < (1.0 - SHOWN) * first())
         };
         let has_grown = !is_constant
             && growth.excess() >= self.least.max(self.bar.of_function * expected.max(whole.expected / 2.0))

@@ -123,7 +123,7 @@ pub(crate) struct Expectation {
 }
 
 impl Expectation {
-    /// With `may_borrow`, similar kinds stand in for a kind that has too few controls.
+    /// With `may_borrow`, similar kinds lend their controls to a kind that has too few.
     pub(crate) fn new(paths: &[Range<usize>], kinds: &[Kind], sides: [&Column; 2], may_borrow: bool) -> Self {
         let nodes = sides[0].count_nodes();
         let (others, mut parts, mut unjudged) = (complement(paths, nodes), Vec::new(), Vec::new());

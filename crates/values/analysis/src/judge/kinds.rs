@@ -9,7 +9,7 @@ use super::call_paths::{CallPaths, Column};
 
 /// Two costs move together if their ratio varies by less than this, beyond the noise of sampling.
 const TOGETHER: f64 = 0.06;
-/// A kind can stand in for another if their ratio varies by less than this.
+/// A kind can lend its controls to another if their ratio varies by less than this.
 const SIMILAR: f64 = 0.15;
 /// A path with a smaller part of the history's cost does not split its callers, and does not found a kind.
 const SHARE_MIN: f64 = 0.002;
@@ -106,7 +106,7 @@ impl<'a> History<'a> {
 pub(crate) struct Kind {
     /// Ascending and disjoint.
     pub(crate) paths: Vec<Range<usize>>,
-    /// The kinds that can stand in for this one, the most similar first.
+    /// The kinds that can lend their controls to this one, the most similar first.
     pub(crate) similar: Vec<usize>,
     /// Whether it follows the sum of all other work, as a garbage collector does.
     pub(crate) follows_all: bool,

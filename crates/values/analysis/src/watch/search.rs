@@ -150,8 +150,9 @@ impl<'a> Scan<'a> {
         let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(Span::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
-        let (history, bar) =
+        let (history, mut bar) =
             (timeline.history(span_of(&before).until_ms, &self.cuts_ms), obstacle.map_or(Bar::RELEASE, |_| Bar::EARLY));
+        bar.may_borrow = span.from_ms - span_of(&before).until_ms < BASELINE_MAX_MS;
         let contrast = timeline.prepare([&before, &after], history, bar);
         let judged = contrast.check_history().and_then(|()| contrast.judge()).map_err(|own| obstacle.unwrap_or(own))?;
         let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, [&before, &after]));
