@@ -226,14 +226,20 @@ impl<'a> Contrast<'a> {
         let (after, expectation) = (&self.sides[1].column, self.expect(function));
         let growth_in = |column: &Column| expectation.growth_in(&expectation.judged, column);
         let growth @ Growth { actual, expected } = growth_in(after);
+        // Few functions are large enough to add this much, so chance has fewer tries. With few samples, much of the noise is that of
+        // sampling, which does not have the heavy tails of traffic.
+        let is_large = self.bar == Bar::RELEASE
+            && actual < 4.0 * SAMPLES_MIN
+            && growth.excess() >= (Bar::EARLY.of_total * after.total()).max(Bar::EARLY.of_function * expected);
+        let errors = self.bar.errors - f64::from(is_large);
         let is_beyond_noise = |of_process: f64| {
             growth.rise()
-                >= self.bar.errors
-                    * self.estimate_variance(&expectation, f64::midpoint(actual, expected), of_process).sqrt()
+                >= errors * self.estimate_variance(&expectation, f64::midpoint(actual, expected), of_process).sqrt()
         };
         let of_process = || {
             let rises = |side: &Side<'_>| Rows::of_levels(side.processes.iter().map(|it| growth_in(it).rise()));
-            Variance::of_process(&self.sides.each_ref().map(rises)).value
+            // The noise of sampling is counted separately.
+            Variance::of_process(&self.sides.each_ref().map(rises)).value - self.sides[1].usage.processes / actual
         };
         let shows = |column: &&Column| {
             // The second test is for new functions, which are expected to cost nothing.
