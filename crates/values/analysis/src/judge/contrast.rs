@@ -265,7 +265,7 @@ impl<'a> Contrast<'a> {
                 && (origin_of(&function.name) == Origin::Runtime || last() < (1.0 - SHOWN) * first())
         };
         let has_grown = !is_constant
-            && growth.excess() >= self.least.max(self.bar.of_function * expected.max(whole.expected / 2.0))
+            && growth.excess() >= self.least.max(self.bar.of_function * whole.expected)
             && actual - expectation.cost_in(after, GENEROUS) >= growth.excess() / 2.0
             && self.periods.iter().all(|period| shows(&period))
             && self.shifts.moved_into(self.call_paths, function, &expectation.judged, after) <= growth.excess() / 2.0

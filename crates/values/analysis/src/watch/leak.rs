@@ -236,7 +236,9 @@ impl LeakPlan {
         let least = self.rise_min(usage.per_process);
         let is_steep = |(at, life): &(usize, Life)| {
             let points = self.process(*at).points.iter().filter(|point| life.span.contains(point.span.from_ms));
-            life.rise() >= STEEP * quantile(points.map(|point| point.value - level(*at, point)), 0.5)
+            // A buffer that is emptied looks like short lives, so these must be steeper.
+            let steep = STEEP + f64::from(life.span.length_ms() < STEEP_MIN_MS);
+            life.rise() >= steep * quantile(points.map(|point| point.value - level(*at, point)), 0.5)
         };
         // Under the same labels, a short life may as well be a buffer that is emptied.
         let is_buffer =
