@@ -86,9 +86,7 @@ impl Life {
     pub(super) fn keeps_rising(&self, least: f64) -> bool {
         let usual = self.rise() / PARTS as f64;
         let steps = || (1..PARTS).map(|to| self.rise_between(to - 1, to));
-        // A leak adds up, so it outgrows its jitter with time. Memory that follows a load which happens to rise all day does not.
-        let hours = self.span.length_ms() as f64 / HOUR_MS as f64;
-        self.rise() >= least.max((0.75 * hours).max(5.0) * self.jitter)
+        self.rise() >= least.max(5.0 * self.jitter)
             && steps().all(|step| step > -0.3 * usual)
             && steps().filter(|step| *step >= 0.3 * usual).count() >= 3
             && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
