@@ -85,14 +85,15 @@ async fn a_flush_keeps_one_copy_of_a_profile_whose_id_was_forgotten() -> anyhow:
 }
 
 #[tokio::test]
-async fn an_import_of_28_days_becomes_one_merged_block_per_day() -> anyhow::Result<()> {
+async fn an_import_of_28_days_becomes_merged_days_and_weeks() -> anyhow::Result<()> {
     let (server, now) = (Server::start(with_history()).await?, now_ns());
     for day in 2..30 {
         push_cpu(&server.client(), "shop", "main;work 1", now - day * DAY_NS).await?;
     }
     server.flush().await?;
-    let is_merged = |line: &Value| is_of_one_day(line) && line["level"] == 2;
-    live_list(&server.data(), "anonymous", |lines| lines.len() == 28 && lines.iter().all(is_merged)).await?;
+    // How many weeks are complete, and far enough from the retention, depends on the weekday.
+    let is_merged = |line: &Value| line["level"] == 3 || is_of_one_day(line) && line["level"] == 2;
+    live_list(&server.data(), "anonymous", |lines| lines.len() >= 4 && lines.iter().all(is_merged)).await?;
     ensure!(total(&server.client()).await? == 28);
     Ok(())
 }
