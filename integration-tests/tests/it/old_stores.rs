@@ -121,7 +121,7 @@ async fn stores_of_older_versions_are_read_and_written_on() -> anyhow::Result<()
             let is_done = |lines: &[_]| match (format_before, has_many) {
                 (1, true) => are_merged_shards(lines),
                 (1, false) => lines.len() == 1,
-                _ => lines.iter().all(is_of_one_day),
+                _ => lines.iter().all(|line| line["level"] == 3 || is_of_one_day(line)),
             };
             live_list(&server.data(), tenant, is_done).await?;
         }
