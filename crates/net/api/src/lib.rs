@@ -15,6 +15,7 @@ pub mod flamebearer;
 mod go_pgo;
 pub mod roles;
 mod stacktraces_answer;
+mod profile_json;
 
 pub use convert::{AnswerAssembler, answer_chunks, label_pairs, labels_from_pairs, tenant};
 pub use generated::{
@@ -22,6 +23,7 @@ pub use generated::{
 };
 pub use go_pgo::go_pgo_refusal;
 pub use method::{METHODS, Method};
+pub use profile_json::profile_to_json;
 pub use stacktraces_answer::StacktracesAnswer;
 
 /// The public part of `proto/` as an encoded `google.protobuf.FileDescriptorSet`, for gRPC reflection.

@@ -88,6 +88,30 @@ impl RpcRouter {
         self.add(path, Route { handler: Some(erase(idempotent, handler)), idempotent, wants_tenant: true })
     }
 
+    /// Adds a query whose response is already encoded as protobuf.
+    pub fn unary_encoded<Req, F, Fut>(
+        self,
+        path: &'static str,
+        to_json: fn(&[u8]) -> Result<Vec<u8>, StatusError>,
+        handler: F,
+    ) -> Self
+    where
+        Req: prost::Message + Default + DeserializeOwned + 'static,
+        F: Fn(RequestContext, Req) -> Fut + Send + Sync + 'static,
+        Fut: Future<Output = Result<Reply<Vec<u8>>, StatusError>> + Send + 'static,
+    {
+        let erased = move |context, body, codec: Codec| {
+            let reply = codec.decode(body).map(|request| handler(context, request));
+            let encode = async move {
+                let Reply { message, headers } = reply?.await?;
+                leave_async_thread().await;
+                Ok((if codec == Codec::Json { to_json(&message)? } else { message }.into(), headers))
+            };
+            encode.boxed()
+        };
+        self.add(path, Route { handler: Some(Arc::new(erased)), idempotent: true, wants_tenant: true })
+    }
+
     /// Adds a method that needs no tenant, such as health checks and versions. The tenant header is ignored.
     pub fn unary_without_tenant<Req, Resp, F, Fut>(self, path: &'static str, idempotent: Idempotent, handler: F) -> Self
     where

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_api::StacktracesAnswer;
-use flamelake_api::google::v1 as pprof;
 use flamelake_api::querier::v1;
 use flamelake_api::roles::MergeStacktraces;
 use flamelake_api::types::v1 as types;
@@ -23,22 +22,26 @@ pub(crate) const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-flamela
 /// The maximum length of the value of [`PARTIAL_HEADER`].
 const PARTIAL_HEADER_BYTES_MAX: usize = 2048;
 
-/// Registers a method. Its handler is queued and runs within the timeout, and headers report excluded data and a cut range.
-macro_rules! method {
-    ($router:expr, $querier:expr, $name:literal, $request:ty, $response:ty, $handler:expr) => {{
+/// Wraps a handler. It is queued and runs within the timeout, and headers report excluded data and a cut range.
+macro_rules! in_turn {
+    ($querier:expr, $name:literal, $handler:expr) => {{
         let querier = $querier.clone();
-        $router.unary_with_headers::<$request, $response, _, _>(
-            concat!("/querier.v1.QuerierService/", $name),
-            Idempotent::Yes,
-            move |context, request| {
-                let querier = querier.clone();
-                async move {
-                    let caller = caller(&context);
-                    let call = Box::pin(querier.run(&caller, $name, $handler(&querier, &caller, request)));
-                    reply(call).await
-                }
-            },
-        )
+        move |context: RequestContext, request| {
+            let querier = querier.clone();
+            async move {
+                let caller = caller(&context);
+                let call = Box::pin(querier.run(&caller, $name, $handler(&querier, &caller, request)));
+                reply(call).await
+            }
+        }
+    }};
+}
+
+/// Registers a method.
+macro_rules! method {
+    ($router:expr, $querier:expr, $name:literal, $handler:expr) => {{
+        let path = concat!("/querier.v1.QuerierService/", $name);
+        $router.unary_with_headers(path, Idempotent::Yes, in_turn!($querier, $name, $handler))
     }};
 }
 
@@ -49,39 +52,23 @@ impl Querier {
     /// recording rules.
     pub fn rpc(&self, async_queries: Option<Arc<dyn MergeStacktraces>>, has_rules: bool) -> RpcRouter {
         let router = about::rpc(has_rules);
-        let router =
-            method!(router, self, "ProfileTypes", v1::ProfileTypesRequest, v1::ProfileTypesResponse, profile_types);
-        let router =
-            method!(router, self, "LabelNames", types::LabelNamesRequest, types::LabelNamesResponse, label_names);
-        let router =
-            method!(router, self, "LabelValues", types::LabelValuesRequest, types::LabelValuesResponse, label_values);
-        let router = method!(router, self, "Series", v1::SeriesRequest, v1::SeriesResponse, series_labels);
+        let router = method!(router, self, "ProfileTypes", profile_types);
+        let router = method!(router, self, "LabelNames", label_names);
+        let router = method!(router, self, "LabelValues", label_values);
+        let router = method!(router, self, "Series", series_labels);
         let router = stacktraces(router, self.clone(), async_queries.unwrap_or_else(|| Arc::new(self.clone())));
-        let router = method!(
-            router,
-            self,
-            "SelectMergeSpanProfile",
-            v1::SelectMergeSpanProfileRequest,
-            v1::SelectMergeSpanProfileResponse,
-            merge_span_profile
+        let router = method!(router, self, "SelectMergeSpanProfile", merge_span_profile);
+        let export = in_turn!(self, "SelectMergeProfile", merge_profile);
+        let router = router.unary_encoded(
+            "/querier.v1.QuerierService/SelectMergeProfile",
+            flamelake_api::profile_to_json,
+            export,
         );
-        let router =
-            method!(router, self, "SelectMergeProfile", v1::SelectMergeProfileRequest, pprof::Profile, merge_profile);
-        let router =
-            method!(router, self, "SelectSeries", v1::SelectSeriesRequest, v1::SelectSeriesResponse, select_series);
-        let router =
-            method!(router, self, "SelectHeatmap", v1::SelectHeatmapRequest, v1::SelectHeatmapResponse, select_heatmap);
-        let router = method!(
-            router,
-            self,
-            "GetProfileStats",
-            types::GetProfileStatsRequest,
-            types::GetProfileStatsResponse,
-            profile_stats
-        );
-        let router =
-            method!(router, self, "AnalyzeQuery", v1::AnalyzeQueryRequest, v1::AnalyzeQueryResponse, analyze_query);
-        method!(router, self, "Diff", v1::DiffRequest, v1::DiffResponse, diff)
+        let router = method!(router, self, "SelectSeries", select_series);
+        let router = method!(router, self, "SelectHeatmap", select_heatmap);
+        let router = method!(router, self, "GetProfileStats", profile_stats);
+        let router = method!(router, self, "AnalyzeQuery", analyze_query);
+        method!(router, self, "Diff", diff)
     }
 }
 
@@ -197,7 +184,7 @@ async fn merge_stacktraces(
         ProfileFormat::Dot => {
             querier.dot(caller, &input).await?.map(|dot| v1::SelectMergeStacktracesResponse { dot, ..empty() })
         }
-        ProfileFormat::Pprof => querier.pprof(caller, &input, ProfileConsumer::File).await?.map(|profile| {
+        ProfileFormat::Pprof => querier.pprof(caller, &input).await?.map(|profile| {
             let pprof = Some(v1::PprofProfile { profile: Some(profile) });
             v1::SelectMergeStacktracesResponse { pprof, ..empty() }
         }),
@@ -231,7 +218,7 @@ async fn merge_profile(
     querier: &Querier,
     caller: &Caller,
     request: v1::SelectMergeProfileRequest,
-) -> Result<Answer<pprof::Profile>, StatusError> {
+) -> Result<Answer<Vec<u8>>, StatusError> {
     let filter = SampleFilterInput {
         profile_ids: request.profile_id_selector,
         trace_ids: request.trace_id_selector,
@@ -245,7 +232,7 @@ async fn merge_profile(
         max_nodes: request.max_nodes.unwrap_or_default(),
         filter,
     };
-    querier.pprof(caller, &input, ProfileConsumer::Program).await
+    querier.encoded_pprof(caller, &input, ProfileConsumer::Program).await
 }
 
 async fn select_series(

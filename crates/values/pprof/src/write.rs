@@ -1,12 +1,15 @@
 //! Encodes a builder as `google.v1.Profile`. Only symbols that samples use are written, ids are dense from 1, and `string_table[0]` is
 //! empty.
 
+use std::ops::Range;
+
 use flamelake_model::put_varint;
 
 use crate::coverage::Coverage;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMeta};
-use crate::scan::RawProfile;
+use crate::reader::{Fault, Reader};
+use crate::varint_writer::VarintWriter;
 
 impl PprofBuilder {
     /// Returns the uncompressed message, which is empty if there are no samples. Without `meta`, it is a partial result for
@@ -21,27 +24,67 @@ impl PprofBuilder {
 /// Returns `false`, and leaves it unchanged, if a builder must do it: for an empty or malformed profile, for a sample whose values add up
 /// to 0, and with `needs_names` for a location without a function.
 pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnce(Coverage) -> PprofMeta) -> bool {
-    let mut profile = RawProfile::default();
-    if profile.scan(encoded).is_err() || profile.samples.is_empty() || profile.values.contains(&0) {
+    let Ok(Some(Outline { coverage, coverage_bytes, strings })) = read_outline(encoded, needs_names) else {
         return false;
-    }
-    if needs_names && profile.locations.iter().any(|location| location.lines().is_empty()) {
-        return false;
-    }
-    let meta = meta(Coverage::of(&profile));
-    let mut texts = Vec::new();
-    put_meta(encoded, &meta, |text| {
-        texts.push(text);
-        (profile.strings.len() + texts.len() - 1) as u64
+    };
+    let (meta, mut fields, mut count) = (meta(coverage), Vec::new(), strings);
+    put_meta(&mut fields, &meta, |text| {
+        put_bytes(encoded, 6, text.as_bytes());
+        count += 1;
+        count - 1
     });
-    // The last value of a field wins, so a 0 must be written to replace the coverage.
-    for (field, value) in [(9, meta.time_nanos), (10, meta.duration_nanos), (12, meta.period)] {
-        if value == 0 {
-            encoded.extend([field << 3, 0]);
+    // `go tool pprof` takes a second time for a second profile, so the coverage must go.
+    encoded.splice(coverage_bytes, fields);
+    true
+}
+
+#[derive(Default)]
+struct Outline {
+    coverage: Coverage,
+    coverage_bytes: Range<usize>,
+    strings: u64,
+}
+
+/// Reads the top level of what a [`Writer`] has written, and skips the stacks.
+fn read_outline(encoded: &[u8], needs_names: bool) -> Result<Option<Outline>, Fault> {
+    let (mut reader, mut outline, mut has_samples) = (Reader::new(encoded), Outline::default(), false);
+    while !reader.is_empty() {
+        let start = encoded.len() - reader.rest.len();
+        match reader.tag()? {
+            (2, wire) => {
+                let mut sample = reader.message(wire)?;
+                sample.optional_message(1)?;
+                if sample.optional_message(2)?.is_none_or(|value| value.rest == [0]) {
+                    return Ok(None);
+                }
+                has_samples = true;
+            }
+            (4, wire) if needs_names => {
+                let mut location = reader.message(wire)?;
+                (1..=3).try_for_each(|field| location.optional_int(field).map(drop))?;
+                if location.optional_message(4)?.is_none() {
+                    return Ok(None);
+                }
+            }
+            (number @ 3..=6, wire) => {
+                reader.message(wire)?;
+                outline.strings += u64::from(number == 6);
+            }
+            (number @ (9 | 10 | 12), wire) if [0, start].contains(&outline.coverage_bytes.end) => {
+                let Outline {
+                    coverage: Coverage { time_nanos, duration_nanos, period }, coverage_bytes: bytes, ..
+                } = &mut outline;
+                *match number {
+                    9 => time_nanos,
+                    10 => duration_nanos,
+                    _ => period,
+                } = reader.int(wire)? as i64;
+                *bytes = if bytes.end == 0 { start } else { bytes.start }..encoded.len() - reader.rest.len();
+            }
+            _ => return Ok(None),
         }
     }
-    texts.into_iter().for_each(|text| put_bytes(encoded, 6, text.as_bytes()));
-    true
+    Ok(has_samples.then_some(outline))
 }
 
 /// Writes the profile-level fields. `add_text` appends a string that is not empty to the string table, and returns its index.
@@ -122,9 +165,8 @@ impl<'a> Writer<'a> {
         for (sample, value) in self.builder.values.iter().enumerate() {
             self.scratch.clear();
             self.inner.clear();
-            for at in self.builder.stack(sample) {
-                put_varint(&mut self.inner, self.locations[*at as usize].into());
-            }
+            let ids = self.builder.stack(sample).iter().map(|at| self.locations[*at as usize]);
+            VarintWriter::append(&mut self.inner, |out| ids.for_each(|id| out.put_irregular(id.into())));
             put_bytes(&mut self.scratch, 1, &self.inner);
             self.inner.clear();
             put_varint(&mut self.inner, *value as u64);

@@ -19,7 +19,6 @@ use prost::Message as _;
 use super::{Params, Routes, answer};
 use crate::check::{SampleFilterInput, StacktracesInput};
 use crate::merge::off_reactor;
-use crate::render::ProfileConsumer;
 
 /// The profile type under which Go's CPU profiles are stored.
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -56,7 +55,7 @@ pub(super) async fn go(
             ..SampleFilterInput::default()
         },
     };
-    let profile = querier.run(&caller, "pgo", querier.pprof(&caller, &input, ProfileConsumer::File)).await?;
+    let profile = querier.run(&caller, "pgo", querier.pprof(&caller, &input)).await?;
     if profile.value.sample.is_empty() {
         let why = format!("no {} profile of {} in this range", input.profile_type, input.label_selector);
         return Err(StatusError::new(ErrorCode::NotFound, why).into());

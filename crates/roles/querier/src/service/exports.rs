@@ -17,13 +17,25 @@ use crate::check::{CheckedPprof, StacktracesInput};
 use crate::render::{self, ProfileConsumer};
 
 impl Querier {
-    /// Returns a merged profile, which is an empty message if nothing matched.
+    /// Returns a merged profile for tools that open files.
     pub(crate) async fn pprof(
         &self,
         caller: &Caller,
         input: &StacktracesInput,
-        reader: ProfileConsumer,
     ) -> Result<Answer<pprof::Profile>, StatusError> {
+        truncate_and_render(self.encoded_pprof(caller, input, ProfileConsumer::File).await?, |encoded| {
+            render::message(&encoded)
+        })
+        .await
+    }
+
+    /// Returns a merged profile, which is empty if nothing matched.
+    pub(crate) async fn encoded_pprof(
+        &self,
+        caller: &Caller,
+        input: &StacktracesInput,
+        reader: ProfileConsumer,
+    ) -> Result<Answer<Vec<u8>>, StatusError> {
         let checked = self.check(caller, |checker| checker.pprof(input))?;
         let Some(checked) = checked else { return Ok(Answer::default()) };
         let max_nodes =
@@ -41,7 +53,7 @@ impl Querier {
                 truncate_and_render(merged, finish).await?
             };
             charge_profile_response(&encoded.value).await;
-            truncate_and_render(encoded, |encoded| render::message(&encoded)).await
+            Ok(encoded)
         })
         .await
     }

@@ -1,0 +1,163 @@
+//! Writes an encoded profile as proto3 JSON without decoding it. The decoded message would need two allocations for each sample.
+
+use flamelake_model::StatusError;
+use flamelake_pprof::reader::{Fault, Reader};
+
+use self::Kind::{Bool, Message, Messages, Number, Numbers, Texts};
+
+/// The name and the kind of each field of a message, by its number from 1.
+type Fields = &'static [(&'static str, Kind)];
+
+#[derive(Clone, Copy)]
+enum Kind {
+    Bool,
+    Number { is_signed: bool },
+    Numbers { is_signed: bool },
+    Message(Fields),
+    Messages(Fields),
+    Texts,
+}
+
+const INT: Kind = Number { is_signed: true };
+const UINT: Kind = Number { is_signed: false };
+const VALUE_TYPE: Fields = &[("type", INT), ("unit", INT)];
+const LABEL: Fields = &[("key", INT), ("str", INT), ("num", INT), ("numUnit", INT)];
+const SAMPLE: Fields =
+    &[("locationId", Numbers { is_signed: false }), ("value", Numbers { is_signed: true }), ("label", Messages(LABEL))];
+const LINE: Fields = &[("functionId", UINT), ("line", INT)];
+const LOCATION: Fields =
+    &[("id", UINT), ("mappingId", UINT), ("address", UINT), ("line", Messages(LINE)), ("isFolded", Bool)];
+const FUNCTION: Fields = &[("id", UINT), ("name", INT), ("systemName", INT), ("filename", INT), ("startLine", INT)];
+#[rustfmt::skip]
+const MAPPING: Fields = &[
+    ("id", UINT), ("memoryStart", UINT), ("memoryLimit", UINT), ("fileOffset", UINT), ("filename", INT), ("buildId", INT),
+    ("hasFunctions", Bool), ("hasFilenames", Bool), ("hasLineNumbers", Bool), ("hasInlineFrames", Bool),
+];
+#[rustfmt::skip]
+const PROFILE: Fields = &[
+    ("sampleType", Messages(VALUE_TYPE)), ("sample", Messages(SAMPLE)), ("mapping", Messages(MAPPING)), ("location", Messages(LOCATION)),
+    ("function", Messages(FUNCTION)), ("stringTable", Texts), ("dropFrames", INT), ("keepFrames", INT), ("timeNanos", INT),
+    ("durationNanos", INT), ("periodType", Message(VALUE_TYPE)), ("period", INT), ("comment", Numbers { is_signed: true }),
+    ("defaultSampleType", INT),
+];
+
+/// Converts a profile that this program has written: without default values, and with the entries of each list next to each other.
+pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
+    let mut writer =
+        Writer { out: Vec::with_capacity(encoded.len() * 4), small: vec![[0; 8]; encoded.len().min(SMALL_MAX)] };
+    writer
+        .put_message(Reader::new(encoded), PROFILE)
+        .map_err(|fault| StatusError::internal(format!("marshal message: {fault}")))?;
+    Ok(writer.out)
+}
+
+/// A smaller number fits into eight bytes with its quotes and a comma.
+const SMALL_MAX: usize = 100_000;
+
+struct Writer {
+    /// Every value is followed by a comma, which the end of its list or object replaces.
+    out: Vec<u8>,
+    /// The text of each small number so far, padded with zeros. Stacks repeat the same ids many times.
+    small: Vec<[u8; 8]>,
+}
+
+impl Writer {
+    fn put_message(&mut self, mut reader: Reader<'_>, fields: Fields) -> Result<(), Fault> {
+        self.out.push(b'{');
+        let (mut open_list, mut seen) = (0, 0_u32);
+        while !reader.is_empty() {
+            let (number, wire) = reader.tag()?;
+            let (name, kind) = *fields.get(number as usize - 1).ok_or("a field is unknown")?;
+            if matches!((kind, reader.rest), (Numbers { .. }, [0, ..])) {
+                reader.bytes()?;
+                continue;
+            }
+            if number != open_list {
+                if seen >> number & 1 == 1 {
+                    return Err("a field occurs twice");
+                }
+                self.close_list(open_list);
+                (open_list, seen) =
+                    (if matches!(kind, Numbers { .. } | Messages(_) | Texts) { number } else { 0 }, seen | 1 << number);
+                self.out.push(b'"');
+                self.out.extend_from_slice(name.as_bytes());
+                self.out.extend_from_slice(b"\":[");
+                self.out.truncate(self.out.len() - usize::from(open_list == 0));
+            }
+            match kind {
+                Bool => self.out.extend_from_slice(if reader.int(wire)? == 0 { b"false," } else { b"true," }),
+                Number { is_signed } | Numbers { is_signed } => {
+                    reader.ints(wire, |value| self.put_number(value, is_signed))?
+                }
+                Message(fields) | Messages(fields) => {
+                    self.put_message(reader.message(wire)?, fields)?;
+                    self.out.push(b',');
+                }
+                Texts => {
+                    let text = std::str::from_utf8(reader.bytes()?).map_err(|_| "a string is not UTF-8")?;
+                    serde_json::to_writer(&mut self.out, text).map_err(|_| "a string cannot be written")?;
+                    self.out.push(b',');
+                }
+            }
+        }
+        self.close_list(open_list);
+        self.out.pop_if(|last| *last == b',');
+        self.out.push(b'}');
+        Ok(())
+    }
+
+    fn close_list(&mut self, open_list: u32) {
+        if open_list != 0 {
+            self.out.pop();
+            self.out.extend_from_slice(b"],");
+        }
+    }
+
+    #[inline(always)]
+    fn put_number(&mut self, value: u64, is_signed: bool) {
+        let Some(text) = self.small.get(value as usize).filter(|text| text[0] != 0) else {
+            return self.put_new_number(value, is_signed);
+        };
+        self.out.extend_from_slice(text);
+        self.out.truncate(self.out.len() - u64::from_le_bytes(*text).leading_zeros() as usize / 8);
+    }
+
+    fn put_new_number(&mut self, value: u64, is_signed: bool) {
+        let (start, mut digits) = (self.out.len(), itoa::Buffer::new());
+        self.out.push(b'"');
+        self.out
+            .extend_from_slice(if is_signed { digits.format(value as i64) } else { digits.format(value) }.as_bytes());
+        self.out.extend_from_slice(b"\",");
+        if let Some(text) = self.small.get_mut(value as usize) {
+            text[..self.out.len() - start].copy_from_slice(&self.out[start..]);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use prost::Message as _;
+    use serde_json::json;
+
+    use super::profile_to_json;
+    use crate::google::v1::Profile;
+
+    #[test]
+    fn every_field_is_written_as_the_generated_code_writes_it() {
+        let full = json!({
+            "sampleType": [{"type": 1, "unit": 2}, {}], "periodType": {}, "period": 7, "comment": [0, -1], "defaultSampleType": 3,
+            "sample": [{"locationId": Vec::from_iter((0..100_010).chain(0..100_010)), "value": [i64::MIN, 0]},
+                       {"label": [{"key": 1, "str": 2, "num": -3, "numUnit": 4}]}, {}],
+            "mapping": [{"id": 1, "memoryStart": u64::MAX, "memoryLimit": 3, "fileOffset": 4, "filename": 5, "buildId": 6,
+                         "hasFunctions": true, "hasLineNumbers": true}, {"hasFilenames": true}, {"hasInlineFrames": true}],
+            "location": [{"id": 1, "mappingId": 2, "address": u64::MAX, "line": [{"functionId": 1, "line": -1}, {}], "isFolded": true}],
+            "function": [{"id": 1, "name": 2, "systemName": 3, "filename": 4, "startLine": -5}],
+            "stringTable": ["", "a\"\\\n\u{1}ü,"], "dropFrames": 1, "keepFrames": 2, "timeNanos": i64::MAX, "durationNanos": -4,
+        });
+        for profile in [full, json!({})].map(|it| serde_json::from_value::<Profile>(it).unwrap()) {
+            assert!(profile_to_json(&profile.encode_to_vec()).unwrap() == serde_json::to_vec(&profile).unwrap());
+        }
+        assert_eq!(profile_to_json(b"\x12\x02\x0a\x00").unwrap(), br#"{"sample":[{}]}"#);
+        assert!(profile_to_json(b"\x48\x01\x48\x02").is_err());
+    }
+}
