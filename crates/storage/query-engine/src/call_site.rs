@@ -37,6 +37,18 @@ impl CallSite {
         Self::Below(matched.into_iter().map(|count| count == whole).collect())
     }
 
+    /// Keeps only the nodes at or below a call of this function.
+    pub(crate) fn through(self, symbols: &dyn SymbolSource, function: Option<&str>) -> Self {
+        let Some(function) = function else { return self };
+        let names: Vec<u32> = (0..symbols.name_count()).filter(|name| symbols.name(*name) == function).collect();
+        let mut below = vec![false; if names.is_empty() { 0 } else { symbols.function_node_count() as usize }];
+        for node in 1..below.len() as u32 {
+            below[node as usize] =
+                below[symbols.function_node_parent(node) as usize] || names.contains(&symbols.function_node_name(node));
+        }
+        Self::Below((0..).zip(below).map(|(node, is_below)| is_below && self.accepts(node)).collect())
+    }
+
     /// Whether a stack that ends in this function node passes the filter.
     pub(crate) fn accepts(&self, function_node: u32) -> bool {
         match self {

@@ -45,7 +45,7 @@ pub(crate) async fn self_values(
     stats: &mut QueryStats,
 ) -> Result<Option<(Arc<dyn SymbolSource>, Vec<(u32, i64)>)>, SourceError> {
     let symbols = function_tree(source, partition, filter).await?;
-    let site = CallSite::resolve(&*symbols, &filter.call_site);
+    let site = CallSite::resolve(&*symbols, &filter.call_site).through(&*symbols, filter.through.as_deref());
     if site.is_empty() {
         return Ok(None);
     }

@@ -37,6 +37,8 @@ pub struct SampleFilter {
     /// Functions to remove from the inner end of each stack, for trees and function series only. The first expression that leaves a frame
     /// applies. If there is no such expression, the stack stays whole.
     pub leaf_skips: Vec<FunctionRegex>,
+    /// For trees only: the caller needs just the stacks that pass through this function. Older releases send all.
+    pub through: Option<String>,
     /// Which stacks count, and how frames are shown. `call_site` and `leaf_skips` apply to its result.
     pub stacks: Option<Arc<StackFilter>>,
 }

@@ -235,6 +235,7 @@ impl From<&SampleFilter> for v1::SampleFilter {
             within: filter
                 .within
                 .map(|range| v1::sample_filter::Within { start_ms: range.start().0, end_ms: range.end().0 }),
+            through: filter.through.clone(),
             leaf_skips: filter.leaf_skips.iter().map(|regex| regex.as_str().to_owned()).collect(),
         }
     }
@@ -253,6 +254,7 @@ impl TryFrom<v1::SampleFilter> for SampleFilter {
             stacks: None,
             processes: filter.processes.map(|processes| Arc::new(processes.into())),
             within: within.transpose().map_err(|error| StatusError::from_coded(&error))?,
+            through: filter.through.clone(),
             leaf_skips: filter.leaf_skips.iter().map(|text| FunctionRegex::new(text)).collect::<Result<_, _>>()?,
         })
     }

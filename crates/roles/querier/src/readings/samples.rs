@@ -167,10 +167,10 @@ impl<'a> SampleReader<'a> {
         Ok(Some(answer.value))
     }
 
-    /// Reads the exact tree.
-    pub(super) async fn tree(&mut self) -> Result<(WeightedTree, Charge), StatusError> {
+    /// Reads the exact tree, or at least its stacks that pass `through` a function.
+    pub(super) async fn tree(&mut self, through: Option<String>) -> Result<(WeightedTree, Charge), StatusError> {
         let (mut tree, mut charge) = (WeightedTree::default(), Charge::empty());
-        for (selection, filter, factor) in self.each_weight_group(&self.filter) {
+        for (selection, filter, factor) in self.each_weight_group(&SampleFilter { through, ..self.filter.clone() }) {
             let part: Tree = self.execute(PartialQuery::Tree { selection, filter }).await?;
             charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
             tree = off_reactor(move || {

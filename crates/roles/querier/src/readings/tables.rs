@@ -93,7 +93,7 @@ async fn add_services(
     Ok(())
 }
 
-/// Adds the callers, the callees and the flame graph, which all come from one exact tree.
+/// Adds the callers, the callees and the flame graph.
 pub(super) async fn add_calls(
     report: &mut Report,
     reader: &mut SampleReader<'_>,
@@ -101,16 +101,14 @@ pub(super) async fn add_calls(
 ) -> Result<(), StatusError> {
     let [with_callers, with_callees, with_tree] =
         [Part::Callers, Part::Callees, Part::Tree].map(|part| checked.input.has(part));
+    if with_tree {
+        report.tree = reader.top_k(checked.max_nodes, report.total.sum).await?;
+    }
+    let with_tree = with_tree && report.tree.is_none();
     if !(with_callers || with_callees || with_tree) {
         return Ok(());
     }
-    if !(with_callers || with_callees)
-        && let Some(tree) = reader.top_k(checked.max_nodes, report.total.sum).await?
-    {
-        report.tree = Some(tree);
-        return Ok(());
-    }
-    let (tree, charge) = reader.tree().await?;
+    let (tree, charge) = reader.tree(checked.focus.clone().filter(|_| !with_tree)).await?;
     let (focus, limits, total) = (checked.focus.clone(), checked.call_limits(), report.total.clone());
     let list = move || {
         let callers = focus.as_deref().filter(|_| with_callers).map(|function| tree.callers(function, limits, &total));
