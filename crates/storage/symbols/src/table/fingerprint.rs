@@ -5,7 +5,6 @@
 //! enough.
 
 use flamelake_pprof::frame::{Frame, Function, Line, Location};
-use hashbrown::HashTable;
 use xxhash_rust::xxh3::xxh3_128;
 
 use super::UNKNOWN;
@@ -46,25 +45,52 @@ pub(super) fn of_locations(frame: &Frame, mappings: &[u32]) -> Vec<Fingerprint> 
     frame.locations.iter().map(of_location).collect()
 }
 
-/// Maps fingerprints to ids.
+/// Maps fingerprints to ids. The tables of many services do not fit in the CPU's caches, so each entry is in its own slot or soon after
+/// it: a lookup then waits for memory once.
 #[derive(Debug, Default)]
-pub(super) struct FingerprintIndex(HashTable<(Fingerprint, u32)>);
+pub(super) struct FingerprintIndex {
+    /// A power of two of them, at most three quarters of which are used.
+    slots: Vec<(Fingerprint, u32)>,
+    used: usize,
+}
 
 impl FingerprintIndex {
-    /// Appends the id of each fingerprint to `ids`, or [`UNKNOWN`]. The tables of many services do not fit in the CPU's caches. In a loop
-    /// of their own, several lookups wait for memory at the same time.
+    /// Appends the id of each fingerprint to `ids`, or [`UNKNOWN`].
     pub(super) fn find_all(&self, prints: &[Fingerprint], ids: &mut Vec<u32>) {
-        let find = |print: &Fingerprint| self.0.find(hash(*print), |(known, _)| known == print);
-        ids.extend(prints.iter().map(|print| find(print).map_or(UNKNOWN, |(_, id)| *id)));
+        let (start, mask) = (ids.len(), self.slots.len().saturating_sub(1));
+        // This loop does not branch on what it reads, so many reads are under way at once.
+        ids.extend(
+            prints.iter().map(|print| self.slots.get(hash(*print) as usize & mask).map_or(UNKNOWN, |slot| slot.1)),
+        );
+        for (id, print) in ids[start..].iter_mut().zip(prints).filter(|(id, _)| **id != UNKNOWN) {
+            *id = self.slots[self.find_slot(*print)].1;
+        }
+    }
+
+    #[inline(always)]
+    fn find_slot(&self, print: Fingerprint) -> usize {
+        let mask = self.slots.len() - 1;
+        let mut at = hash(print) as usize & mask;
+        while self.slots[at].0 != print && self.slots[at].1 != UNKNOWN {
+            at = (at + 1) & mask;
+        }
+        at
     }
 
     /// Adds a fingerprint. It may be known by now, if [`find_all`](Self::find_all) was given it twice.
     pub(super) fn insert(&mut self, print: Fingerprint, id: u32) {
-        self.0.entry(hash(print), |(known, _)| *known == print, |(known, _)| hash(*known)).or_insert((print, id));
+        if self.used * 4 >= self.slots.len() * 3 {
+            let larger = Self { slots: vec![([0; 16], UNKNOWN); (self.slots.len() * 2).max(4)], used: 0 };
+            let known = std::mem::replace(self, larger).slots.into_iter().filter(|slot| slot.1 != UNKNOWN);
+            known.for_each(|(print, id)| self.insert(print, id));
+        }
+        let at = self.find_slot(print);
+        self.used += usize::from(self.slots[at].1 == UNKNOWN);
+        self.slots[at] = (print, id);
     }
 
     pub(super) fn memory_bytes(&self) -> usize {
-        self.0.allocation_size()
+        size_of_val(&self.slots[..])
     }
 }
 
