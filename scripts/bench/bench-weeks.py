@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
 """Measures the CPU time of the web UI's requests over an hour, a day and all days, for one build or for several side by side.
-Usage: scripts/bench/bench-weeks.py [--days 14] [--services 4] [--pods 25] [PROGRAM...].
-Each pod sends a small profile every 15 seconds, and is replaced once a day."""
+Usage: scripts/bench/bench-weeks.py [--days 14] [--services 4] [--pods 25] [--interval 15] [PROGRAM...].
+Each pod sends a small profile per interval, and is replaced once a day. Servers have 512 MiB. At the end, each request for all days is sent to
+a server that has just started, with 30 ms per request to the bucket."""
 import argparse
 import itertools
 import json
@@ -17,6 +18,8 @@ import exercised
 
 DAY, INTERVAL, FUNCTIONS, STACKS = 86_400, 15, 600, 1000
 HEADERS = {"X-Scope-OrgID": measuring.TENANT}
+FLAGS = ["--memory.limit=512MiB", "--findings.enabled=false"]
+REQUESTS = "flamelake_object_storage_request_seconds_count"
 ONE = '{service_name="service-1"}'
 READINGS = {
     "start page": {"query": "cpu{}", "groupBy": "service_name", "include": "series"},
@@ -52,9 +55,9 @@ def fill(servers: list[measuring.Server], end: int, shape: argparse.Namespace) -
     for start in range(end - shape.days * DAY, end, DAY // 8):
         for service, pod in itertools.product(range(shape.services), range(shape.pods)):
             labels = {"__name__": "process_cpu", "pod": f"{start // DAY}-{pod}", "service_name": f"service-{service}", "version": str(start // DAY)}
-            times = (at * 10**9 + draw.randrange(10**8) for at in range(start + pod % INTERVAL, start + DAY // 8, INTERVAL))
+            times = (at * 10**9 + draw.randrange(10**8) for at in range(start + pod % shape.interval, start + DAY // 8, shape.interval))
             series = encode(*((1, encode((1, name.encode()), (2, value.encode()))) for name, value in labels.items()),
-                            *((2, encode((1, draw.choice(pool) + encode((9, at), (10, INTERVAL * 10**9 - draw.randrange(10**8)))))) for at in times))
+                            *((2, encode((1, draw.choice(pool) + encode((9, at), (10, shape.interval * 10**9 - draw.randrange(10**8)))))) for at in times))
             for server in servers:
                 post(server, "/push.v1.PusherService/Push", encode((1, series)), "proto")
         for server in servers if (start + DAY // 8) % (DAY // 2) == 0 else []:
@@ -78,13 +81,16 @@ def measure(server: measuring.Server, name: str, start: int, end: int) -> float:
     return cpu_ms(server) - began
 
 
-def main() -> None:
-    parser = argparse.ArgumentParser(description=__doc__)
-    for name, default in [("days", 14), ("services", 4), ("pods", 25)]:
-        parser.add_argument(f"--{name}", type=int, default=default)
-    parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
-    shape, end = parser.parse_args(), int(time.time() - 3600) // DAY * DAY
-    with measuring.folder() as data, measuring.side_by_side(shape.programs, data, "--compactor.compaction-interval=1s") as servers:
+def measure_cold(program: pathlib.Path, data: pathlib.Path, name: str, start: int, end: int) -> list[str | float]:
+    delays = ";".join(f"{request} * delay:30ms" for request in ["get", "list", "head"])
+    with measuring.started(data, *FLAGS, measuring.NO_MERGING, f"--testing.storage-faults={delays}", program=program) as server:
+        began, before = time.monotonic(), measuring.metric(server, REQUESTS)
+        measure(server, name, start, end)
+        return [name, time.monotonic() - began, measuring.metric(server, REQUESTS) - before]
+
+
+def print_warm(data: pathlib.Path, end: int, shape: argparse.Namespace) -> None:
+    with measuring.side_by_side(shape.programs, data, *FLAGS, "--compactor.compaction-interval=1s") as servers:
         fill(servers, end, shape)
         for program, server in zip(shape.programs, servers):
             measuring.wait_until_merged(server, 20)
@@ -92,6 +98,20 @@ def main() -> None:
             ends, lengths = range(end - 7 * INTERVAL, end, INTERVAL), [3600, DAY, shape.days * DAY - 3600]
             measuring.print_table([f"CPU ms of {program.name}", "an hour", "a day", f"{shape.days} days"], (
                 [name, *(statistics.median(measure(server, name, at - length, at) for at in ends) for length in lengths)] for name in [*READINGS, "comparison"]))
+            print(next(line for line in pathlib.Path(f"/proc/{server.pids[0]}/status").read_text().splitlines() if "VmHWM" in line), flush=True)
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    for name, default in [("days", 14), ("services", 4), ("pods", 25), ("interval", INTERVAL)]:
+        parser.add_argument(f"--{name}", type=int, default=default)
+    parser.add_argument("programs", nargs="*", type=pathlib.Path, default=[measuring.SERVER])
+    shape, end = parser.parse_args(), int(time.time() - 3600) // DAY * DAY
+    with measuring.folder() as data:
+        print_warm(data, end, shape)
+        for number, program in enumerate(shape.programs):
+            measuring.print_table([f"after a start of {program.name}", "seconds", "requests"], (
+                measure_cold(program, data / str(number), name, end - shape.days * DAY + 3600, end) for name in [*READINGS, "comparison"]))
 
 
 if __name__ == "__main__":
