@@ -40,7 +40,7 @@ fn draw_fleet(random: &mut StdRng, midnight_ms: i64) -> Vec<Pushed> {
     all
 }
 
-async fn send(servers: &[Server], profiles: &[Pushed]) -> anyhow::Result<()> {
+async fn send(servers: &[Server], profiles: &[Pushed], with_states: bool) -> anyhow::Result<()> {
     let encode = |it: &Pushed| {
         let profile =
             ProfileBuilder::cpu().stack("main;parse", &it.costs[..1]).sample("main;save", &it.costs[1..], |extras| {
@@ -52,9 +52,17 @@ async fn send(servers: &[Server], profiles: &[Pushed]) -> anyhow::Result<()> {
     };
     for server in servers {
         for own in profiles.chunk_by(|one, next| (one.service, one.pod) == (next.service, next.pod)) {
-            let labels =
-                [("__name__", "process_cpu"), ("service_name", own[0].service), ("pod", &own[0].pod.to_string())];
+            let labels = [
+                ("__name__", "process_cpu"),
+                ("service_name", own[0].service),
+                ("pod", &own[0].pod.to_string()),
+                ("version", ["a", "b"][usize::from(own[0].pod > 2)]),
+            ];
             push(&server.client(), &push_request(&labels, own.iter().map(encode).collect())).await??;
+            let states = [&[("__name__", "level"), ("__states__", "*")], &labels[1..]].concat();
+            if with_states {
+                push(&server.client(), &push_request(&states, own.iter().map(encode).collect())).await??;
+            }
         }
     }
     servers[0].flush().await
@@ -143,14 +151,14 @@ async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result
         until("a week", async || Ok(servers[0].client().get_text("/metrics").await?.contains(&line))).await
     };
     ensure!(!servers[0].log().contains("cannot export a metric"));
-    send(&servers, &ledger).await?;
+    send(&servers, &ledger, false).await?;
     merged(1).await?;
     for table in ["pushes.parquet", "service_samples.parquet"] {
         ensure!(files(&servers[0].data())?.iter().any(|file| file.ends_with(table)), "{table}");
     }
     check(&servers, &ledger, random, midnight_ms).await?;
 
-    send(&servers, &late).await?;
+    send(&servers, &late, false).await?;
     ledger.extend(late);
     check(&servers, &ledger, random, midnight_ms).await?;
     merged(2).await?;
@@ -160,4 +168,88 @@ async fn sums_of_days_and_weeks_answer_as_single_profiles_do() -> anyhow::Result
     crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{pod="2"}"#).await?).await?;
     ledger.retain(|it| it.pod != 2);
     check(&servers[..1], &ledger, random, midnight_ms).await
+}
+
+async fn read(server: &Server, path: &str) -> anyhow::Result<Value> {
+    let text = server.client().get_text(path).await?;
+    serde_json::from_str(&text).context(text)
+}
+
+#[tokio::test]
+async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
+    const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
+    let random = &mut seeded_rng("hourly_sums");
+    let options = || ServerOptions::new().fast_pushes().flags(["validation.reject-older-than=0", "retention-period=0"]);
+    let merging = options()
+        .flags(["compactor.compaction-interval=100ms", "catalog.upgrade-delay=0s"])
+        .flags(crate::delete::FLAGS);
+    let mut servers =
+        [Server::start(merging).await?, Server::start(options().flag("compactor.compaction-interval=1h")).await?];
+    let midnight_ms = ((now_ns() / 1_000_000 / DAY_MS / 7 - 50) * 7 + 3) * DAY_MS;
+    let ledger = draw_fleet(random, midnight_ms);
+    send(&servers, &ledger, true).await?;
+    let range =
+        |from_ms: i64, until_ms: i64| format!("from={}&until={}", midnight_ms + from_ms, midnight_ms + until_ms);
+    let all = format!("/api/v1/readings?query={CPU}{{}}&{}&groupBy=pod", range(-DAY_MS, DAY_MS));
+
+    servers[0].stop().await?;
+    let flags = [
+        "retention-period=30d",
+        "hourly-retention-period=400d",
+        "hourly-labels=version,route",
+        "compactor.retention-grace=0s",
+    ]
+    .map(str::to_owned);
+    servers[0].set_flags(&flags[..3]);
+    servers[0].launch().await?;
+    until("the grace period", async || Ok(servers[0].metric("flamelake_compactor_expired_bytes").await? > 0.0)).await?;
+    ensure!(read(&servers[0], &all).await?["groups_found"] == 5 && !servers[0].log().contains("hourly=true"));
+    servers[0].stop().await?;
+    servers[0].set_flags(&flags);
+    servers[0].launch().await?;
+    until("sums", async || Ok(read(&servers[0], &all).await?["groups_found"] == 1)).await?;
+
+    for _ in 0..rounds(80, 800) {
+        let kind = [CPU, "level:cpu:nanoseconds:cpu:nanoseconds"].choose(random).context("type")?;
+        let selector = ["", r#"service_name="steady""#, r#"service_name="mixed",route="save""#, r#"version="b""#]
+            .choose(random)
+            .context("selector")?;
+        let by = ["service_name", "version", "route"].choose(random).context("label")?;
+        let (from_ms, until_ms) = (-random.random_range(1..=2) * HOUR_MS, random.random_range(0..=2) * HOUR_MS);
+        let path = format!("/api/v1/readings?query={kind}{{{selector}}}&groupBy={by}&include=series,sums,functions");
+        let inner =
+            range(from_ms + random.random_range(0..HOUR_MS / 2), until_ms - random.random_range(0..HOUR_MS / 2));
+        let own = read(&servers[0], &format!("{path}&{inner}")).await?;
+        let single = read(&servers[1], &format!("{path}&{}&step=3600", range(from_ms, until_ms - 1))).await?;
+        ensure!(own["notes"].to_string().contains("sums of whole hours"), "{}", own["notes"]);
+        for at in ["/total/sum", "/total/profiles", "/total/measure", "/sums", "/timestamps", "/groups_found"] {
+            ensure!(
+                own.pointer(at).context(at)? == single.pointer(at).context(at)?,
+                "{path}&{inner}: {at} of {own} and {single}"
+            );
+        }
+        for at in [
+            "/total/value",
+            "/total/per_process",
+            "/total/together",
+            "/total/processes",
+            "/groups/0/value",
+            "/functions/0/self/value",
+            "/series/0",
+        ] {
+            let [own, single] = [&own, &single].map(|it| it.pointer(at).and_then(Value::as_f64).unwrap_or(f64::NAN));
+            ensure!((own - single).abs() <= 0.015 * single, "{path}&{inner}: {at} is {own}, not {single}");
+        }
+    }
+
+    let client = servers[0].client();
+    let kept = crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{pod!="2"}"#).await?).await?;
+    ensure!(kept.to_string().contains("Hourly sums stay"), "{kept}");
+    crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{version="a"}"#).await?).await?;
+    let (total, left) = (&read(&servers[0], &all).await?["total"], ledger.iter().filter(|it| it.pod > 2));
+    ensure!(
+        total["profiles"] == left.clone().count() && total["sum"] == left.flat_map(|it| it.costs).sum::<i64>(),
+        "{total}"
+    );
+    Ok(())
 }

@@ -16,6 +16,7 @@ const HOUR: Duration = Duration::from_secs(3600);
 /// A shorter retention is probably a mistake, such as `6m`, which means six minutes rather than months.
 pub const RETENTION_PLAUSIBLE_MIN: Duration = HOUR;
 const DAY: Duration = Duration::from_secs(24 * 3600);
+const VERSION_LABELS: [&str; 4] = ["service.version", "service_version", "version", "service_git_ref"];
 
 crate::section! {
     /// Limits: these apply to each tenant separately. You can also set them under `limits:` by their short names
@@ -124,11 +125,28 @@ crate::section! {
         /// PromQL for the requests per second of the service `$service`. With it, the watch also sees all code becoming slower alike.
         "findings.requests-query" => pub findings_requests_query: String = String::new(),
         /// Labels whose new value is a release. For each service, the first label that its profiles have is used.
-        "findings.version-labels" => pub findings_version_labels: Vec<String>
-            = ["service.version", "service_version", "version", "service_git_ref"].map(str::to_owned).into(),
+        "findings.version-labels" => pub findings_version_labels: Vec<String> = VERSION_LABELS.map(str::to_owned).into(),
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
+        /// How long hourly sums per service are kept. If it is longer than `retention-period`, older profiles are replaced by such sums
+        /// instead of being deleted. 0 = no sums are made, and existing ones follow `retention-period`.
+        "hourly-retention-period" => pub hourly_retention_period: Duration = Duration::ZERO,
+        /// Labels that hourly sums keep besides the service. All other labels are lost for good when the sums are made.
+        "hourly-labels" => pub hourly_labels: Vec<String>
+            = VERSION_LABELS.into_iter().chain(["env", "environment", "deployment.environment.name"]).map(str::to_owned).collect(),
+    }
+}
+
+impl Limits {
+    /// The age from which profiles are replaced by hourly sums, if they are.
+    pub fn hourly_after(&self) -> Option<Duration> {
+        Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
+    }
+
+    /// How long anything is kept. 0 = forever.
+    pub fn whole_retention(&self) -> Duration {
+        self.hourly_after().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }
 

@@ -36,6 +36,8 @@ pub(crate) struct CatalogFacts {
     pub(crate) levels: [i64; 3],
     /// The time of the newest row in the block that expires first.
     pub(crate) oldest_ns: Option<i64>,
+    /// The same among the blocks with single profiles.
+    pub(crate) oldest_single_ns: Option<i64>,
     /// When the files of a removed block can be destroyed, in Unix milliseconds.
     pub(crate) destruction_ms: Option<i64>,
     /// Whether a delete has recently replaced a block.
@@ -56,6 +58,7 @@ impl CatalogFacts {
             digest: state.blocks.keys().fold(0, |digest, block| digest ^ block.0),
             levels,
             oldest_ns: state.blocks.values().map(|meta| meta.max_time_ns).min(),
+            oldest_single_ns: state.blocks.values().filter(|meta| !meta.is_hourly).map(|meta| meta.max_time_ns).min(),
             destruction_ms: catalog.next_destruction_ms(state),
             has_deleted: state.reasons.values().any(|reason| *reason == RemovalReason::Deleted),
             has_marks: !state.marks.is_empty(),
@@ -91,8 +94,8 @@ struct Entry {
     poll: Pace,
     /// The version that had nothing to merge, and the Unix time in nanoseconds at which a window of it becomes complete.
     merged: Option<(u64, i64)>,
-    /// The retention that this plan had.
-    retention_ns: Option<i64>,
+    /// The two retentions that this plan had.
+    retention_ns: [Option<i64>; 2],
     /// Whether the last check of the retention found no expired block.
     is_retained: bool,
     /// The digest of the blocks in the list for SQL engines that this process wrote last.
@@ -176,7 +179,7 @@ impl Agenda {
     }
 
     /// Weeks are cut before they expire, so another retention needs another plan.
-    pub(crate) fn note_retention(&self, tenant: &TenantId, retention_ns: Option<i64>) {
+    pub(crate) fn note_retention(&self, tenant: &TenantId, retention_ns: [Option<i64>; 2]) {
         self.change(tenant, |entry| {
             if std::mem::replace(&mut entry.retention_ns, retention_ns) != retention_ns {
                 entry.merged = None;

@@ -12,6 +12,7 @@ use flamelake_block::meta::{BlockMeta, Ulid, VERSION_PERIODS};
 use flamelake_catalog::{CatalogError, CatalogState, CommitOutcome, FORMAT_SHARDS, RemovalReason};
 use flamelake_model::TenantId;
 use flamelake_object_storage::FreeSpace;
+use flamelake_query_engine::SourceError;
 use flamelake_runtime::boxed;
 use futures::future::join_all;
 use futures::stream::{self, StreamExt};
@@ -94,34 +95,50 @@ impl Compactor {
         Ok(turn)
     }
 
-    fn plan_limits(&self, tenant: &TenantId) -> PlanLimits {
-        let retention = self.deps.limits.for_tenant(tenant).retention_period;
+    fn plan_limits(&self, tenant: &TenantId, is_hourly: bool) -> PlanLimits {
+        let limits = self.deps.limits.for_tenant(tenant);
+        let retention = if is_hourly { limits.whole_retention() } else { limits.retention_period };
         PlanLimits {
             retention_ns: i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0),
             ..PlanLimits::from(&self.config)
         }
     }
 
-    /// Plans by the rules of the catalog's format.
+    /// Plans by the rules of the catalog's format. Hourly sums are merged only with each other.
     fn plan(&self, tenant: &TenantId, state: &CatalogState, excluded: &BTreeSet<Ulid>, now_ns: i64) -> Vec<Task> {
-        let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), self.plan_limits(tenant));
         if !state.is_format_2() {
-            return plan(blocks, excluded, &limits, now_ns).into_iter().map(Task::from).collect();
+            return plan(blocks_of(state, false), excluded, &self.plan_limits(tenant, false), now_ns)
+                .into_iter()
+                .map(Task::from)
+                .collect();
         }
         let may_cut = state.format.max(self.deps.catalog.allowed_format()) >= VERSION_PERIODS;
-        let limits = PlanLimits { may_cut, ..limits };
-        plan_shards(blocks, excluded, &limits, self.deps.ownership.seat().map_or(1, |seat| seat.count), now_ns)
+        let [of_singles, of_sums] = [false, true].map(|is_hourly| {
+            let limits = PlanLimits { may_cut, ..self.plan_limits(tenant, is_hourly) };
+            plan_shards(
+                blocks_of(state, is_hourly),
+                excluded,
+                &limits,
+                self.deps.ownership.seat().map_or(1, |seat| seat.count),
+                now_ns,
+            )
+        });
+        let mut to_sum = self.plan_hourly_sums(tenant, state, &of_singles, now_ns);
+        to_sum.retain(|task| may_cut && !excluded.contains(&task.job.blocks[0]));
+        [of_singles, to_sum, of_sums].concat()
     }
 
     /// Records an owned tenant's state in the agenda, and until when it has nothing to merge.
     fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
         if is_empty {
-            let (blocks, limits) = (state.blocks.values().map(Arc::as_ref), self.plan_limits(tenant));
-            let until_ns = match state.is_format_2() {
-                true => next_change_ns(blocks, &limits, now_ns),
-                false => next_completion_ns(blocks, &limits, now_ns),
+            let until_ns = |is_hourly: bool| {
+                let (blocks, limits) = (blocks_of(state, is_hourly), self.plan_limits(tenant, is_hourly));
+                match state.is_format_2() {
+                    true => next_change_ns(blocks, &limits, now_ns),
+                    false => next_completion_ns(blocks, &limits, now_ns),
+                }
             };
-            self.agenda.merged(tenant, state.version, until_ns);
+            self.agenda.merged(tenant, state.version, until_ns(false).min(until_ns(true)));
         }
         if self.agenda.facts(tenant).is_none_or(|known| known.version != state.version) {
             self.note(tenant, state);
@@ -175,7 +192,8 @@ impl Compactor {
         self.metrics.merged(job.level, &counts, bytes_in, bytes);
         info!(
             %tenant, block = %id, level = job.level, blocks = job.blocks.len(), profiles = counts.profiles,
-            samples = counts.samples, duplicates = counts.duplicates, bytes_in, bytes, results, seconds, "blocks merged"
+            samples = counts.samples, duplicates = counts.duplicates, bytes_in, bytes, results, seconds,
+            hourly = task.hourly_labels.is_some().then_some(true), "blocks merged"
         );
         Ok(true)
     }
@@ -189,6 +207,7 @@ impl Compactor {
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
             (MergeError::Write(_) | MergeError::MixedShards, _) => job.blocks.clone(),
+            (MergeError::Hourly(SourceError::Damaged { missing: false, .. }), _) => job.blocks.clone(),
             _ => failed.damaged_block().into_iter().collect(),
         };
         if excluded.is_empty() {
@@ -267,8 +286,10 @@ impl Compactor {
             facts = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
             info!(%tenant, version = facts.version, "the catalog has format 2 now, which earlier releases cannot read");
         }
-        self.agenda.note_retention(tenant, self.plan_limits(tenant).retention_ns);
+        self.agenda
+            .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
         let is_due = self.shared.contains(tenant)
+            || self.summable.lock().contains_key(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
         let turn =
             if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
@@ -290,4 +311,8 @@ impl Compactor {
         let excluded: usize = self.excluded.lock().values().map(BTreeSet::len).sum();
         self.metrics.blocks_excluded.set(i64::try_from(excluded).unwrap_or(i64::MAX));
     }
+}
+
+fn blocks_of(state: &CatalogState, is_hourly: bool) -> impl Iterator<Item = &BlockMeta> {
+    state.blocks.values().map(Arc::as_ref).filter(move |meta| meta.is_hourly == is_hourly)
 }

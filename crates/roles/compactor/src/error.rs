@@ -7,6 +7,7 @@ use flamelake_block::writer::WriteError;
 use flamelake_catalog::CatalogError;
 use flamelake_model::{Coded, ErrorCode, StatusError};
 use flamelake_object_storage::StorageError;
+use flamelake_query_engine::SourceError;
 
 /// Why blocks were not merged.
 #[derive(Debug, thiserror::Error)]
@@ -20,6 +21,9 @@ pub enum MergeError {
         #[source]
         source: ReadError,
     },
+    /// The pushes of a block cannot be read.
+    #[error("plan hourly sums")]
+    Hourly(#[from] SourceError),
     /// The result cannot be encoded.
     #[error("write merged block")]
     Write(#[from] WriteError),
@@ -39,7 +43,7 @@ pub enum MergeError {
     #[error("read deletes")]
     Deletes(#[source] Box<DeleteError>),
     /// The sources belong to different shards, so no block could say which rows it holds.
-    #[error("blocks of different shards cannot be merged")]
+    #[error("blocks of different shards, or with and without hourly sums, cannot be merged")]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.
     #[error("the block writer panicked or was stopped")]

@@ -16,6 +16,7 @@ mod compact;
 mod merge;
 mod delete;
 mod retention;
+mod hourly;
 mod marks;
 mod live_list;
 mod active_merges;

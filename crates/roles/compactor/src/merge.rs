@@ -14,6 +14,7 @@
 //! id.
 
 mod ahead;
+mod hourly;
 mod results;
 mod rows;
 mod slices;
@@ -34,6 +35,7 @@ use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::{SymbolSource, SymbolTable};
 use futures::future::BoxFuture;
 
+use self::hourly::HourlySums;
 use self::results::Results;
 use self::rows::RowsMerger;
 use self::slices::slices;
@@ -186,11 +188,26 @@ async fn encode(
         for (service, mut inputs) in run.services {
             let symbols = merge_symbols(&readers, &mut inputs).await?;
             let series = all_series(&readers, &inputs, predicate).await?;
-            for slice in slices(&readers, &inputs, series, rows_bytes_max).await? {
+            let mut sums = match &task.hourly_labels {
+                Some(kept) => Some(HourlySums::plan(&readers[0], &service, &series, kept).await?),
+                None => None,
+            };
+            let mut slices =
+                slices(&readers, &inputs, series, rows_bytes_max >> u8::from(sums.is_some())).await?.into_iter();
+            while let Some(slice) = slices.next() {
                 for (at, period) in results.targets(&service, slice.period)? {
                     let mut series =
                         RowsMerger::new(&readers, &inputs, rows_bytes_max).rows(&slice, period, &mut counts).await?;
                     series.retain(|one| !one.profiles.is_empty());
+                    if let Some(sums) = &mut sums {
+                        for one in std::mem::take(&mut series) {
+                            sums.add(&one);
+                            flamelake_runtime::pause().await;
+                        }
+                        if slices.len() == 0 || sums.bytes() > rows_bytes_max / 2 {
+                            series = sums.take();
+                        }
+                    }
                     if let Some(uploads) = uploads.get_mut(&ulids[at]).filter(|_| !series.is_empty()) {
                         let rows =
                             PartitionRows { service_name: service.clone(), symbols: Arc::clone(&symbols), series };
@@ -268,8 +285,6 @@ async fn all_series(
             one.samples += samples;
         }
     }
-    let range = |labels: &Labels| {
-        predicate.filter(|predicate| predicate.matches_series(labels)).map(|predicate| predicate.range)
-    };
+    let range = |labels: &Labels| predicate?.range_of(labels);
     Ok(merged.into_iter().map(|(labels, one)| MergedSeries { delete_range: range(&labels), labels, ..one }).collect())
 }

@@ -48,11 +48,13 @@ pub struct Task {
     pub ends_in_open_day: bool,
     /// Modulo the number of compactors, this says which of them runs the job.
     pub lane: usize,
+    /// If set, the only source becomes hourly sums that keep these labels.
+    pub hourly_labels: Option<Vec<String>>,
 }
 
 impl From<Job> for Task {
     fn from(job: Job) -> Self {
-        Self { job, split_bits: 0, cuts: Vec::new(), ends_in_open_day: false, lane: 0 }
+        Self { job, split_bits: 0, cuts: Vec::new(), ends_in_open_day: false, lane: 0, hourly_labels: None }
     }
 }
 

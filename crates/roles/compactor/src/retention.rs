@@ -32,8 +32,10 @@ pub(crate) struct Expiry {
 impl Compactor {
     /// Whether any block is past the current retention. This needs no request, so every round notices a changed retention.
     pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogFacts) -> bool {
-        let retention = self.deps.limits.for_tenant(tenant).retention_period;
-        facts.oldest_ns.is_some_and(|time_ns| overdue(time_ns, retention, self.deps.clock.unix_nanos()).is_some())
+        let (limits, now_ns) = (self.deps.limits.for_tenant(tenant), self.deps.clock.unix_nanos());
+        let ages = [(facts.oldest_ns, limits.whole_retention()), (facts.oldest_single_ns, limits.retention_period)];
+        ages.into_iter()
+            .any(|(time_ns, retention)| time_ns.is_some_and(|time_ns| overdue(time_ns, retention, now_ns).is_some()))
     }
 
     pub(crate) async fn apply_retention(
@@ -41,23 +43,36 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<Expiry, CatalogError> {
-        let retention = self.deps.limits.for_tenant(tenant).retention_period;
+        let retention = self.deps.limits.for_tenant(tenant).whole_retention();
+        let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
+        let grace = if is_disk_full { Duration::ZERO } else { self.config.retention_grace };
+        let (due, expiry) = self.observe_age(tenant, state, GraceCondition::Expired, retention, grace).await?;
+        let blocks = if is_disk_full { self.evict(tenant, &due).await? } else { self.remove(tenant, due).await? };
+        self.metrics.blocks_expired_total.inc_by(blocks as u64);
+        Ok(expiry)
+    }
+
+    /// Returns the blocks that have been older than `retention` throughout `grace`, the oldest first.
+    pub(crate) async fn observe_age(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+        condition: GraceCondition,
+        retention: Duration,
+        grace: Duration,
+    ) -> Result<(Vec<Ulid>, Expiry), CatalogError> {
         let now_ns = self.deps.clock.unix_nanos();
         // A block that ages normally is noticed within a round. A retention of minutes is suspicious however the blocks got there.
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
         let expired = |meta: &BlockMeta| Some((meta.ulid, is_sudden(overdue(meta.max_time_ns, retention, now_ns)?)));
-        let expired = state.blocks.values().filter_map(|meta| expired(meta)).collect();
-        let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
-        let grace = if is_disk_full { Duration::ZERO } else { self.config.retention_grace };
-        let waits =
-            self.deps.catalog.observe(tenant, GraceCondition::Expired, expired, self.config.retention_grace).await?;
+        let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GraceCondition::Expired);
+        let expired = blocks.filter_map(|meta| expired(meta)).collect();
+        let waits = self.deps.catalog.observe(tenant, condition, expired, self.config.retention_grace).await?;
         let is_sudden = warn_if_sudden(tenant, state, &waits, retention, grace);
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);
         due.sort_by_key(|block| state.blocks[block].max_time_ns);
-        let blocks = if is_disk_full { self.evict(tenant, &due).await? } else { self.remove(tenant, due).await? };
-        self.metrics.blocks_expired_total.inc_by(blocks as u64);
-        Ok(Expiry { waiting_bytes: waiting.iter().map(|block| state.blocks[block].bytes).sum(), is_sudden })
+        Ok((due, Expiry { waiting_bytes: waiting.iter().map(|block| state.blocks[block].bytes).sum(), is_sudden }))
     }
 
     async fn remove(&self, tenant: &TenantId, due: Vec<Ulid>) -> Result<usize, CatalogError> {
@@ -81,7 +96,7 @@ impl Compactor {
 }
 
 /// How long ago the block's newest row passed the retention, or `None` if it has not. A retention of 0 means that data is kept for ever.
-fn overdue(newest_ns: i64, retention: Duration, now_ns: i64) -> Option<Duration> {
+pub(crate) fn overdue(newest_ns: i64, retention: Duration, now_ns: i64) -> Option<Duration> {
     let retention_ns = i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0)?;
     let overdue_ns = now_ns.saturating_sub(retention_ns).saturating_sub(newest_ns);
     u64::try_from(overdue_ns).ok().filter(|ns| *ns > 0).map(Duration::from_nanos)

@@ -64,6 +64,8 @@ pub struct Compactor {
     pub(crate) derived: Vec<Arc<dyn DerivedData>>,
     /// The blocks that are excluded from merging until a restart, because merging them failed permanently.
     pub(crate) excluded: Mutex<BTreeMap<TenantId, BTreeSet<Ulid>>>,
+    /// The blocks that have waited long enough to become hourly sums, the oldest first.
+    pub(crate) summable: Mutex<BTreeMap<TenantId, Vec<Ulid>>>,
     /// The tenants for which this process has accepted a delete since the last round.
     pub(crate) new_delete_tenants: Mutex<BTreeSet<TenantId>>,
     pub(crate) delete_accepted: Notify,
@@ -87,6 +89,7 @@ impl Compactor {
             derived: Vec::new(),
             shared: SharedTenants::default(),
             excluded: Mutex::default(),
+            summable: Mutex::default(),
             new_delete_tenants: Mutex::default(),
             delete_accepted: Notify::new(),
             active_merges: ActiveMerges::default(),
@@ -189,6 +192,7 @@ impl Compactor {
         // Only the owner cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
             self.deps.catalog.stop_observing(tenant);
+            self.summable.lock().remove(tenant);
             return Ok(());
         }
         let facts = self.facts(tenant).await?;
@@ -198,10 +202,13 @@ impl Compactor {
             // An older state is good enough: whether a block has expired depends on that block alone, and its removal is a commit.
             let state = self.state_from(tenant, facts.version).await?;
             let expiry = self.apply_retention(tenant, &state).await?;
-            self.agenda.set_retained(tenant, !self.deps.catalog.is_observing(tenant, GraceCondition::Expired));
+            let of_singles = self.observe_single_profiles(tenant, &state).await?;
+            let waits = [GraceCondition::Expired, GraceCondition::Summable]
+                .map(|it| self.deps.catalog.is_observing(tenant, it));
+            self.agenda.set_retained(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
-            findings.expired_bytes += expiry.waiting_bytes;
-            findings.sudden_expiries += i64::from(expiry.is_sudden);
+            findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
+            findings.sudden_expiries += i64::from(expiry.is_sudden || of_singles.is_sudden);
         }
         if self.needs_sweep(tenant, &facts).await? {
             let kept = self.sweep(tenant, &facts).await?;

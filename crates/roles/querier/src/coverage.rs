@@ -9,7 +9,7 @@ use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{
     ExemplarKind, PartialPoint, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
 };
-use flamelake_model::{ErrorCode, Labels, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_model::{ErrorCode, HOUR_MS, Labels, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
 
 use crate::Querier;
 use crate::merge::off_reactor;
@@ -69,6 +69,9 @@ impl Querier {
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type"))?;
         let mut steps = Steps::new(range, input.step_ms);
+        if self.now().is_hourly(range.start(), &self.limits(caller)) {
+            steps = Steps::new(range, Some((steps.step_ms().saturating_add(HOUR_MS - 1) / HOUR_MS) * HOUR_MS));
+        }
         let (mut cell_ms, mut sample_labels) = (steps.cell_ms(), SampleLabels::default());
         let (parts, knows_processes) = loop {
             if !self.members_know_coverage() {

@@ -12,6 +12,8 @@ pub(crate) struct QueryLimits {
     pub(crate) lookback: Duration,
     /// How long profiles are kept.
     pub(crate) retention: Duration,
+    /// The age from which only hourly sums are kept.
+    pub(crate) hourly_after: Duration,
     /// The maximum length of the time range.
     pub(crate) length: Duration,
     /// The maximum number of stored samples that a query may cover in one tenant's blocks.
@@ -32,6 +34,7 @@ impl QueryLimits {
         Self {
             lookback: Duration::ZERO,
             retention: Duration::ZERO,
+            hourly_after: Duration::ZERO,
             length: Duration::ZERO,
             samples: 0,
             nodes_default: 0,
@@ -44,12 +47,13 @@ impl QueryLimits {
     /// Extracts the query limits of one tenant.
     pub(crate) fn of(limits: &Limits) -> Self {
         // Expired data may or may not have been deleted yet, and answers must not depend on that (P8).
-        let lookback = least(limits.max_query_lookback, limits.retention_period);
+        let lookback = least(limits.max_query_lookback, limits.whole_retention());
         // A length that covers the whole look-back could only refuse a range for ending in the future, where nothing is read.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
             lookback,
-            retention: limits.retention_period,
+            retention: limits.whole_retention(),
+            hourly_after: limits.hourly_after().unwrap_or_default(),
             length: if covers_all { Duration::ZERO } else { limits.max_query_length },
             samples: limits.max_query_samples,
             nodes_default: limits.max_flamegraph_nodes_default,
@@ -57,6 +61,12 @@ impl QueryLimits {
             nodes_on_merge_profile: limits.max_flamegraph_nodes_on_select_merge_profile,
             concurrency: limits.max_query_concurrency,
         }
+    }
+
+    /// The limits for a query that hourly sums cannot answer.
+    pub(crate) fn for_single_profiles(&self) -> Self {
+        let [lookback, retention] = [self.lookback, self.retention].map(|age| least(age, self.hourly_after));
+        Self { lookback, retention, hourly_after: Duration::ZERO, ..self.clone() }
     }
 
     /// Maximum number of nodes in a flame graph, if a request asks for `asked` nodes.
@@ -69,6 +79,7 @@ impl QueryLimits {
         Self {
             lookback: least(self.lookback, other.lookback),
             retention: least(self.retention, other.retention),
+            hourly_after: least(self.hourly_after, other.hourly_after),
             length: least(self.length, other.length),
             samples: least(self.samples, other.samples),
             nodes_default: least(self.nodes_default, other.nodes_default),

@@ -25,31 +25,41 @@ tokio::task_local! {
     static RECORDED: Cell<Option<RangeCut>>;
 }
 
-/// The start of a range was raised by a limit. It displays as a sentence for people.
+/// A range reaches beyond what is kept. It displays as sentences for people.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RangeCut {
-    /// The oldest time that queries read.
-    oldest: TimestampMs,
-    /// Whether the whole range is older than that.
-    is_whole: bool,
-    limit: Duration,
-    /// Whether the limit is the retention rather than a shorter look-back.
-    is_retention: bool,
+    now: TimestampMs,
+    end: i64,
+    /// The limit that has raised the start.
+    lookback: Option<Duration>,
+    /// The key of that limit, if it is a retention rather than a shorter look-back.
+    retention_key: Option<&'static str>,
+    /// The age from which the answer has only hourly sums.
+    hourly_after: Option<Duration>,
+}
+
+fn subtract(now: TimestampMs, age: Duration) -> i64 {
+    now.0.saturating_sub(i64::try_from(age.as_millis()).unwrap_or(i64::MAX))
 }
 
 impl RangeCut {
     /// Returns the cut of a range and records it for the current request. Returns `None` if the range loses nothing that a person would
     /// miss: a client's "last 30 days" begin a moment before the server's, and charts start at a whole step.
     pub(crate) fn check(start: i64, end: i64, now: TimestampMs, limits: &QueryLimits) -> Option<Self> {
-        let limit = limits.lookback;
-        let oldest = now.0.saturating_sub(i64::try_from(limit.as_millis()).unwrap_or(i64::MAX));
-        let (lost, length) = (oldest.saturating_sub(start), end.min(now.0).saturating_sub(start));
-        let negligible = (length / 200).max((length / 20).min(60_000));
-        if limit.is_zero() || start == 0 || start > end || lost <= negligible.max(0) {
-            return None;
-        }
-        let is_retention = limit == limits.retention;
-        let cut = Self { oldest: TimestampMs(oldest), is_whole: end < oldest, limit, is_retention };
+        let length = end.min(now.0).saturating_sub(start);
+        let negligible = (length / 200).max((length / 20).min(60_000)).max(0);
+        let is_passed = |age: &Duration| !age.is_zero() && subtract(now, *age).saturating_sub(start) > negligible;
+        let [lookback, hourly_after] = [limits.lookback, limits.hourly_after].map(|age| Some(age).filter(is_passed));
+        let hourly_after = hourly_after.filter(|age| *age < limits.lookback && end >= subtract(now, limits.lookback));
+        lookback.or(hourly_after).filter(|_| start != 0 && start <= end)?;
+        let key = if limits.hourly_after.is_zero() { "retention_period" } else { "hourly_retention_period" };
+        let cut = Self {
+            now,
+            end,
+            lookback,
+            retention_key: (limits.lookback == limits.retention).then_some(key),
+            hourly_after,
+        };
         // A request with several ranges reports its first cut. Work outside a request has no client to report to.
         let _ = RECORDED.try_with(|recorded| recorded.set(recorded.get().or(Some(cut))));
         Some(cut)
@@ -63,16 +73,28 @@ impl RangeCut {
 
 impl fmt::Display for RangeCut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let limit = format_duration(self.limit);
-        let oldest = DateTime::from_timestamp_millis(self.oldest.0).unwrap_or_default();
-        let oldest = oldest.to_rfc3339_opts(SecondsFormat::Secs, true);
-        match self.is_retention {
-            true => {
-                write!(f, "Profiles are kept for {limit} (retention_period), so queries look back only to {oldest}")?
+        let describe = |age: Duration| {
+            let oldest = DateTime::from_timestamp_millis(subtract(self.now, age)).unwrap_or_default();
+            (format_duration(age), oldest.to_rfc3339_opts(SecondsFormat::Secs, true))
+        };
+        let cut = self.lookback.map(|age| {
+            let (limit, oldest) = describe(age);
+            let result =
+                if self.end < subtract(self.now, age) { "the whole range is older" } else { "the range was cut there" };
+            match self.retention_key {
+                Some(key) => {
+                    format!("Profiles are kept for {limit} ({key}), so queries look back only to {oldest}: {result}.")
+                }
+                None => format!("Queries look back at most {limit} (max_query_lookback), to {oldest}: {result}."),
             }
-            false => write!(f, "Queries look back at most {limit} (max_query_lookback), to {oldest}")?,
-        }
-        f.write_str(if self.is_whole { ": the whole range is older." } else { ": the range was cut there." })
+        });
+        let sums = self.hourly_after.map(describe).map(|(limit, oldest)| {
+            format!(
+                "Single profiles are kept for {limit}. Before {oldest}, the answer has sums of whole hours, which know only the service \
+                 and the labels of hourly_labels."
+            )
+        });
+        f.write_str(&Vec::from_iter(cut.into_iter().chain(sums)).join(" "))
     }
 }
 

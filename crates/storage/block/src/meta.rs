@@ -17,7 +17,7 @@ use crate::summary::{NameFilter, Summary};
 pub const VERSION: u32 = 1;
 /// The version of blocks that can be shards.
 pub const VERSION_SHARDS: u32 = 2;
-/// The version of blocks that hold only a [`Period`] of some log range.
+/// The version of blocks that hold only a [`Period`] of some log range, or hourly sums.
 pub const VERSION_PERIODS: u32 = 3;
 /// The highest version that this code reads.
 pub const VERSION_MAX: u32 = VERSION_PERIODS;
@@ -153,6 +153,9 @@ pub struct BlockMeta {
     /// Whether it has the [sums](crate::sums) of all partitions that are worth them.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_sums: bool,
+    /// Whether its rows are hourly sums instead of single profiles.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub is_hourly: bool,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
     /// Partitions in order of `part`. Empty if there is a `summary`.

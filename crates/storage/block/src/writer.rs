@@ -60,6 +60,8 @@ pub struct ShardIdentity {
     pub shard: Shard,
     /// See [`BlockMeta::is_split`].
     pub is_split: bool,
+    /// See [`BlockMeta::is_hourly`].
+    pub is_hourly: bool,
     /// The time of the block if it gets no profiles, in nanoseconds. An empty shard is merged and expires with its neighbours.
     pub empty_time_ns: i64,
 }
@@ -348,6 +350,7 @@ impl BlockWriter {
         let meta = BlockMeta {
             version: match shard {
                 _ if identity.log_ranges.iter().any(|range| !range.period.is_always()) => VERSION_PERIODS,
+                Some(ShardIdentity { is_hourly: true, .. }) => VERSION_PERIODS,
                 Some(_) => VERSION_SHARDS,
                 None => VERSION,
             },
@@ -361,6 +364,7 @@ impl BlockWriter {
             shard: shard.map_or(Shard::WHOLE, |shard| shard.shard),
             is_split: shard.is_some_and(|shard| shard.is_split),
             has_sums: self.with_long_rollups,
+            is_hourly: shard.is_some_and(|shard| shard.is_hourly),
             summary: None,
             sources: identity.sources,
             partitions: self.partitions,

@@ -23,6 +23,8 @@ const SAVES_PER_PERIOD: u32 = 8;
 pub enum GraceCondition {
     /// Live, and past the retention.
     Expired,
+    /// Live, and old enough to be replaced by hourly sums.
+    Summable,
     /// Stored, but not live.
     Unlisted,
 }
@@ -74,7 +76,12 @@ impl CatalogStore {
         seen: BTreeMap<Ulid, bool>,
         period: Duration,
     ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
-        let key = keys::grace(tenant, if condition == GraceCondition::Expired { "expired" } else { "unlisted" });
+        let name = match condition {
+            GraceCondition::Expired => "expired",
+            GraceCondition::Summable => "summable",
+            GraceCondition::Unlisted => "unlisted",
+        };
+        let key = keys::grace(tenant, name);
         let known = self.inner.countdowns.lock().get(&(tenant.clone(), condition)).cloned();
         let mut countdown = match known {
             Some(countdown) => countdown,
@@ -106,7 +113,7 @@ impl CatalogStore {
     /// Call this when another process takes over the tenant's cleanup. The time until this process resumes must not count as observed.
     pub fn stop_observing(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
-        for condition in [GraceCondition::Expired, GraceCondition::Unlisted] {
+        for condition in [GraceCondition::Expired, GraceCondition::Summable, GraceCondition::Unlisted] {
             countdowns.remove(&(tenant.clone(), condition));
         }
     }

@@ -4,7 +4,8 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_block::reader::{BlockReader, Needs, ReadError};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
-    Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, empty_profile, label_name,
+    HOUR_MS, Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, empty_profile, hourly,
+    label_name,
 };
 use futures::future::BoxFuture;
 
@@ -36,7 +37,23 @@ impl DeletePredicate {
         Ok(Self { selector: Selector::parse(selector)?, profile_type: profile_type.map(str::to_owned), range })
     }
 
-    /// Whether the series matches. Its rows are deleted if they are also within `range`.
+    /// Returns the times at which the rows of a series are deleted. An hourly sum goes only if all of its profiles are known to match.
+    pub fn range_of(&self, labels: &Labels) -> Option<TimeRange> {
+        let range = self.matches_series(labels).then_some(self.range)?;
+        if !hourly::is_hourly(labels) {
+            return Some(range);
+        }
+        let labels = empty_profile::unmark(labels);
+        let is_known = self.selector.matchers().iter().all(|matcher| labels.get(matcher.name()).is_some());
+        let floor = |ms: i64| ms.saturating_sub(ms.rem_euclid(HOUR_MS));
+        let (start, end) = (
+            floor(range.start().0.saturating_add(HOUR_MS - 1)),
+            floor(range.end().0.saturating_add(1)).saturating_sub(1),
+        );
+        TimeRange::new(TimestampMs(start), TimestampMs(end)).ok().filter(|_| is_known)
+    }
+
+    /// Whether the selector and the type match a series.
     pub fn matches_series(&self, labels: &Labels) -> bool {
         // Empty profiles have the labels of their process too, so a delete must find them.
         let labels = &empty_profile::unmark(labels);
@@ -76,8 +93,12 @@ impl CatalogStore {
                     let entries = reader.series(part).await?;
                     for (predicate, found) in predicates.iter().zip(&mut found) {
                         let mut series: Vec<u32> = (0..entries.len() as u32).collect();
-                        series.retain(|at| predicate.matches_series(&entries[*at as usize].labels));
-                        let (from, to) = (predicate.range.start_ns(), predicate.range.end_ns());
+                        // All matching series of a block have the same range.
+                        let mut range = predicate.range;
+                        series.retain(|at| {
+                            predicate.range_of(&entries[*at as usize].labels).inspect(|own| range = *own).is_some()
+                        });
+                        let (from, to) = (range.start_ns(), range.end_ns());
                         reader.profiles(part, &series, from, to, &mut |_, _| *found = true).await?;
                     }
                     if !found.contains(&false) {

@@ -9,13 +9,12 @@ use std::hash::BuildHasher as _;
 
 use flamelake_block::sums::{Cells, PushPlan, PushRow, Pushers, SumNeeds};
 use flamelake_model::coverage::{
-    Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, PushSummary, add_push, find_summary,
-    join_summaries,
+    Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, add_push, find_summary, join_summaries,
 };
 use flamelake_model::process::SampleLabels;
 use flamelake_model::query::{PartialQuery, QueryStats, SampleFilter};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{Labels, LabelsBuilder, TimestampNs, is_state_series, label_name};
+use flamelake_model::{Labels, LabelsBuilder, TimestampNs, hourly, is_state_series, label_name};
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::Charge;
 use foldhash::fast::RandomState;
@@ -219,7 +218,7 @@ impl<'a> Scan<'a> {
                 let mut sink = |series: u32, profiles: &[ProfileRow]| {
                     let Some(&process) = process_of.get(&series) else { return };
                     stats.profiles += profiles.len() as u64;
-                    let mut last_partner = series;
+                    let (mut last_partner, is_hourly) = (series, hourly::is_hourly(&self.processes[process].labels));
                     for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                         let first = match first_series.entry(hasher.hash_one((profile.time_ns, profile.id))) {
                             Entry::Occupied(known) => *known.get(),
@@ -227,8 +226,7 @@ impl<'a> Scan<'a> {
                             Entry::Vacant(_) => continue,
                         };
                         if first == series {
-                            let push =
-                                PushSummary::of_push(TimestampNs(profile.time_ns).to_ms().0, profile.duration_ns);
+                            let push = hourly::to_summary(profile, is_hourly);
                             add_push(&mut self.processes[process].summaries, push, query.cell_ms);
                         } else if first != last_partner {
                             last_partner = first;

@@ -11,7 +11,7 @@ use flamelake_model::query::{
     ExemplarKind, PartialQuery, PartialTimeSeries, QueryStats, SampleFilter, TimeSeriesQuery,
 };
 use flamelake_model::rows::{ProfileRow, SeriesEntry};
-use flamelake_model::{Label, ProfileId, is_state, is_state_series};
+use flamelake_model::{Label, ProfileId, hourly, is_state, is_state_series};
 use foldhash::fast::RandomState;
 
 use self::points::Points;
@@ -127,6 +127,8 @@ struct Buckets<'a> {
     /// For each group and profile of states, the one series in which the profile is counted. A retry that was stored twice occurs twice in
     /// that series, so it is counted as often as it is summed. A service's part of a profile is always in one partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
+    /// Whether the partition holds hourly sums. They count as all of their profiles, and are not offered as exemplars.
+    is_hourly: bool,
     /// Whether the query requests exemplars.
     exemplars: bool,
 }
@@ -144,6 +146,7 @@ impl<'a> Buckets<'a> {
             all_states: query.selection.profile_type.as_ref().is_some_and(|kind| is_state(&kind.to_string())),
             states: HashSet::default(),
             counted: HashMap::default(),
+            is_hourly: false,
             exemplars: query.exemplars == ExemplarKind::Individual,
         }
     }
@@ -151,6 +154,7 @@ impl<'a> Buckets<'a> {
     /// Assigns the partition's series to groups.
     fn start_partition(&mut self, partition: &SelectedPartition) {
         self.entries = partition.entries.clone();
+        self.is_hourly = hourly::is_hourly(&self.entries[0].labels);
         self.group_of.clear();
         self.annotation_of.clear();
         self.states.clear();
@@ -181,11 +185,11 @@ impl<'a> Buckets<'a> {
         let points = &mut self.points[group];
         let is_new =
             !self.states.contains(&series) || *self.counted.entry((group, profile.id)).or_insert(series) == series;
-        points.add(bucket, value, is_new);
+        points.add(bucket, value, u64::from(is_new) * hourly::to_summary(profile, self.is_hourly).pushes);
         if let Some(annotation) = self.annotation_of.get(&series) {
             points.annotate(bucket, annotation);
         }
-        if self.exemplars {
+        if self.exemplars && !self.is_hourly {
             points.add_exemplar_candidate(bucket, profile, value, &self.entries[series as usize].labels);
         }
     }

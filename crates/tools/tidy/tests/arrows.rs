@@ -46,7 +46,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         ],
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
         "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry"],
-        "compactor" => &["api", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "symbols"],
+        "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
         // clients: they use only the public API.
         "client" => &["analysis", "api", "config", "model", "pprof", "runtime"],
         "mcp" => &["analysis", "api", "client", "config", "model", "runtime"],

@@ -9,6 +9,7 @@ mod series;
 mod weight_groups;
 mod sampling;
 mod twins;
+mod hourly;
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::OnceLock;
@@ -18,8 +19,9 @@ use flamelake_model::process::SampleLabels;
 use flamelake_model::{Labels, ProfileType, is_state, label_name};
 use serde::{Deserialize, Serialize};
 
+pub use self::hourly::{HourlyPlan, HourlySum};
 pub use self::periods::ActivePeriod;
-use self::periods::{extend_to_edges, hold_pool, hold_summaries, length, unite};
+use self::periods::{extend_to_edges, hold_hourly, hold_pool, hold_summaries, length, unite};
 use self::sampling::{sampling_note, take_kept_share};
 pub use self::steps::Steps;
 use self::twins::twins_note;
@@ -183,9 +185,15 @@ impl Readings {
         for (part, coverage) in parts.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
-                let mut periods = match process.labels.get(POOL_LABEL).and_then(|weight| weight.parse::<f64>().ok()) {
-                    Some(weight) => hold_pool(&process.summaries, weight / POOL_UNIT),
-                    None => hold_summaries(&process.summaries, are_states, kept_share, steps.range().end().0),
+                let weights =
+                    [POOL_LABEL, label_name::HOURLY].map(|name| process.labels.get(name)?.parse::<f64>().ok());
+                let mut periods = match weights {
+                    [Some(weight), _] => hold_pool(&process.summaries, weight / POOL_UNIT),
+                    [_, Some(percent)] => hold_hourly(
+                        &process.summaries,
+                        if are_states || percent == 0.0 { 1.0 } else { percent / 100.0 },
+                    ),
+                    _ => hold_summaries(&process.summaries, are_states, kept_share, steps.range().end().0),
                 };
                 for &(at, sum) in process.groups.iter().flat_map(|group| &group.sums) {
                     periods[at as usize].sum = periods[at as usize].sum.wrapping_add(sum);

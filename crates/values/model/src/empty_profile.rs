@@ -11,9 +11,9 @@ pub fn type_of(labels: &Labels) -> Option<&str> {
     labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::EMPTY))
 }
 
-/// Whether a label only describes the values of a series. It does not identify a process, and the API does not show it.
+/// Whether a label only describes the values of a series. The API does not show it.
 pub fn is_marker(name: &str) -> bool {
-    name == label_name::EMPTY || name == label_name::STATES
+    matches!(name, label_name::EMPTY | label_name::STATES | label_name::HOURLY)
 }
 
 /// Whether the series holds empty profiles.

@@ -37,6 +37,8 @@ pub mod label_name {
     pub const EMPTY: &str = "__empty__";
     /// The sample types that a client declares to be states, separated by colons, or `*` for all. Hidden from clients.
     pub const STATES: &str = "__states__";
+    /// Marks a series of [hourly sums](crate::hourly), and has their weight in percent. Hidden from clients.
+    pub const HOURLY: &str = "__hourly__";
     /// The SDK that sent the profile. Used for language detection.
     pub const PYROSCOPE_SPY: &str = "pyroscope_spy";
     /// Not a label name: the value of `service_name` for profiles that lack it.

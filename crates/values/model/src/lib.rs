@@ -32,6 +32,7 @@ pub mod service_list;
 mod answer;
 pub mod time_series;
 pub mod coverage;
+pub mod hourly;
 mod function_regex;
 pub mod function_series;
 pub mod function_index;

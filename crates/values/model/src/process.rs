@@ -50,7 +50,8 @@ impl SampleLabels {
     pub fn process_of(&self, series: &Labels) -> Labels {
         let names = self.0.get(series.value_or_empty(label_name::SERVICE_NAME));
         series.filtered(|label| {
-            let is_internal = label.name.starts_with("__") && &*label.name != label_name::SESSION_ID;
+            let is_internal =
+                label.name.starts_with("__") && !matches!(&*label.name, label_name::SESSION_ID | label_name::HOURLY);
             !is_internal && !names.is_some_and(|names| names.contains(&*label.name))
         })
     }

@@ -152,7 +152,8 @@ fn merged_labels<'a>(
 }
 
 /// Labels that the server sets or removes. A client's values for them are not stored.
-const SERVER_LABELS: [&str; 9] = [
+const SERVER_LABELS: [&str; 10] = [
+    label_name::HOURLY,
     label_name::DELTA,
     label_name::EMPTY,
     label_name::ORDER,

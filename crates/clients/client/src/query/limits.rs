@@ -15,6 +15,7 @@ pub struct Limits {
     max_query_length: String,
     max_query_lookback: String,
     retention_period: String,
+    hourly_retention_period: String,
 }
 
 fn ms(text: &str) -> Option<i64> {
@@ -24,7 +25,9 @@ fn ms(text: &str) -> Option<i64> {
 impl Limits {
     /// The shorter of the look-back and the retention period, in the server's notation.
     pub fn lookback(&self) -> Option<&str> {
-        let texts = [self.max_query_lookback.as_str(), self.retention_period.as_str()];
+        let has_sums = ms(&self.retention_period).is_some_and(|first| Some(first) < ms(&self.hourly_retention_period));
+        let texts: [&str; 2] =
+            [&self.max_query_lookback, if has_sums { &self.hourly_retention_period } else { &self.retention_period }];
         texts.into_iter().filter_map(|text| ms(text).map(|ms| (ms, text))).min().map(|(_, text)| text)
     }
 
@@ -76,7 +79,7 @@ mod tests {
 
     fn limits(length: &str, lookback: &str) -> Limits {
         let (max_query_length, max_query_lookback) = (length.to_owned(), lookback.to_owned());
-        Limits { max_query_length, max_query_lookback, retention_period: "0".to_owned() }
+        Limits { max_query_length, max_query_lookback, retention_period: "0".to_owned(), ..Limits::default() }
     }
 
     #[test]

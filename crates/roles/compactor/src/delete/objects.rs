@@ -62,7 +62,7 @@ pub struct Receipt {
     pub samples: u64,
     /// The number of bytes by which these blocks shrank.
     pub bytes: u64,
-    /// A note on deleted data that the object store itself still retains.
+    /// A note on deleted data that the object store or hourly sums still retain.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
 }

@@ -10,6 +10,9 @@ use super::objects::{Folder, Receipt, Rewritten};
 use crate::Compactor;
 use crate::error::DeleteError;
 
+const KEPT_IN_SUMS: &str =
+    "Hourly sums stay if they lack a label of the selector, or if the range has only a part of their hour.";
+
 impl Compactor {
     /// Returns `true` once the receipt is written, and `false` while old files are still waiting to be swept. The live blocks of `state`
     /// must not contain matching rows.
@@ -39,7 +42,11 @@ impl Compactor {
             purged.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;
         }
         let removed = folder.removed().await?;
-        let kept = self.deps.bucket.soft_delete_notice().map(str::to_owned);
+        let is_in_sums =
+            request.predicate().is_ok_and(|it| state.blocks.values().any(|meta| meta.is_hourly && it.may_match(meta)));
+        let kept: Vec<&str> =
+            self.deps.bucket.soft_delete_notice().into_iter().chain(is_in_sums.then_some(KEPT_IN_SUMS)).collect();
+        let kept = (!kept.is_empty()).then(|| kept.join(" "));
         let receipt = Receipt { kept, ..Receipt::new(request, rewritten, self.now_ms(), &removed) };
         let receipt = folder.put_or_get(&receipt).await?;
         self.metrics.deletes_total.with_label_values(&["done"]).inc();

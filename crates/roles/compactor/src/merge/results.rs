@@ -19,6 +19,7 @@ use crate::plan::Task;
 pub(super) struct Results {
     parts: Vec<Part>,
     is_version_2: bool,
+    is_hourly: bool,
 }
 
 struct Part {
@@ -37,10 +38,13 @@ impl Results {
         is_format_2: bool,
     ) -> Result<Self, MergeError> {
         let shard = sources.first().map_or(Shard::WHOLE, |reader| reader.meta().shard);
+        let is_hourly = sources.iter().any(|reader| reader.meta().is_hourly);
         let periods = Period::divide(&task.cuts);
         let places: Vec<_> =
             shard.split(task.split_bits).flat_map(|shard| periods.iter().map(move |period| (shard, *period))).collect();
-        if places.len() != ulids.len() || sources.iter().any(|reader| reader.meta().shard != shard) {
+        if places.len() != ulids.len()
+            || sources.iter().any(|reader| (reader.meta().shard, reader.meta().is_hourly) != (shard, is_hourly))
+        {
             return Err(MergeError::MixedShards);
         }
         // A block of version 2 stays one, even if its catalog was lost and has begun again in format 1.
@@ -53,7 +57,7 @@ impl Results {
             let level = if period.last_ns == i64::MAX && task.ends_in_open_day { 1 } else { task.job.level };
             parts.push(Part { ulid, level, shard, period, writer });
         }
-        Ok(Self { parts, is_version_2 })
+        Ok(Self { parts, is_version_2, is_hourly: is_hourly || task.hourly_labels.is_some() })
     }
 
     /// Returns the positions of the results that get rows of a service from this period, each with its part of the period.
@@ -91,8 +95,12 @@ impl Results {
                 }
             }
             identity.log_ranges = LogRange::join(identity.log_ranges);
-            let shard =
-                self.is_version_2.then_some(ShardIdentity { shard, is_split: periods.len() > 1, empty_time_ns });
+            let shard = self.is_version_2.then_some(ShardIdentity {
+                shard,
+                is_split: periods.len() > 1,
+                is_hourly: self.is_hourly,
+                empty_time_ns,
+            });
             blocks.push(
                 spawn_blocking(move || writer.finish_as(identity, shard))
                     .await

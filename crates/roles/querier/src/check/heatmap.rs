@@ -41,7 +41,8 @@ impl Checker<'_> {
         if input.start >= input.end {
             return Err(StatusError::invalid_argument("start must be before end"));
         }
-        let Some(range) = self.range(input.start, input.end)? else { return Ok(None) };
+        let checker = Checker { limits: &self.limits.for_single_profiles(), now: self.now };
+        let Some(range) = checker.range(input.start, input.end)? else { return Ok(None) };
         let selection = select(parse_type(&input.profile_type)?, &input.label_selector, range)?;
         let kind = dot_kind(input.query_type)?;
         let labels = wants_exemplars(input.exemplar_type, kind)?;

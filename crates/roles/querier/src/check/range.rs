@@ -3,7 +3,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use flamelake_model::{StatusError, TimeRange, TimestampMs};
+use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs};
 
 use crate::limits::QueryLimits;
 use crate::range_cut::RangeCut;
@@ -23,14 +23,19 @@ impl Now {
         TimeRange::since(if retention.is_zero() { TimestampMs(i64::MIN) } else { self.before(retention) })
     }
 
+    /// Whether the profiles of a time can have been replaced by hourly sums.
+    pub(crate) fn is_hourly(self, time: TimestampMs, limits: &QueryLimits) -> bool {
+        !limits.hourly_after.is_zero() && time < self.before(limits.hourly_after)
+    }
+
     /// Returns the time that is `ago` before now.
     pub(crate) fn before(self, ago: Duration) -> TimestampMs {
         TimestampMs(self.0.0.saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX)))
     }
 }
 
-/// Returns the range to read, clamped to the look-back limit, and records a cut for the client. Returns `None` if the whole range is
-/// older than that limit.
+/// Returns the range to read, clamped to the look-back limit and widened to whole hourly sums, and records a cut for the client. Returns
+/// `None` if the whole range is older than that limit.
 pub(crate) fn check(
     start: TimestampMs,
     end: TimestampMs,
@@ -44,7 +49,13 @@ pub(crate) fn check(
     RangeCut::check(start.0, end.0, now.0, limits);
     let Some(range) = clamp(asked, now, limits.lookback) else { return Ok(None) };
     check_length(range, limits.length)?;
-    Ok(Some(range))
+    let is_hourly = |time: TimestampMs| now.is_hourly(time, limits);
+    let (start, end) = (range.start(), range.end());
+    let hour_of = |time: TimestampMs| time.0.saturating_sub(time.0.rem_euclid(HOUR_MS));
+    let start = if is_hourly(start) && start == asked.start() { TimestampMs(hour_of(start)) } else { start };
+    // People who end a range at a whole hour do not mean the hour that begins there.
+    let end = if is_hourly(end) { TimestampMs(hour_of(TimestampMs(end.0 - 1).max(start)) + HOUR_MS - 1) } else { end };
+    Ok(TimeRange::new(start, end).ok())
 }
 
 fn clamp(range: TimeRange, now: Now, lookback: Duration) -> Option<TimeRange> {

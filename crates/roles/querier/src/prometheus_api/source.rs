@@ -16,6 +16,8 @@ use parking_lot::Mutex;
 
 use super::metrics::{Metric, SelectedMetric, select};
 use crate::Querier;
+use crate::limits::QueryLimits;
+use crate::range_cut::RangeCut;
 use crate::service::{Answer, Caller};
 
 /// The maximum number of labels that distinguish the series of one selector.
@@ -61,7 +63,7 @@ impl<'a> ProfileSource<'a> {
         load: &LoadRequest,
         all: &mut Answer<Vec<RangeSeries>>,
     ) -> Result<(), StatusError> {
-        self.querier.range_cut(self.caller, load.after, load.until);
+        RangeCut::check(load.after, load.until, self.querier.now().0, &self.limits());
         let margin = if load.usage.is_rate { rates::margin_ms(load) } else { 0 };
         let Some(range) = self.visible_range(load.after - margin, load.until) else { return Ok(()) };
         let Answer { value: mut value_kinds, excluded } = self.value_kinds(selected, range).await?;
@@ -142,9 +144,14 @@ impl<'a> ProfileSource<'a> {
         Ok(Answer { value: series.filter(|series| !series.points.is_empty()).collect(), excluded: answer.excluded })
     }
 
+    /// The windows of PromQL are mostly shorter than an hour, so it does not read hourly sums.
+    fn limits(&self) -> QueryLimits {
+        self.querier.limits(self.caller).for_single_profiles()
+    }
+
     /// Returns the part of an inclusive range that is within the look-back limit, if there is one.
     fn visible_range(&self, start: i64, end: i64) -> Option<TimeRange> {
-        let lookback = self.querier.limits(self.caller).lookback;
+        let lookback = self.limits().lookback;
         let oldest = if lookback.is_zero() { start } else { self.querier.now().before(lookback).0 };
         TimeRange::new(TimestampMs(start.max(oldest)), TimestampMs(end)).ok()
     }
@@ -154,8 +161,8 @@ impl<'a> ProfileSource<'a> {
     ///
     /// Buckets that are partly older than the look-back limit are left out. Returns `None` if the whole range is older.
     fn selection(&self, selected: &SelectedMetric, load: &LoadRequest) -> Option<Selection> {
-        self.querier.range_cut(self.caller, load.after, load.until);
-        let lookback = self.querier.limits(self.caller).lookback;
+        RangeCut::check(load.after, load.until, self.querier.now().0, &self.limits());
+        let lookback = self.limits().lookback;
         let mut after = load.after;
         if !lookback.is_zero() {
             let oldest = self.querier.now().before(lookback).0;

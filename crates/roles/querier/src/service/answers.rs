@@ -257,7 +257,7 @@ impl Querier {
                 "profile stats take exactly one tenant, the request names {count}"
             )));
         };
-        let range = self.now().retained_range(self.limits_of(tenant).retention_period);
+        let range = self.now().retained_range(self.limits_of(tenant).whole_retention());
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let merged: Answer<Option<TimeSpan>> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
         // Expired data may not have been deleted yet, but must not be visible.

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use arrow_array::Int64Array;
 use flamelake_model::coverage::{POOL_UNIT, PushSummary};
 use flamelake_model::rows::ProfileRow;
-use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, is_state_series, label_name};
+use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_state_series, label_name};
 
 use super::column::{Column, part_column, values};
 use crate::sums::{POOL_MS_MIN, PushRow, Pushers, SECTIONS};
@@ -38,6 +38,7 @@ struct Pushes<'a> {
 
 /// Returns the columns, and the number of rows in each section. Returns `None` if the table would save too little.
 pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
+    series.first().filter(|(labels, _)| !hourly::is_hourly(labels))?;
     let pushes = Pushes { series, owners: find_owners(series) };
     let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
     let (mut members, mut of_pools) = (Vec::new(), Vec::new());

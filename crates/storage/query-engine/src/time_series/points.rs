@@ -25,11 +25,11 @@ struct Candidate {
 }
 
 impl Points {
-    /// Adds a value to a bucket. `is_new` is true unless the profile has already been counted in another series.
-    pub(super) fn add(&mut self, bucket: u64, value: i64, is_new: bool) {
+    /// Adds a value to a bucket. `count` is 0 if its profile has already been counted in another series.
+    pub(super) fn add(&mut self, bucket: u64, value: i64, count: u64) {
         let (sum, profiles) = self.sums.entry(bucket).or_default();
         *sum = sum.wrapping_add(value);
-        *profiles += u64::from(is_new);
+        *profiles += count;
     }
 
     pub(super) fn annotate(&mut self, bucket: u64, annotation: &Label) {

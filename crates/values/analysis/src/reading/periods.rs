@@ -61,6 +61,11 @@ impl ActivePeriod {
         (self.duration_ns as f64 / 1e6 * self.weight).max(self.held_ms() as f64)
     }
 
+    /// How many processes ran at once.
+    pub(super) fn count_processes(&self) -> f64 {
+        self.process_ms() / self.held_ms().max(1) as f64
+    }
+
     /// Changes the time, and keeps the rate.
     fn hold(&mut self, from_ms: i64, until_ms: i64) {
         self.weight *= (until_ms - from_ms) as f64 / self.held_ms() as f64;
@@ -217,6 +222,28 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
         });
     }
     periods
+}
+
+/// Like [`hold_summaries`], for hourly sums. These know their time, and their durations tell how many processes there were.
+pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
+    let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
+        let (from_ms, until_ms) = (first_ms, if duration_ns > 0 { end_ms } else { first_ms });
+        let (pushes, sum, opening_ms, closing_ms) = (pushes.max(1), 0, 0, 0);
+        ActivePeriod {
+            first_ms,
+            last_ms,
+            from_ms,
+            until_ms,
+            pushes,
+            sum,
+            duration_ns,
+            weight,
+            end_ms,
+            opening_ms,
+            closing_ms,
+        }
+    };
+    summaries.iter().map(period).collect()
 }
 
 /// Extends the processes that were running at the edges of the time with profiles, and returns the spans of that time.

@@ -87,7 +87,7 @@ impl Readings {
         let mut values = vec![0.0; self.steps.count()];
         for (_, period, sum) in self.contributions(tally) {
             let per_ms = match (measure, period.held_ms()) {
-                (Measure::Average, _) => sum as f64 / period.pushes as f64,
+                (Measure::Average, _) => sum as f64 / period.pushes as f64 * period.count_processes(),
                 (_, 0) => {
                     values[self.steps.index(period.first_ms)] += sum as f64;
                     continue;
@@ -120,7 +120,7 @@ impl Readings {
         cohort.process_ms_by_step.get_or_init(|| {
             let mut process_ms = vec![0.0; self.steps.count()];
             for period in cohort.processes.iter().flat_map(|process| &self.processes[*process].periods) {
-                self.steps.spread(&mut process_ms, (period.from_ms, period.until_ms), 1.0);
+                self.steps.spread(&mut process_ms, (period.from_ms, period.until_ms), period.count_processes());
             }
             process_ms
         })

@@ -129,7 +129,7 @@ impl Readings {
 pub(super) fn weigh_snapshots(processes: &mut [Process]) {
     let interval = |process: &Process| {
         let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
-        let interval_ms = process.periods.iter().map(ActivePeriod::held_ms).sum::<i64>() as f64 / pushes as f64;
+        let interval_ms = process.periods.iter().map(ActivePeriod::process_ms).sum::<f64>() / pushes as f64;
         (pushes > 1 && interval_ms >= INTERVAL_MIN_MS).then_some(interval_ms)
     };
     let mut known: Vec<f64> = processes.iter().filter_map(interval).collect();
