@@ -207,6 +207,11 @@ impl Cluster {
         Ok(std::fs::remove_file(self.folder.path().join("filler"))?)
     }
 
+    /// The folder in which the S3 server keeps its objects as files.
+    pub fn bucket_folder(&self) -> &Path {
+        self.folder.path()
+    }
+
     /// Makes the processes that are started from now on use a different S3 endpoint, given as `host:port`.
     pub fn set_bucket_endpoint(&mut self, endpoint: &str) {
         self.options = self.options.clone().flag(&format!("storage.s3.endpoint={endpoint}"));

@@ -65,6 +65,7 @@ mod retention;
 mod s3;
 mod security;
 mod self_profiling;
+mod service;
 mod shards;
 mod single_server;
 mod small_memory;

@@ -30,20 +30,20 @@ fn options() -> ServerOptions {
 }
 
 /// Controls the wall clock of the servers that are started with its `options`.
-struct ShiftedClock {
+pub(crate) struct ShiftedClock {
     folder: tempfile::TempDir,
     library: String,
 }
 
 impl ShiftedClock {
-    fn new(who: &str) -> anyhow::Result<Option<Self>> {
+    pub(crate) fn new(who: &str) -> anyhow::Result<Option<Self>> {
         let Some(library) = tools::faketime(who) else { return Ok(None) };
         let clock = Self { folder: tempfile::tempdir()?, library };
         clock.shift(0)?;
         Ok(Some(clock))
     }
 
-    fn options(&self) -> ServerOptions {
+    pub(crate) fn options(&self) -> ServerOptions {
         options()
             .env("LD_PRELOAD", &self.library)
             .env("FAKETIME_TIMESTAMP_FILE", &self.folder.path().join("clock").display().to_string())
@@ -52,7 +52,7 @@ impl ShiftedClock {
             .env("NO_FAKE_STAT", "1")
     }
 
-    fn shift(&self, days: i64) -> anyhow::Result<()> {
+    pub(crate) fn shift(&self, days: i64) -> anyhow::Result<()> {
         let (new, file) = (self.folder.path().join("new"), self.folder.path().join("clock"));
         fs::write(&new, format!("{:+}\n", days * DAY_S))?;
         Ok(fs::rename(new, file)?)

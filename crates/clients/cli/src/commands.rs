@@ -107,6 +107,12 @@ impl Commands {
         Self::command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
     }
 
+    /// Whether this is one of the commands of `flamelake admin` that use a server.
+    pub fn is_admin_command(name: &str) -> bool {
+        use clap::CommandFactory as _;
+        Self::command().find_subcommand("admin").is_some_and(|admin| admin.find_subcommand(name).is_some())
+    }
+
     /// Runs the command. The future is boxed, because a crate that awaits an `async fn` compiles all of it again.
     pub fn run(self, server: ServerCommand) -> LocalBoxFuture<'static, anyhow::Result<()>> {
         Box::pin(self.command.run(server))

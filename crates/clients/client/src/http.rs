@@ -148,7 +148,7 @@ impl Client {
     }
 
     /// Returns the body of a successful response. Errors are reported as for a Connect call.
-    pub(crate) async fn read_body(&self, response: reqwest::Response) -> Result<Bytes, CallError> {
+    pub async fn read_body(&self, response: reqwest::Response) -> Result<Bytes, CallError> {
         let status = response.status();
         let content_type = response.headers().get(header::CONTENT_TYPE).cloned();
         let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;

@@ -9,7 +9,7 @@ use flamelake_model::recording_rule::StaticRules;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_model::usage_group::{Sampling, UsageGroups};
 
-use crate::{RulesPosition, Secret};
+use crate::{ByteSize, RulesPosition, Secret};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3600);
@@ -129,6 +129,10 @@ crate::section! {
         /// How long profiles are shown. Older ones are deleted after `compactor.retention-grace`, and refused if they are pushed. `m` means
         /// minutes, so write months in days. 0 = forever.
         "retention-period" => pub retention_period: Duration = DAY * 30,
+        /// If true, uploaded files are deleted too, once their upload is older than `retention-period`.
+        "retention-includes-uploads" => pub retention_includes_uploads: bool = false,
+        /// Maximum size of a tenant's blocks. Above it, pushes fail with `resource_exhausted`, and nothing is deleted. 0 = no limit.
+        "distributor.max-stored-bytes" => pub max_stored_bytes: ByteSize = ByteSize(0),
         /// How long hourly sums per service are kept. If it is longer than `retention-period`, older profiles are replaced by such sums
         /// instead of being deleted. 0 = no sums are made, and existing ones follow `retention-period`.
         "hourly-retention-period" => pub hourly_retention_period: Duration = Duration::ZERO,

@@ -1,12 +1,13 @@
-//! Per-tenant limits: the configured defaults, with overrides from a file that is reloaded when it changes.
+//! Per-tenant limits: the configured defaults, then a file that is reloaded when it changes, and then what the admin API has set.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, LazyLock, PoisonError, RwLock};
 
 use flamelake_model::TenantId;
 
 use crate::document::{Document, Node};
+use crate::yaml::Entry;
 use crate::{ConfigError, Environment, KeySpec, Limits, LimitsSource, Section, Values, read_text};
 
 /// The limits of all tenants.
@@ -21,7 +22,41 @@ pub struct TenantLimits {
 struct State {
     /// The file content that the overrides were parsed from.
     content: Option<String>,
+    of_file: BTreeMap<TenantId, FileLimits>,
+    stored: BTreeMap<TenantId, BTreeMap<String, String>>,
+    /// The result of both.
     overrides: Arc<BTreeMap<TenantId, Arc<Limits>>>,
+}
+
+/// The limits of a tenant in the file, and the names of those that it sets.
+type FileLimits = (Arc<Limits>, Vec<&'static str>);
+
+static NO_VALUES: LazyLock<Values> = LazyLock::new(|| Values::new(Limits::keys().into_iter().map(by_field).collect()));
+
+impl State {
+    fn combine(&mut self, tenant: &TenantId, defaults: &Limits) {
+        let of_file = self.of_file.get(tenant).map(|(limits, _)| Arc::clone(limits));
+        // A value that a later release has accepted must not cost the tenant its other limits.
+        let set = |limits: Limits, (name, text): (&String, &String)| set_limit(&limits, name, text).unwrap_or(limits);
+        let stored = self
+            .stored
+            .get(tenant)
+            .map(|texts| Arc::new(texts.iter().fold(of_file.as_deref().unwrap_or(defaults).clone(), set)));
+        let overrides = Arc::make_mut(&mut self.overrides);
+        overrides.remove(tenant);
+        overrides.extend(stored.or(of_file).map(|limits| (tenant.clone(), limits)));
+    }
+}
+
+/// The text is taken as it is, so a caller of the API cannot read the server's variables or files with it.
+fn set_limit(limits: &Limits, name: &str, text: &str) -> Result<Limits, ConfigError> {
+    let mut values = Values::new(NO_VALUES.spec_of(name).into_iter().filter(|spec| !spec.secret).cloned().collect());
+    values.add(
+        vec![Entry { path: name.to_owned(), text: text.to_owned(), template: None, as_number: None }],
+        |_| "the request".to_owned(),
+        true,
+    )?;
+    Limits::load_over(limits.clone(), &mut values)
 }
 
 impl TenantLimits {
@@ -42,9 +77,70 @@ impl TenantLimits {
             return Ok(false);
         }
         let parsed = parse(&text, &path.display().to_string(), &self.defaults);
-        state.overrides = Arc::new(parsed?);
+        let before = std::mem::replace(&mut state.of_file, parsed?);
+        for tenant in Vec::from_iter(before.into_keys().chain(state.of_file.keys().cloned())) {
+            state.combine(&tenant, &self.defaults);
+        }
         state.content = Some(text);
         Ok(true)
+    }
+
+    /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
+    pub fn check_stored(&self, name: &str, text: Option<&str>) -> Result<&'static str, String> {
+        let Some(spec) = NO_VALUES.spec_of(name) else {
+            let near = crate::nearest(name, NO_VALUES.specs().iter().map(|spec| spec.field));
+            return Err(format!(
+                "{name:?} is not a limit{}",
+                near.map(|near| format!("; did you mean {near}?")).unwrap_or_default()
+            ));
+        };
+        if spec.secret {
+            return Err(format!(
+                "{} is a secret, and the API stores only hashes of secrets: set it in runtime-config.file",
+                spec.field
+            ));
+        }
+        let limits = text
+            .map(|text| set_limit(&Limits::default(), name, text))
+            .transpose()
+            .map_err(|error| error.to_string())?;
+        let mut periods = limits.iter().flat_map(|it| [it.retention_period, it.hourly_retention_period]);
+        if periods.any(|period| !period.is_zero() && period < crate::RETENTION_PLAUSIBLE_MIN) {
+            return Err(format!(
+                "{} would be less than an hour: `m` means minutes, so write months in days, such as 180d",
+                spec.field
+            ));
+        }
+        Ok(spec.field)
+    }
+
+    /// Replaces what the admin API has set for a tenant.
+    pub fn set_stored(&self, tenant: &str, texts: &BTreeMap<String, String>) {
+        let (Ok(tenant), mut state) =
+            (TenantId::parse(tenant), self.state.write().unwrap_or_else(PoisonError::into_inner))
+        else {
+            return;
+        };
+        let before = if texts.is_empty() {
+            state.stored.remove(&tenant)
+        } else {
+            state.stored.insert(tenant.clone(), texts.clone())
+        };
+        if before.unwrap_or_default() != *texts {
+            state.combine(&tenant, &self.defaults);
+        }
+    }
+
+    /// Lists the name, the value and the source of each limit of a tenant: `api`, `file` or `default`.
+    pub fn explain(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
+        let (texts, state) =
+            (self.for_tenant(tenant).texts(), self.state.read().unwrap_or_else(PoisonError::into_inner));
+        let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {
+            (Some(stored), _) if stored.contains_key(name) => "api",
+            (_, Some((_, given))) if given.contains(&name) => "file",
+            _ => "default",
+        };
+        NO_VALUES.specs().iter().zip(texts).map(|(spec, text)| (spec.field, text, source(spec.field))).collect()
     }
 
     /// The limits of a tenant without overrides.
@@ -72,7 +168,7 @@ impl LimitsSource for TenantLimits {
     }
 }
 
-fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantId, Arc<Limits>>, ConfigError> {
+fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantId, FileLimits>, ConfigError> {
     let shape = |path: &str, found: &Node, expected| ConfigError::Shape {
         path: path.to_owned(),
         origin: origin.to_owned(),
@@ -111,15 +207,16 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
         if *limits == Node::Nothing {
             return Err(shape(&format!("overrides.{name}"), limits, "a block of limits; write `{}` for an empty one"));
         }
-        tenants.insert(tenant, Arc::new(limits_of(limits, &format!("overrides of {name} in {origin}"), defaults)?));
+        tenants.insert(tenant, limits_of(limits, &format!("overrides of {name} in {origin}"), defaults)?);
     }
     Ok(tenants)
 }
 
-fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<Limits, ConfigError> {
-    let mut values = Values::new(Limits::keys().into_iter().map(by_field).collect());
+fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits, ConfigError> {
+    let mut values = NO_VALUES.clone();
     values.add_parsed(value, origin, &Environment::Process)?;
-    Limits::load_over(defaults.clone(), &mut values)
+    let given = values.specs().iter().filter(|spec| values.is_given(spec.key)).map(|spec| spec.field).collect();
+    Ok((Arc::new(Limits::load_over(defaults.clone(), &mut values)?), given))
 }
 
 /// Makes the bare field name an alias, because overrides have no `limits.` prefix.

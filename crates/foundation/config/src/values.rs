@@ -83,7 +83,7 @@ impl Values {
     }
 
     /// Looks up a key by any of its spellings.
-    fn spec_of(&self, path: &str) -> Option<&KeySpec> {
+    pub(crate) fn spec_of(&self, path: &str) -> Option<&KeySpec> {
         let key = self.names.get(&normalise_key(path))?;
         self.specs.iter().find(|spec| spec.key == *key)
     }

@@ -6,6 +6,8 @@ mod store_gateway;
 mod queries;
 mod derived;
 mod own_code;
+pub mod inquiry;
+pub mod meter;
 
 pub use self::derived::DerivedData;
 pub use self::ingester::{

@@ -13,7 +13,10 @@ use prometheus::{IntCounterVec, Registry};
 use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::Identity;
-use crate::{Right, SessionSealer, TENANT_HEADER, Tenancy, TokenGrant, Tokens, VisibleTenants, credentials};
+use crate::{
+    Gate, Right, SessionSealer, TENANT_HEADER, Tenancy, TenantScope, TokenGrant, Tokens, VisibleTenants, Visit,
+    credentials, hash_token,
+};
 
 /// The credentials that a path requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -24,6 +27,10 @@ pub enum Access {
     AnyToken,
     /// A token with this right.
     Needs(Right),
+    /// The right `query` or `admin`, whatever the state of the tenant. For its limits and usage.
+    Account,
+    /// The right `admin` for all tenants. Otherwise a token could create a stronger one.
+    Operator,
 }
 
 /// Who may use the operator functions (delete, flush, read the configuration) on a port that requires no tokens.
@@ -47,6 +54,7 @@ pub struct Guard {
     refused: IntCounterVec,
     /// Opens the sessions of signed-in users. `None` if single sign-on is disabled.
     sign_on: Option<Arc<SessionSealer>>,
+    gate: Option<Arc<dyn Gate>>,
 }
 
 /// What the port knows about a request in addition to its path and headers.
@@ -56,6 +64,9 @@ pub trait PortChecks {
 
     /// Succeeds if the request comes directly from a program on this machine. Otherwise returns the reason, worded for the client.
     fn check_local(&self) -> Result<(), &'static str>;
+
+    /// Where the request comes from, for people.
+    fn address(&self) -> String;
 }
 
 /// The guard's decision for a request that may proceed.
@@ -110,12 +121,17 @@ impl Guard {
             &["reason"],
         )
         .exported_to(registry);
-        Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None }
+        Self { tokens, access, operators, is_admin_port: false, refused, sign_on: None, gate: None }
     }
 
     /// Also accepts the sessions that `seal` can open, if it is given.
     pub fn with_sign_on(self, seal: Option<Arc<SessionSealer>>) -> Self {
         Self { sign_on: seal, ..self }
+    }
+
+    /// Also applies the tokens and the states of tenants that the admin API has stored.
+    pub fn with_gate(self, gate: Arc<dyn Gate>) -> Self {
+        Self { gate: Some(gate), ..self }
     }
 
     /// Adapts the guard to the admin port. Without tokens, every caller there counts as an operator. The metrics there show all tenants.
@@ -140,10 +156,62 @@ impl Guard {
             Some(_) => self.admit_by_token(tenancy, required, request.headers()),
             None => self.admit_without_token(required, request.headers(), port),
         };
+        let admitted = match self.gate.as_deref().filter(|_| required != Access::Open) {
+            Some(gate) => self.pass_gate(gate, admitted, (tenancy, required), request.headers(), port),
+            None => admitted,
+        };
         let CallerIdentity { tenants, token } =
             admitted.inspect_err(|error| self.refused.with_label_values(&[error.code.name()]).inc())?;
         let visible_tenants = self.visible_tenants(port, token.as_ref());
         Ok(Admission { access: required, tenants, caller_name: token.map(|token| token.name), visible_tenants })
+    }
+
+    /// Checks the state of the tenants, and leaves a trace of the token or of a refusal.
+    fn pass_gate(
+        &self,
+        gate: &dyn Gate,
+        admitted: Result<CallerIdentity, StatusError>,
+        (tenancy, required): (Tenancy, Access),
+        headers: &HeaderMap,
+        port: &impl PortChecks,
+    ) -> Result<CallerIdentity, StatusError> {
+        let caller = admitted.as_ref().ok();
+        let stated = caller
+            .map_or(headers.get(TENANT_HEADER), |caller| caller.tenants.as_ref())
+            .and_then(|value| value.to_str().ok());
+        let tenant = if tenancy == Tenancy::Single { "anonymous" } else { stated.unwrap_or_default() };
+        let checked = match required {
+            // Handlers refuse a header that cannot be parsed.
+            Access::Needs(right) if caller.is_some() && right != Right::Admin => {
+                TenantId::parse_list(tenant).iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, right))
+            }
+            _ => Ok(()),
+        };
+        let refusal = admitted.as_ref().err().or(checked.as_ref().err()).map(|error| &*error.message);
+        let token = caller
+            .map_or_else(|| self.find_name(gate, headers), |caller| Some(Arc::clone(&caller.token.as_ref()?.name)));
+        let token = token.as_deref().unwrap_or_default();
+        if port.is_routed() && (refusal.is_some() || !token.is_empty()) {
+            gate.note(Visit { token, address: port.address(), tenant, refusal });
+        }
+        checked.and(admitted)
+    }
+
+    /// The name of a refused token, even if it is no longer valid.
+    fn find_name(&self, gate: &dyn Gate, headers: &HeaderMap) -> Option<Arc<str>> {
+        self.identify(headers, Access::AnyToken).map(|identity| identity.name).ok().or_else(|| {
+            let token = credentials::token(headers).ok()?;
+            self.tokens.as_ref()?.find_deleted(&token).or_else(|| Some(gate.find_token(&hash_token(&token))?.0))
+        })
+    }
+
+    /// The API wins over the file, so that a revoked token stays revoked. The file's tokens work while the API's cannot be read.
+    fn find_token(&self, file: &Tokens, token: &[u8]) -> Option<Result<Identity, StatusError>> {
+        match self.gate.as_ref().and_then(|gate| gate.find_token(&hash_token(token))) {
+            Some((_, Err(error))) if error.code == ErrorCode::Unavailable => Some(file.find(token).ok_or(error)),
+            Some((name, grant)) => Some(grant.map(|grant| Identity { grant, name, is_exact: true })),
+            None => file.find(token).map(Ok),
+        }
     }
 
     /// Removes the token and the session from an admitted request, so that no handler can log them. A server without tokens leaves the
@@ -162,6 +230,20 @@ impl Guard {
         required: Access,
         headers: &HeaderMap,
     ) -> Result<CallerIdentity, StatusError> {
+        let with = |right| self.admit_by_token(tenancy, Access::Needs(right), headers);
+        match required {
+            Access::Account => {
+                return with(Right::Query).or_else(|error| {
+                    with(Right::Admin)
+                        .and_then(
+                            |it| if tenancy == Tenancy::Single { check_operator_scope(it, tenancy) } else { Ok(it) },
+                        )
+                        .map_err(|_| error)
+                });
+            }
+            Access::Operator => return check_operator_scope(with(Right::Admin)?, tenancy),
+            _ => {}
+        }
         let identity = self.identify(headers, required);
         if required == Access::Open {
             // Credentials are optional here, but a valid token can reveal more, such as the metrics of its tenants.
@@ -193,13 +275,13 @@ impl Guard {
                 match std::str::from_utf8(&token).ok().and_then(user) {
                     Some(user) => user,
                     None if token.starts_with(SESSION_PREFIX.as_bytes()) => return Err(expired()),
-                    None => return tokens.find(&token).ok_or_else(unknown),
+                    None => return self.find_token(tokens, &token).ok_or_else(unknown)?,
                 }
             }
         };
         let needed = match required {
             Access::Needs(right) => Some(right),
-            Access::AnyToken | Access::Open => None,
+            _ => None,
         };
         let none = || denied(format!("none of the groups of {} may do anything here", user.name));
         tokens.identify_user(&user, needed).ok_or_else(none)
@@ -214,7 +296,8 @@ impl Guard {
     ) -> Result<CallerIdentity, StatusError> {
         let is_for_operators = match required {
             Access::Needs(right) => right.is_operator_only(),
-            Access::Open | Access::AnyToken => false,
+            Access::Operator => true,
+            Access::Open | Access::AnyToken | Access::Account => false,
         };
         // An unknown path has no handler to protect, so let the router answer 404.
         if is_for_operators && port.is_routed() {
@@ -250,13 +333,24 @@ impl Guard {
     }
 }
 
+fn check_operator_scope(caller: CallerIdentity, tenancy: Tenancy) -> Result<CallerIdentity, StatusError> {
+    match caller.token.as_ref().map(|identity| &identity.grant.tenants) {
+        Some(TenantScope::All) => Ok(caller),
+        Some(scope) if tenancy == Tenancy::Single && scope.allows(&TenantId::anonymous()) => Ok(caller),
+        _ => Err(denied(
+            "the admin API requires the right admin for all tenants (*), and this token has it only for some"
+                .to_owned(),
+        )),
+    }
+}
+
 /// With multi-tenancy disabled, all data belongs to `anonymous`, so a request for data requires a token that allows that tenant.
 fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         Access::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
         // A legacy line can derive `delete` from `admin`, which applies to the whole process. The tenants of such a line do not matter.
         Access::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
-        Access::Needs(Right::Admin) | Access::AnyToken | Access::Open => false,
+        Access::Needs(Right::Admin) | Access::AnyToken | Access::Open | Access::Account | Access::Operator => false,
     };
     if about_data && !identity.grant.tenants.allows(&TenantId::anonymous()) {
         return Err(denied(

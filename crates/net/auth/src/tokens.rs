@@ -20,6 +20,7 @@ use crate::{Right, Rights, TenantScope, TokenGrant, User};
 const FILE_BYTES_MAX: u64 = 16 << 20;
 /// Makes tokens recognisable, for example to secret scanners.
 const PREFIX: &str = "flk_";
+const DELETED_MAX: usize = 10_000;
 const TOKEN_RANDOM_BYTES: usize = 32;
 /// Starts a line that grants exactly the rights that it names. A legacy line without this prefix predates `write-settings` and `delete`, so
 /// its `query` implies `write-settings` and its `admin` implies `delete`.
@@ -83,7 +84,7 @@ pub(crate) struct Identity {
     pub(crate) grant: TokenGrant,
     /// The name shown in audit logs.
     pub(crate) name: Arc<str>,
-    is_exact: bool,
+    pub(crate) is_exact: bool,
 }
 
 impl Identity {
@@ -109,6 +110,8 @@ struct State {
     /// The file content from which `grants` was parsed, kept to detect changes.
     text: String,
     grants: Arc<HashMap<Holder, Identity>>,
+    /// The names of the tokens whose lines were deleted while this process ran.
+    deleted: HashMap<Holder, Arc<str>>,
 }
 
 impl Tokens {
@@ -134,13 +137,33 @@ impl Tokens {
             return Err(TokensError::Empty { path: self.path.clone() });
         }
         let grants = Arc::new(parse(&text)?);
-        *self.state.write() = State { text, grants };
+        let mut state = self.state.write();
+        let gone = state
+            .grants
+            .iter()
+            .filter(|(holder, _)| !grants.contains_key(holder))
+            .map(|(holder, it)| (holder.clone(), Arc::clone(&it.name)));
+        let deleted = gone.chain(state.deleted.clone()).take(DELETED_MAX).collect();
+        *state = State { text, grants, deleted };
         Ok(true)
     }
 
     /// The number of tokens and groups in the file.
     pub fn count(&self) -> usize {
         self.state.read().grants.len()
+    }
+
+    /// The name and the grant of each token, sorted by name.
+    pub fn list(&self) -> Vec<(Arc<str>, TokenGrant)> {
+        let grants = Arc::clone(&self.state.read().grants);
+        let tokens = grants.iter().filter(|(holder, _)| matches!(holder, Holder::Token(_)));
+        let mut all = Vec::from_iter(tokens.map(|(_, it)| (Arc::clone(&it.name), it.grant.clone())));
+        all.sort_by(|left, right| left.0.cmp(&right.0));
+        all
+    }
+
+    pub(crate) fn find_deleted(&self, token: &[u8]) -> Option<Arc<str>> {
+        self.state.read().deleted.get(&Holder::Token(hash(token))).cloned()
     }
 
     pub(crate) fn find(&self, token: &[u8]) -> Option<Identity> {
@@ -178,6 +201,11 @@ impl fmt::Debug for Tokens {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Tokens").field("path", &self.path).field("count", &self.count()).finish()
     }
+}
+
+/// The SHA-256 of a token, in hexadecimal digits.
+pub fn hash_token(token: &[u8]) -> String {
+    hex::encode(hash(token))
 }
 
 fn hash(token: &[u8]) -> Hash {
@@ -246,8 +274,7 @@ pub fn generate_token(grant: &TokenGrant, name: &str) -> Result<NewToken, String
     let mut bytes = [0; TOKEN_RANDOM_BYTES];
     SystemRandom::new().fill(&mut bytes).map_err(|_| "the machine has no random numbers".to_owned())?;
     let token = format!("{PREFIX}{}", hex::encode(bytes));
-    let line =
-        format!("{EXACT_PREFIX}{} {} {} {name}", hex::encode(hash(token.as_bytes())), grant.tenants, grant.rights);
+    let line = format!("{EXACT_PREFIX}{} {} {} {name}", hash_token(token.as_bytes()), grant.tenants, grant.rights);
     Ok(NewToken { token: Secret::new(token), line: line.trim_end().to_owned() })
 }
 

@@ -1,6 +1,5 @@
 //! The admin routes: `GET /ring` as HTML or JSON, and `POST /ring/forget`.
 
-mod circle;
 mod html;
 
 use axum::extract::{Form, Query, State};
@@ -62,6 +61,11 @@ struct MemberReport {
     shares: BTreeMap<&'static str, f64>,
 }
 
+/// The answer of `GET /ring?format=json`.
+pub fn report_as_json(ring: &RingHandle) -> serde_json::Value {
+    serde_json::json!(report(ring))
+}
+
 fn report(ring: &RingHandle) -> RingReport {
     let snapshot = ring.snapshot();
     let mut shares: BTreeMap<&MemberId, BTreeMap<&'static str, f64>> = BTreeMap::new();
@@ -107,8 +111,7 @@ async fn show(State(ring): State<RingHandle>, Query(format): Query<Format>, head
     if json {
         Json(report(&ring)).into_response()
     } else {
-        ([(header::CONTENT_SECURITY_POLICY, POLICY)], Html(html::page(&report(&ring), &ring.snapshot())))
-            .into_response()
+        ([(header::CONTENT_SECURITY_POLICY, POLICY)], Html(html::page(&report(&ring)))).into_response()
     }
 }
 

@@ -162,12 +162,6 @@ impl Snapshot {
         members.zip(circle.ring.shares()).collect()
     }
 
-    /// The ranges of a role's ring: exclusive start, inclusive end, and owner as an index into [`members`](Self::members).
-    pub fn ranges(&self, role: Role) -> Vec<(u32, u32, usize)> {
-        let Some(circle) = self.circle(role) else { return Vec::new() };
-        circle.ring.ranges().map(|(before, token, member)| (before, token, circle.members[member])).collect()
-    }
-
     fn circle(&self, role: Role) -> Option<&RoleRing> {
         match role {
             Role::Ingester => Some(&self.ingesters),

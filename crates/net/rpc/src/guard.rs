@@ -5,11 +5,13 @@
 
 mod audit;
 
+use std::net::IpAddr;
+
 use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
-use flamelake_auth::{Admission, Guard, PortChecks, TENANT_HEADER, Tenancy};
+use flamelake_auth::{Access, Admission, Guard, PortChecks, TENANT_HEADER, Tenancy};
 use flamelake_model::{ErrorCode, StatusError};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 
@@ -28,7 +30,22 @@ impl PortChecks for RoutedRequest<'_> {
     fn check_local(&self) -> Result<(), &'static str> {
         Caller::check_local(self.0).map_err(|not| not.reason())
     }
+
+    /// Anybody can write `X-Forwarded-For`, so the address of the connection is always given too.
+    fn address(&self) -> String {
+        let own = self.0.extensions().get::<Caller>().map(|caller| caller.address.ip().to_string()).unwrap_or_default();
+        let forwarded = self
+            .0
+            .headers()
+            .get("x-forwarded-for")
+            .and_then(|list| list.to_str().ok()?.split(',').next()?.trim().parse::<IpAddr>().ok());
+        forwarded.map(|client| format!("{client} via {own}")).unwrap_or(own)
+    }
 }
+
+/// Who calls the admin API, and from where. It is stored in the request's extensions.
+#[derive(Clone, Debug)]
+pub struct Actor(pub String);
 
 /// Refuses the request, or passes it to `next` with the tenant header that the guard chose.
 pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
@@ -44,6 +61,11 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
         }
     };
     request.extensions_mut().insert(visible_tenants);
+    if access == Access::Operator {
+        let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
+        let actor = Actor(format!("{name} at {}", RoutedRequest(&request).address()));
+        request.extensions_mut().insert(actor);
+    }
     let change = audit::Change::from_request(access, &request, caller_name.as_deref(), tenants.as_ref());
     // A token for several tenants has no default tenant. If the handler needs one, its 401 is replaced below by one that explains this.
     let lacks_tenant = tenancy == Tenancy::Multi && caller_name.is_some() && tenants.is_none();

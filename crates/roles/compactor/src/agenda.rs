@@ -30,6 +30,8 @@ const EXISTENCE_PAUSE: u32 = 4;
 pub(crate) struct CatalogFacts {
     pub(crate) version: u64,
     pub(crate) is_format_2: bool,
+    /// The size of the live blocks.
+    pub(crate) bytes: u64,
     /// Differs between states with different live blocks, because their ids are random.
     pub(crate) digest: u128,
     /// The number of live blocks of levels 0, 1, and 2 or higher.
@@ -57,6 +59,7 @@ impl CatalogFacts {
             is_format_2: state.is_format_2(),
             digest: state.blocks.keys().fold(0, |digest, block| digest ^ block.0),
             levels,
+            bytes: state.blocks.values().map(|meta| meta.bytes).sum(),
             oldest_ns: state.blocks.values().map(|meta| meta.max_time_ns).min(),
             oldest_single_ns: state.blocks.values().filter(|meta| !meta.is_hourly).map(|meta| meta.max_time_ns).min(),
             destruction_ms: catalog.next_destruction_ms(state),
@@ -156,6 +159,10 @@ impl Agenda {
         let entries = self.entries.lock();
         let all_facts = entries.values().filter_map(|entry| entry.facts);
         all_facts.fold([0; 3], |sum, facts| std::array::from_fn(|level| sum[level] + facts.levels[level]))
+    }
+
+    pub(crate) fn sizes(&self) -> Vec<(TenantId, u64)> {
+        self.entries.lock().iter().filter_map(|(tenant, entry)| Some((tenant.clone(), entry.facts?.bytes))).collect()
     }
 
     pub(crate) fn is_poll_due(&self, tenant: &TenantId, now: Duration) -> bool {

@@ -17,6 +17,7 @@ mod merge;
 mod delete;
 mod retention;
 mod hourly;
+mod uploaded_files;
 mod marks;
 mod live_list;
 mod active_merges;

@@ -9,6 +9,11 @@ pub trait Ownership: Debug + Send + Sync {
     /// Whether this process owns the tenant now. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 
+    /// Whether no compactor may work for the tenant now, not even on shared merges.
+    fn is_barred(&self, _tenant: &TenantId) -> bool {
+        false
+    }
+
     /// This process's place among the compactors that share the merges of large tenants. `None` if it works alone.
     fn seat(&self) -> Option<Seat> {
         None

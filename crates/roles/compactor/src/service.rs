@@ -210,7 +210,9 @@ impl Compactor {
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
             findings.sudden_expiries += i64::from(expiry.is_sudden || of_singles.is_sudden);
         }
-        if self.needs_sweep(tenant, &facts).await? {
+        let is_sweeping = self.needs_sweep(tenant, &facts).await?;
+        self.expire_uploads(tenant, is_sweeping).await?;
+        if is_sweeping {
             let kept = self.sweep(tenant, &facts).await?;
             findings.lock().blocks_kept += kept;
         }

@@ -29,7 +29,10 @@ impl Compactor {
 
     /// Whether this process may merge blocks of the tenant now.
     pub(crate) fn merges_for(&self, tenant: &TenantId) -> bool {
-        self.deps.ownership.owns(tenant) || (self.shared.contains(tenant) && self.deps.ownership.seat().is_some())
+        self.deps.ownership.owns(tenant)
+            || (self.shared.contains(tenant)
+                && self.deps.ownership.seat().is_some()
+                && !self.deps.ownership.is_barred(tenant))
     }
 
     /// Has the owner put the notice when there is work for several compactors, and remove it when all work is done.

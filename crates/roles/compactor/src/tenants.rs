@@ -1,9 +1,11 @@
 //! Finds the tenants that this process owns, and follows the changes of their catalogs with as few requests as possible.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use flamelake_api::roles::inquiry::{Respondent, from_json, to_json};
 use flamelake_catalog::{CatalogError, CatalogState};
-use flamelake_model::TenantId;
+use flamelake_model::{StatusError, TenantId};
 
 use crate::Compactor;
 use crate::agenda::CatalogFacts;
@@ -57,5 +59,18 @@ impl Compactor {
         let facts = CatalogFacts::of(&self.deps.catalog, state);
         self.agenda.polled(tenant, facts, self.deps.clock.monotonic());
         facts
+    }
+}
+
+/// Reports the size of the owned tenants, or only of those with a limit on it.
+#[async_trait::async_trait]
+impl Respondent for Compactor {
+    async fn answer(&self, question: &[u8]) -> Result<Vec<u8>, StatusError> {
+        let (only_limited, mut sizes) = (from_json::<bool>(question)?, self.agenda.sizes());
+        sizes.retain(|(tenant, _)| {
+            (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
+                && self.deps.ownership.owns(tenant)
+        });
+        Ok(to_json(&BTreeMap::from_iter(sizes.iter().map(|(tenant, bytes)| (tenant.as_str(), bytes)))))
     }
 }

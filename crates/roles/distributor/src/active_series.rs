@@ -12,11 +12,11 @@ use std::time::Duration;
 
 use flamelake_model::{TenantId, label_name};
 use flamelake_runtime::clock::SharedClock;
-use serde::Serialize;
 use xxhash_rust::xxh3::xxh3_64;
 
+use crate::cardinality::Seen;
 use crate::error::{PushError, Reason};
-use crate::label_values::{LabelCount, LabelValues};
+use crate::label_values::{LabelCount, LabelValues, ValueSample};
 use crate::labels;
 use crate::per_tenant::PerTenant;
 use crate::thread_labels::ThreadLabels;
@@ -77,23 +77,6 @@ pub(crate) enum Admission {
     WithoutThreadLabels,
 }
 
-/// What a tenant pushes at present, as `/api/v1/cardinality` returns it.
-#[derive(Debug, Serialize)]
-pub(crate) struct Cardinality {
-    services: Usage,
-    series: Usage,
-    thread_series: usize,
-    empty_series: usize,
-    /// Sorted by the number of values, in descending order.
-    labels: Vec<LabelCount>,
-}
-
-#[derive(Debug, Serialize)]
-struct Usage {
-    active: usize,
-    limit: usize,
-}
-
 /// The active series of all tenants.
 #[derive(Debug)]
 pub(crate) struct ActiveSeries {
@@ -123,21 +106,15 @@ impl ActiveSeries {
         self.with_tenant(tenant, |state| state.admit_empty(limits, profile))
     }
 
-    pub(crate) fn cardinality(&self, tenant: &TenantId, limits: SeriesLimits) -> Cardinality {
+    pub(crate) fn sample(&self, tenant: &TenantId, limits: SeriesLimits) -> Seen {
         let state = self.tenants.get(tenant).unwrap_or_default();
         let mut state = state.lock();
         state.advance(self.clock.monotonic());
-        let mut labels: Vec<LabelCount> = state.labels.counts().chain(state.thread_labels.counts()).collect();
-        labels.sort_by(|a, b| b.values.cmp(&a.values).then_with(|| a.name.cmp(&b.name)));
-        // One name can be a thread label in some profiles and a label of the push in others.
-        let mut names = HashSet::new();
-        labels.retain(|label| names.insert(label.name.clone()));
-        Cardinality {
-            services: Usage { active: state.sampled.services.len(), limit: limits.services_max },
-            series: Usage { active: state.sampled.series.len(), limit: limits.series_max },
-            thread_series: state.threads.len(),
-            empty_series: state.empty.series.len(),
-            labels,
+        let sets = [&state.sampled.services, &state.sampled.series, &state.threads, &state.empty.series];
+        Seen {
+            sets: sets.map(|set| (ValueSample::of(set.current.iter().chain(&set.previous).copied()), set.len())),
+            limits: [limits.services_max, limits.series_max],
+            labels: state.labels.samples().chain(state.thread_labels.samples()).collect(),
         }
     }
 

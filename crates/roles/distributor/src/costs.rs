@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use flamelake_model::TenantId;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::per_tenant::PerTenant;
 
@@ -13,7 +13,7 @@ const SERVICES_MAX: usize = 10_000;
 const OTHER: &str = "other";
 
 /// The totals of one service.
-#[derive(Clone, Debug, Default, PartialEq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct Cost {
     pub(crate) service_name: String,
     /// Profiles that were passed on to ingesters.
@@ -52,10 +52,23 @@ impl Costs {
     pub(crate) fn for_tenant(&self, tenant: &TenantId) -> Vec<Cost> {
         let Some(services) = self.tenants.get(tenant) else { return Vec::new() };
         let named = |(name, cost): (&String, &Cost)| Cost { service_name: name.clone(), ..*cost };
-        let mut costs: Vec<Cost> = services.lock().iter().map(named).collect();
-        costs.sort_by(|a, b| b.bytes.cmp(&a.bytes).then_with(|| a.service_name.cmp(&b.service_name)));
-        costs
+        let costs = services.lock().iter().map(named).collect();
+        add_up(costs)
     }
+}
+
+/// Joins the costs of each service, and sorts them by bytes in descending order.
+pub(crate) fn add_up(mut costs: Vec<Cost>) -> Vec<Cost> {
+    costs.sort_by(|a, b| a.service_name.cmp(&b.service_name));
+    costs.dedup_by(|next, sum| {
+        if next.service_name == sum.service_name {
+            (sum.profiles, sum.bytes) = (sum.profiles + next.profiles, sum.bytes + next.bytes);
+            (sum.samples, sum.decode_seconds) = (sum.samples + next.samples, sum.decode_seconds + next.decode_seconds);
+        }
+        next.service_name == sum.service_name
+    });
+    costs.sort_by_key(|cost| std::cmp::Reverse(cost.bytes));
+    costs
 }
 
 #[cfg(test)]

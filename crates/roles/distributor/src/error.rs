@@ -4,7 +4,8 @@ use flamelake_model::{Coded, ErrorCode, StatusError};
 use flamelake_pprof::{DecodeError, RejectReason};
 
 /// The value of the metric label `reason`.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Reason {
     /// No labels, or no service name.
     MissingLabels,
@@ -51,6 +52,8 @@ pub enum Reason {
     ThreadLabels,
     /// This process has reached `distributor.inflight-bytes-max`.
     InflightBytes,
+    /// The blocks of the tenant are larger than allowed.
+    StoredBytesLimit,
 }
 
 impl Reason {
@@ -78,6 +81,7 @@ impl Reason {
             Self::SeriesLimit => "series_limit",
             Self::ServiceLimit => "service_limit",
             Self::ThreadLabels => "thread_labels",
+            Self::StoredBytesLimit => "stored_bytes_limit",
             Self::InflightBytes => "inflight_bytes",
         }
     }
@@ -107,6 +111,7 @@ impl Reason {
             Self::SeriesLimit | Self::ThreadLabels => {
                 "Give labels fewer values, or raise max_global_series_per_tenant."
             }
+            Self::StoredBytesLimit => "Raise max_stored_bytes, shorten the retention, or delete profiles.",
             Self::ServiceLimit => "Keep ids out of service_name, or raise max_services_per_tenant.",
             Self::InflightBytes => {
                 "Repeat the push. If this happens often, add distributors or raise distributor.inflight-bytes-max."
@@ -116,9 +121,11 @@ impl Reason {
 
     fn code(self) -> ErrorCode {
         match self {
-            Self::RateLimited | Self::SeriesLimit | Self::ServiceLimit | Self::InflightBytes => {
-                ErrorCode::ResourceExhausted
-            }
+            Self::RateLimited
+            | Self::SeriesLimit
+            | Self::ServiceLimit
+            | Self::StoredBytesLimit
+            | Self::InflightBytes => ErrorCode::ResourceExhausted,
             _ => ErrorCode::InvalidArgument,
         }
     }

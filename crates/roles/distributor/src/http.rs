@@ -1,9 +1,6 @@
 //! `POST /ingest` (docs/compatibility/ingest.md#post-ingest). The body is converted to a batch, which then takes the same path as that of
 //! `Push`.
 
-mod cardinality;
-mod costs;
-mod discarded;
 pub(crate) mod query;
 
 use std::sync::Arc;
@@ -23,7 +20,6 @@ use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
 use serde::Serialize;
 
-pub use self::discarded::route as discarded_route;
 use crate::Distributor;
 use crate::declarations::{ALL_TYPES, report_cumulative};
 use crate::error::Reason;
@@ -32,11 +28,8 @@ use crate::limits::decode_limits;
 use crate::refusals::DiscardReport;
 use crate::report::PushReport;
 
-/// The routes of `/ingest`, `/api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality` for the public port.
+/// The routes of `/ingest` for the public port.
 pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
-    let reports = discarded_route(Arc::clone(&distributor), tenancy)
-        .merge(costs::route(Arc::clone(&distributor), tenancy))
-        .merge(cardinality::route(Arc::clone(&distributor), tenancy));
     let handler = any(move |request: Request| {
         let distributor = Arc::clone(&distributor);
         async move {
@@ -46,7 +39,7 @@ pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
             }
         }
     });
-    Router::new().route("/ingest", handler.clone()).route("/pyroscope/ingest", handler).merge(reports)
+    Router::new().route("/ingest", handler.clone()).route("/pyroscope/ingest", handler)
 }
 
 /// How much of an oversized body is read and discarded, so that the client receives the error response.

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use flamelake_model::empty_profile::is_marker;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of hashes per label and period. Counts up to it are exact.
@@ -34,13 +34,34 @@ struct RecentValues {
 }
 
 /// The hashes that end in at least `zeros` zero bits.
-#[derive(Debug, Default)]
-struct ValueSample {
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct ValueSample {
     zeros: u32,
     hashes: HashSet<u64>,
 }
 
 impl ValueSample {
+    pub(crate) fn of(hashes: impl Iterator<Item = u64>) -> Self {
+        let mut sample = Self::default();
+        hashes.for_each(|hash| sample.insert(hash));
+        sample
+    }
+
+    pub(crate) fn unite(&mut self, other: &Self) {
+        self.zeros = self.zeros.max(other.zeros);
+        self.hashes.retain(|hash| hash.trailing_zeros() >= self.zeros);
+        other.hashes.iter().for_each(|hash| self.insert(*hash));
+    }
+
+    /// The number of values that a part of this union lacks.
+    pub(crate) fn count_without(&self, part: &Self) -> u64 {
+        (self.hashes.difference(&part.hashes).count() as u64) << self.zeros
+    }
+
+    pub(crate) fn count_for(&self, name: &str) -> LabelCount {
+        LabelCount { name: name.to_owned(), values: self.count(), is_estimate: self.zeros > 0 }
+    }
+
     fn insert(&mut self, hash: u64) {
         if hash.trailing_zeros() < self.zeros {
             return;
@@ -63,10 +84,6 @@ impl RecentValues {
         self.current.insert(hash);
         self.both.insert(hash);
     }
-
-    fn count(&self, name: &str) -> LabelCount {
-        LabelCount { name: name.to_owned(), values: self.both.count(), is_estimate: self.both.zeros > 0 }
-    }
 }
 
 impl LabelValues {
@@ -88,11 +105,11 @@ impl LabelValues {
 
     /// Returns the label with the most values.
     pub(crate) fn largest(&self) -> Option<LabelCount> {
-        self.0.iter().max_by_key(|(_, values)| values.both.count()).map(|(name, values)| values.count(name))
+        self.0.iter().max_by_key(|(_, values)| values.both.count()).map(|(name, values)| values.both.count_for(name))
     }
 
-    pub(crate) fn counts(&self) -> impl Iterator<Item = LabelCount> {
-        self.0.iter().map(|(name, values)| values.count(name))
+    pub(crate) fn samples(&self) -> impl Iterator<Item = (String, ValueSample)> {
+        self.0.iter().map(|(name, values)| (name.clone(), values.both.clone()))
     }
 }
 
@@ -125,8 +142,8 @@ mod tests {
     fn names_are_bounded_and_markers_stay_hidden() {
         let mut labels = LabelValues::default();
         labels.insert(flamelake_model::label_name::STATES, "space");
-        assert_eq!(labels.counts().count(), 0);
+        assert_eq!(labels.samples().count(), 0);
         (0..2 * NAMES_MAX).for_each(|name| labels.insert(&name.to_string(), "value"));
-        assert_eq!(labels.counts().count(), NAMES_MAX);
+        assert_eq!(labels.samples().count(), NAMES_MAX);
     }
 }

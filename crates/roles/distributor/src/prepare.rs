@@ -39,6 +39,8 @@ pub(crate) struct PreparedProfile {
     pub(crate) frames: Vec<AppendFrame>,
     /// The number of samples in all frames. If it is 0, the push succeeds even if the frames cannot be stored.
     pub(crate) samples: u64,
+    /// Its size without compression, with its labels.
+    pub(crate) bytes: u64,
 }
 
 /// The state that the steps need, shared by all threads.
@@ -344,7 +346,11 @@ impl Passage<'_> {
             // Keep the decoded frame only for a single profile. Those of many profiles would take too much memory at once.
             decoded: self.job.is_alone.then(|| Arc::new(frame)),
         };
-        Ok(PreparedProfile { frames: frames.into_iter().map(to_append).collect(), samples: samples as u64 })
+        Ok(PreparedProfile {
+            frames: frames.into_iter().map(to_append).collect(),
+            samples: samples as u64,
+            bytes: self.tally.bytes,
+        })
     }
 }
 

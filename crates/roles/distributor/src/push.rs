@@ -19,6 +19,7 @@ use crate::error::{PushError, Reason};
 use crate::inflight::Reservation;
 use crate::labels;
 use crate::prepare::PreparedProfile;
+use crate::rate_limit::binary_units;
 use crate::refusals::{self, DiscardReport};
 use crate::relabel::PushRules;
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
@@ -72,6 +73,8 @@ impl Distributor {
         if jobs.is_empty() {
             return Err(StatusError::from_coded(&PushError::NoProfiles).into());
         }
+        self.check_stored_bytes(tenant, &limits, &jobs)?;
+        let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
         let mut request = Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules));
         request.recording_span = recording_span;
         request.rate_bytes =
@@ -87,10 +90,38 @@ impl Distributor {
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_coded(&error).into());
         }
+        let sizes = Vec::from_iter(prepared.iter().map(|one| Some(one.as_ref().ok()?.as_ref()?.bytes)));
         let outcomes = self.store(tenant, prepared).await;
+        for ((labels, bytes), outcome) in labels.iter().zip(sizes).zip(&outcomes) {
+            if let (Some(bytes), Ok(())) = (bytes, outcome) {
+                let (now_ms, service) = (self.clock.unix_nanos() / 1_000_000, refusals::service(labels));
+                self.meter().count(now_ms, tenant, service, |work| {
+                    (work.profiles, work.bytes) = (work.profiles + 1, work.bytes + bytes)
+                });
+            }
+        }
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
         // The names end before the empty profiles.
         Ok(PushReport::new(names.into_iter().zip(outcomes), rate_wait))
+    }
+
+    fn check_stored_bytes(&self, tenant: &TenantId, limits: &Limits, jobs: &[Job]) -> Result<(), StatusError> {
+        let max = limits.max_stored_bytes.0;
+        let Some(stored) =
+            (max > 0).then(|| self.meter().stored_bytes(tenant)).flatten().filter(|stored| *stored > max)
+        else {
+            return Ok(());
+        };
+        let ([stored, max], reason) = ([stored, max].map(|bytes| binary_units(bytes as f64)), Reason::StoredBytesLimit);
+        let message = format!(
+            "the tenant stores {stored}, more than its limit of {max} (max_stored_bytes): ask the operator to raise it, or delete profiles"
+        );
+        let (profiles, bytes) = (jobs.len() as u64, jobs.iter().map(|job| job.content.bytes()).sum());
+        self.metrics.record_discarded(
+            tenant,
+            DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message },
+        );
+        Err(StatusError::from_coded(&PushError::Rejected { reason, message }))
     }
 
     /// Reserves the estimated uncompressed size of the profiles until the push is answered.

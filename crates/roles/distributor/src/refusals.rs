@@ -6,15 +6,16 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
+use flamelake_api::roles::meter::Meter;
 use flamelake_model::TenantId;
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use crate::error::Reason;
 
 /// Maximum number of entries per tenant.
-const KEPT_MAX: usize = 100;
+pub(crate) const KEPT_MAX: usize = 100;
 /// Maximum number of tenants. Above it, the tenant whose last refusal is the oldest is removed.
 const TENANTS_MAX: usize = 256;
 /// How long a refusal is part of the summary.
@@ -35,23 +36,21 @@ pub(crate) struct DiscardReport<'a> {
 }
 
 /// A stored refusal, as `/api/v1/discarded` returns it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Refusal {
-    time_ms: i64,
-    reason: &'static str,
+    pub(crate) time_ms: i64,
+    reason: Reason,
     service_name: String,
     profiles: u64,
     bytes: u64,
     message: String,
-    #[serde(skip)]
-    cause: Reason,
 }
 
 /// The recent refusals of one service for one reason, with the time and message of the latest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub(crate) struct Summary {
     time_ms: i64,
-    reason: &'static str,
+    reason: Reason,
     service_name: String,
     outcome: Outcome,
     profiles: u64,
@@ -73,7 +72,7 @@ enum Outcome {
 
 impl Refusal {
     fn outcome(&self) -> Outcome {
-        match self.cause {
+        match self.reason {
             _ if self.profiles == 0 => Outcome::Stored,
             // Bytes are counted only if nothing of the file was stored.
             Reason::PartlyLeftOut if self.bytes == 0 => Outcome::Stored,
@@ -90,6 +89,7 @@ impl Refusal {
 pub(crate) struct Refusals {
     clock: SharedClock,
     tenants: Mutex<RecentTenants>,
+    pub(crate) meter: Arc<Meter>,
 }
 
 type Entries = Arc<Mutex<VecDeque<Refusal>>>;
@@ -117,19 +117,26 @@ impl RecentTenants {
 
 impl Refusals {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        Self { clock, tenants: Mutex::default() }
+        Self { clock, tenants: Mutex::default(), meter: Arc::default() }
     }
 
     pub(crate) fn add(&self, tenant: &TenantId, refused: DiscardReport<'_>) {
         let refusal = Refusal {
             time_ms: self.clock.unix_nanos() / 1_000_000,
-            reason: refused.reason.name(),
+            reason: refused.reason,
             service_name: cut(refused.service, SERVICE_BYTES_MAX),
             profiles: refused.profiles,
             bytes: refused.bytes,
             message: cut(refused.message, MESSAGE_BYTES_MAX),
-            cause: refused.reason,
         };
+        if refusal.outcome() != Outcome::Stored {
+            self.meter.count(refusal.time_ms, tenant, refused.service, |work| {
+                *work.refused.entry(refused.reason.name().to_owned()).or_default() += refused.profiles;
+                if refusal.outcome() == Outcome::Refused {
+                    work.last_refusal = Some((refusal.time_ms, refused.reason.name().to_owned()));
+                }
+            });
+        }
         // The removed entries are freed here, after the shared lock is released.
         let (kept, _removed) = self.tenants.lock().touch(tenant);
         let mut kept = kept.lock();
@@ -154,34 +161,34 @@ impl Refusals {
         let kept = self.tenants.lock().entries.get(tenant).map(|(_, kept)| Arc::clone(kept));
         kept.map_or_else(Vec::new, |kept| kept.lock().iter().rev().cloned().collect())
     }
+}
 
-    /// Groups those of the last hour by service, reason and outcome. The refusals and the result are newest first.
-    pub(crate) fn summarise(&self, refusals: &[Refusal]) -> Vec<Summary> {
-        let oldest_ms = self.clock.unix_nanos() / 1_000_000 - RECENT_MS;
-        let mut groups: Vec<Summary> = Vec::new();
-        for one in refusals.iter().filter(|one| one.time_ms >= oldest_ms) {
-            let outcome = one.outcome();
-            let is_alike = |own: &&mut Summary| {
-                (own.reason, &own.service_name, own.outcome) == (one.reason, &one.service_name, outcome)
-            };
-            match groups.iter_mut().find(is_alike) {
-                Some(group) => group.profiles += one.profiles,
-                None => {
-                    let Refusal { time_ms, reason, service_name, profiles, message, cause, .. } = one.clone();
-                    groups.push(Summary {
-                        time_ms,
-                        reason,
-                        service_name,
-                        outcome,
-                        profiles,
-                        message,
-                        remedy: cause.remedy(),
-                    });
-                }
+/// Groups those of the last hour by service, reason and outcome. The refusals and the result are newest first.
+pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<Summary> {
+    let oldest_ms = now_ms - RECENT_MS;
+    let mut groups: Vec<Summary> = Vec::new();
+    for one in refusals.iter().filter(|one| one.time_ms >= oldest_ms) {
+        let outcome = one.outcome();
+        let is_alike = |own: &&mut Summary| {
+            (own.reason, &own.service_name, own.outcome) == (one.reason, &one.service_name, outcome)
+        };
+        match groups.iter_mut().find(is_alike) {
+            Some(group) => group.profiles += one.profiles,
+            None => {
+                let Refusal { time_ms, reason, service_name, profiles, message, .. } = one.clone();
+                groups.push(Summary {
+                    time_ms,
+                    reason,
+                    service_name,
+                    outcome,
+                    profiles,
+                    message,
+                    remedy: reason.remedy(),
+                });
             }
         }
-        groups
     }
+    groups
 }
 
 impl std::fmt::Debug for Refusals {
@@ -238,7 +245,7 @@ mod tests {
         for refused in [refused("shop", "first"), part(0), part(7), refused("shop", "second")] {
             refusals.add(&tenant, refused);
         }
-        let groups = refusals.summarise(&refusals.for_tenant(&tenant));
+        let groups = summarise(&refusals.for_tenant(&tenant), refusals.clock.unix_nanos() / 1_000_000);
         let seen: Vec<_> = groups.iter().map(|one| (one.outcome, one.profiles, &one.message[..])).collect();
         assert_eq!(
             seen,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::IngesterAppendApi;
+use flamelake_api::roles::meter::Meter;
 use flamelake_config::LimitsSource;
 use flamelake_model::relabel::RelabelRules;
 use flamelake_runtime::clock::SharedClock;
@@ -68,6 +69,11 @@ impl Distributor {
         let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.counters.inflight_bytes.clone());
         let default_rules = relabel::default_rules().expect("literals that a test compiles");
         Arc::new(Self { config, clock, limits, ingester, metrics, workers, series, inflight, default_rules })
+    }
+
+    /// Counts what each tenant has pushed.
+    pub fn meter(&self) -> &Arc<Meter> {
+        &self.metrics.refusals.meter
     }
 }
 

@@ -58,6 +58,15 @@ impl Head {
         self.tenants.read().get(tenant).cloned()
     }
 
+    /// Removes a tenant's head, unless it has rows that are not in blocks.
+    pub(crate) fn forget(&self, tenant: &TenantId) -> bool {
+        let mut tenants = self.tenants.write();
+        if tenants.get(tenant).is_some_and(|head| head.uncovered_logs().is_empty()) {
+            tenants.remove(tenant).inspect(|head| head.release_memory(&self.memory));
+        }
+        !tenants.contains_key(tenant)
+    }
+
     /// All tenants seen since the start, sorted by id.
     pub(crate) fn tenants(&self) -> Vec<Arc<TenantHead>> {
         let mut tenants: Vec<_> = self.tenants.read().values().cloned().collect();

@@ -101,6 +101,11 @@ impl Ingester {
         Ok(())
     }
 
+    /// Forgets a tenant that is being erased, and whose pushes are refused. Returns `false` if it has rows that are not in blocks.
+    pub fn forget_tenant(&self, tenant: &TenantId) -> bool {
+        self.shared.head.forget(tenant)
+    }
+
     /// Whether [`finish_without_logs`](Self::finish_without_logs) has succeeded.
     pub fn has_deleted_logs(&self) -> bool {
         self.has_deleted_logs.load(Ordering::Relaxed)

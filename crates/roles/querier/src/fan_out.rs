@@ -19,8 +19,10 @@ use crate::error::QuerierError;
 use crate::failover::FailoverDeadline;
 use crate::members::AllIngesters;
 use crate::merge::{charged, gather, merge};
+use crate::metering::count_rows;
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
+use crate::tenant_label::TenantQuery;
 
 /// The maximum number of times that a query is planned again.
 const REPLANS_MAX: usize = 3;
@@ -69,7 +71,7 @@ macro_rules! span {
 }
 
 impl FanOut {
-    /// Runs the query for each tenant and merges the results. The merged result does not record which tenant a row came from.
+    /// Runs the query for each tenant and merges the results.
     ///
     /// The query is refused if it covers more than `samples_max` samples in a tenant's blocks; 0 = no limit.
     pub(crate) async fn query(
@@ -80,7 +82,9 @@ impl FanOut {
     ) -> Result<PartialAnswer, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
         for some in tenants.chunks(TENANTS_CONCURRENT_MAX) {
-            parts.extend(gather(some.iter().map(|tenant| self.query_tenant(tenant, query, samples_max))).await?);
+            let some =
+                Vec::from_iter(some.iter().filter_map(|tenant| TenantQuery::new(tenant, query, tenants.len() > 1)));
+            parts.extend(gather(Vec::from_iter(some.iter().map(|own| self.query_labelled(own, samples_max)))).await?);
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
         Bounds::of_memory(flamelake_runtime::memory::limit()).check_whole(&answer.result)?;
@@ -89,6 +93,13 @@ impl FanOut {
         if !answer.stats.excluded.is_empty() {
             self.metrics.partial_answers.inc();
         }
+        Ok(answer)
+    }
+
+    async fn query_labelled(&self, own: &TenantQuery<'_>, samples_max: u64) -> Result<PartialAnswer, StatusError> {
+        let mut answer = self.query_tenant(own.tenant, &own.query, samples_max).await?;
+        own.add_label(&mut answer.result);
+        count_rows(own.tenant, &own.query, &answer.stats);
         Ok(answer)
     }
 

@@ -18,6 +18,8 @@ mod limits;
 mod range_cut;
 mod admission;
 mod plan;
+mod tenant_label;
+mod metering;
 mod fan_out;
 mod marked;
 mod members;

@@ -19,6 +19,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
+use flamelake_api::roles::meter::Meter;
 use flamelake_api::roles::{OwnCodeCorrections, QueryTargets, StoreGatewayApi};
 use flamelake_catalog::CatalogStore;
 use flamelake_config::{Limits, LimitsSource};
@@ -40,6 +41,7 @@ use crate::error::QuerierError;
 use crate::failover::failover_timeout;
 use crate::fan_out::FanOut;
 use crate::limits::QueryLimits;
+use crate::metering::run_metered;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
 use crate::range_cut::RangeCut;
@@ -81,6 +83,7 @@ struct Shared {
     limits: Arc<dyn LimitsSource>,
     clock: SharedClock,
     metrics: Metrics,
+    meter: Arc<Meter>,
 }
 
 impl std::fmt::Debug for Querier {
@@ -130,7 +133,15 @@ impl Querier {
             failover_timeout,
             metrics: metrics.clone(),
         };
-        Self { shared: Arc::new(Shared { config, admission, fan_out, limits, clock, metrics }), own_code: None }
+        Self {
+            shared: Arc::new(Shared { config, admission, fan_out, limits, clock, metrics, meter: Arc::default() }),
+            own_code: None,
+        }
+    }
+
+    /// Counts the work of each tenant's queries.
+    pub fn meter(&self) -> &Arc<Meter> {
+        &self.shared.meter
     }
 
     /// Whether no query is running.
@@ -166,7 +177,7 @@ impl Querier {
         let started = self.shared.clock.monotonic();
         let in_turn = async {
             let _turn = self.shared.admission.enter(&caller.tenants, self.limits(caller).concurrency).await?;
-            call.await
+            run_metered(&self.shared.meter, &self.shared.clock, (&caller.tenants, method), call).await
         };
         let span = tracing::trace_span!(target: "flamelake::span", "query", method, tenants = caller.tenants.len());
         let result = self.within_timeout(in_turn).instrument(span).await;

@@ -10,6 +10,7 @@ mod spool;
 mod objects;
 mod blocks;
 mod documents;
+mod directory;
 mod tenant;
 mod run;
 

@@ -46,6 +46,8 @@ impl<'a> Transfer<'a> {
             ensure!(!tenants.is_empty(), "the backup has no tenants: check the flags --backup.…");
             self.target.begin_restore(&tenants).await?;
         }
+        // It comes first, so that a restored tenant never lacks its retention.
+        self.copy_directory().await?;
         let copy = |tenant: TenantId| async move {
             (self.report)(match self.copy_and_verify(&tenant, spool, from_backup).await {
                 Ok(CatalogState { blocks, .. }) => Event::Done {

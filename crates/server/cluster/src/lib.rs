@@ -16,9 +16,11 @@ mod recovery;
 mod remote;
 mod grpc;
 mod member_rpc;
+mod inquiries;
 
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
 pub use grpc::GrpcRemote;
+pub use inquiries::RingInquiries;
 pub use life::{Lifecycle, LifecycleError};
 pub use member_rpc::member_service;
 pub use members::RingMembers;

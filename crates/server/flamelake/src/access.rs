@@ -17,6 +17,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/comparison-diff", Access::Open),
     ("/ui", Access::Open),
     ("/ui/", Access::Open),
+    ("/admin", Access::Open),
     ("/icon.svg", Access::Open),
     ("/assets/", Access::Open),
     // Users come here to get a session.
@@ -40,7 +41,9 @@ const PATHS: &[(&str, Access)] = &[
     ("/api/v1/readings", QUERY),
     ("/api/v1/readings/", QUERY),
     ("/api/v1/releases", QUERY),
-    ("/api/v1/tenant_limits", QUERY),
+    ("/api/v1/tenant_limits", Access::Account),
+    ("/api/v1/usage", Access::Account),
+    ("/api/v1/admin/", Access::Operator),
     ("/mcp", QUERY),
     ("/debuginfo.v1alpha1.DebuginfoService/ShouldInitiateUpload", PUSH),
     ("/debuginfo.v1alpha1.DebuginfoService/Upload/", PUSH),

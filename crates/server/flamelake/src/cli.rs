@@ -31,9 +31,9 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return run(&[rest, &["--help".to_owned()]].concat());
     }
     let word = arguments.first().map(String::as_str).filter(|first| !first.starts_with('-'));
-    // `admin delete` uses a server. The other admin commands and `sql` read the bucket directly.
-    let is_offline =
-        word == Some("sql") || (word == Some("admin") && arguments.get(1).is_none_or(|next| next != "delete"));
+    // Some admin commands use a server. The others and `sql` read the bucket directly.
+    let is_offline = word == Some("sql")
+        || (word == Some("admin") && arguments.get(1).is_none_or(|next| !Commands::is_admin_command(next)));
     if let Some(word) = word.filter(|_| !is_offline) {
         let mut known = Commands::names();
         known.extend(["sql", "help"].map(str::to_owned));

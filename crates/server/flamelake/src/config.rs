@@ -61,6 +61,9 @@ flamelake_config::section! {
         /// read the configuration and record profiles of the server. If false, only programs on this machine and clients of the admin port
         /// can do this.
         "auth.open-admin" => pub auth_open_admin: bool = false,
+        /// If true, only tenants that were created with `flamelake admin tenants create` can push and query. If false, a tenant also begins
+        /// with its first push.
+        "auth.require-created-tenants" => pub require_created_tenants: bool = false,
         /// YAML file with limits of single tenants: `overrides: {tenant: {limit: value}}`. It is reloaded when it changes. Empty: all
         /// tenants have the same limits.
         "runtime-config.file" => pub runtime_config_file: String = String::new(),

@@ -1,7 +1,10 @@
 //! The routes, RPC methods and tasks that one part of the server adds to the process. `server::run` and `wiring::build` combine the
 //! contributions of all parts.
 
+use std::sync::Arc;
+
 use axum::Router;
+use flamelake_api::roles::meter::Meter;
 use flamelake_cluster::Lifecycle;
 use flamelake_rpc::App;
 use tokio_util::sync::CancellationToken;
@@ -20,11 +23,12 @@ pub(crate) struct Contribution {
     pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
     pub(crate) operators: App,
-    /// The delete API, which is served like `operators`. If tokens are required, it is also on the public port, so that users can delete
-    /// their own data.
-    pub(crate) deletes: Router,
+    /// The delete API and the admin API, which are served like `operators`. If tokens are required, they are also on the public port.
+    pub(crate) guarded: Router,
     /// Services for other members of the cluster, on the internal port.
     pub(crate) members: App,
+    /// What the roles count for the usage of tenants.
+    pub(crate) meters: Vec<Arc<Meter>>,
     pub(crate) tasks: Vec<Task>,
 }
 
@@ -59,8 +63,9 @@ impl Contribution {
             queries: self.queries.or(other.queries),
             refusals: self.refusals.merge(other.refusals),
             operators: self.operators.merge(other.operators),
-            deletes: self.deletes.merge(other.deletes),
+            guarded: self.guarded.merge(other.guarded),
             members: self.members.merge(other.members),
+            meters: [self.meters, other.meters].concat(),
             tasks: self.tasks,
         }
     }

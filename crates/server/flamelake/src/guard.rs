@@ -1,9 +1,8 @@
 //! Builds the guard of the public port and the admin port from the settings for tokens and single sign-on.
 
-use std::path::Path;
 use std::sync::Arc;
 
-use flamelake_auth::{Guard, Operators, SignOn, Tokens};
+use flamelake_auth::{Guard, Operators, SignOn};
 use flamelake_rpc::App;
 
 use crate::access::access;
@@ -11,14 +10,16 @@ use crate::contribution::Contribution;
 use crate::process::Process;
 use crate::reload::Reloader;
 use crate::sign_on;
+use crate::wiring::System;
 
 /// Returns the guard, and the routes of single sign-on if it is enabled.
-pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result<(Guard, Contribution)> {
+pub(crate) fn open(
+    process: &Process,
+    system: &System,
+    reloader: &mut Reloader,
+) -> anyhow::Result<(Guard, Contribution)> {
     let Process { settings, clock, registry, .. } = process;
-    let tokens = match settings.auth_tokens_file.as_str() {
-        "" => None,
-        file => Some(Arc::new(Tokens::open(Path::new(file))?)),
-    };
+    let tokens = system.tokens.clone();
     if let Some(tokens) = &tokens {
         reloader.tokens(tokens);
     }
@@ -28,7 +29,7 @@ pub(crate) fn open(process: &Process, reloader: &mut Reloader) -> anyhow::Result
         Some(tokens) => Guard::new(tokens, access, registry),
         None => Guard::without_tokens(operators, access, registry),
     };
-    let guard = guard.with_sign_on(sign_on.as_ref().map(SignOn::sealer));
+    let guard = guard.with_gate(Arc::clone(&system.directory) as _).with_sign_on(sign_on.as_ref().map(SignOn::sealer));
     let public = sign_on.map_or_else(App::new, |sign_on| App::new().plain(sign_on::routes(sign_on)));
     Ok((guard, Contribution { public, ..Contribution::default() }))
 }

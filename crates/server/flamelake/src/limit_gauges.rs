@@ -1,9 +1,9 @@
 //! Exports the default limits and each tenant's overrides as metrics. They are read at every scrape, so they follow a reloaded file.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
-use flamelake_config::{FromText as _, Limits, Section as _, TenantLimits};
+use flamelake_config::{ByteSize, FromText as _, KeySpec, Limits, Section as _, TenantLimits};
 use flamelake_runtime::metrics::{Metric as _, export};
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
@@ -38,9 +38,11 @@ fn numeric_limits(limits: &Limits) -> Vec<(&'static str, f64)> {
     let number = |kind: &str, text: &str| match kind {
         Duration::KIND => Duration::from_text(text).map(|duration| duration.as_secs_f64()),
         bool::KIND => bool::from_text(text).map(|on| f64::from(u8::from(on))),
+        ByteSize::KIND => ByteSize::from_text(text).map(|size| size.0 as f64),
         _ => text.parse().ok(),
     };
-    let named = Limits::keys().into_iter().zip(limits.texts());
+    static KEYS: LazyLock<Vec<KeySpec>> = LazyLock::new(Limits::keys);
+    let named = KEYS.iter().zip(limits.texts());
     named.filter_map(|(spec, text)| Some((spec.field, number(spec.kind, &text)?))).collect()
 }
 

@@ -25,7 +25,17 @@ use crate::single;
 use crate::wiring::log_url;
 
 /// Each command with its arguments and its description.
-const COMMANDS: [[&str; 3]; 14] = [
+const COMMANDS: [[&str; 3]; 20] = [
+    [
+        "tenants",
+        "…",
+        "Create, list, show, suspend, resume and remove tenants, and set limits. Uses a server, see its --help",
+    ],
+    ["tokens", "…", "Create, list and revoke tokens. Uses a server"],
+    ["usage", "[--month M]", "Show what each tenant has used. Uses a server"],
+    ["refused", "", "Show who was refused for their token or tenant. Uses a server"],
+    ["changes", "", "Show who has changed tenants, limits and tokens. Uses a server"],
+    ["repair", "", "Store the tenants and tokens again after a loss in the bucket. Uses a server"],
     [
         "backup",
         "[TENANT…]",

@@ -105,10 +105,11 @@ impl Ports {
         let hosts = AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
         let build = |app: App| app.build(&self.config, settings.tenancy(), &self.metrics).map_err(anyhow::Error::msg);
         let for_clients = || {
-            let app = App::new().rpc(admin::rpc()).plain(admin::routes(admin.clone()));
+            let app =
+                App::new().rpc(admin::rpc()).plain(admin::routes(admin.clone())).plain(flamelake_web::file_routes());
             app.allowed_hosts(hosts.clone())
         };
-        let Contribution { public, queries, refusals, operators, deletes, members, .. } = parts;
+        let Contribution { public, queries, refusals, operators, guarded, members, .. } = parts;
         let public = for_clients().rpc(known_methods()).merge(public).health(health).reflection(FILE_DESCRIPTOR_SET);
         let public = match queries {
             Some(queries) => {
@@ -118,11 +119,11 @@ impl Ports {
             None => public,
         };
         let (public, operators) = if settings.admin_listen_port == 0 {
-            (public.merge(operators).plain(deletes), App::new())
+            (public.merge(operators).plain(guarded), App::new())
         } else {
-            // With tokens, users who have the right can delete their own data through the public port.
-            let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { deletes.clone() };
-            (public.plain(own), for_clients().merge(operators).plain(deletes))
+            // With tokens, those who have the right can use them through the public port.
+            let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { guarded.clone() };
+            (public.plain(own), for_clients().plain(flamelake_web::admin_root()).merge(operators).plain(guarded))
         };
         let members = members.health(health).reflection(FILE_DESCRIPTOR_SET);
 

@@ -127,7 +127,7 @@ fn parts(
     let mut reloader = Reloader::new(registry);
     reloader.limits(&system.limits);
     reloader.tls(tls);
-    let (guard, sign_on) = guard::open(process, &mut reloader)?;
+    let (guard, sign_on) = guard::open(process, &system, &mut reloader)?;
     let control = IngesterControl::new(cluster, system.ingester.as_ref(), &admin.readiness);
     let parts = [
         system.contribution,

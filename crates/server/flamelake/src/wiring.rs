@@ -7,17 +7,21 @@ mod store_gateway;
 mod querier;
 mod compactor;
 mod distributor;
+mod admin;
 
 use std::sync::Arc;
 
+use flamelake_admin::Directory;
 use flamelake_api::roles::{
     AdminTargets, IngesterAdminApi, IngesterApi, IngesterQueryApi, Member, QueryTargets, SingleIngester,
     StoreGatewayApi,
 };
-use flamelake_cluster::{Cluster, member_service};
+use flamelake_auth::Tokens;
+use flamelake_cluster::{Cluster, RingInquiries, member_service};
 use flamelake_config::{LimitsSource, TenantLimits};
 use flamelake_ingester::Ingester;
 use flamelake_rpc::App;
+use flamelake_rpc::peer::Peers;
 use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 
@@ -27,7 +31,6 @@ use crate::limit_gauges;
 use crate::process::Process;
 use crate::single::Ownership;
 use crate::target::Roles;
-use store::LazyStore;
 
 /// The roles of this process.
 pub(crate) struct System {
@@ -37,6 +40,8 @@ pub(crate) struct System {
     /// The claim on the bucket, if this is a single server.
     pub(crate) ownership: Option<Arc<Ownership>>,
     pub(crate) limits: Arc<TenantLimits>,
+    pub(crate) tokens: Option<Arc<Tokens>>,
+    pub(crate) directory: Arc<Directory>,
 }
 
 /// Builds the roles of this process. When it returns, older logs have been replayed and the roles can serve requests.
@@ -45,24 +50,31 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
     let limits = Arc::new(TenantLimits::open(settings.limits.clone(), limits_file)?);
     limit_gauges::register(&limits, registry);
-    let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _ };
-    let store = LazyStore::default();
+    let tokens_file = Some(&settings.auth_tokens_file).filter(|file| !file.is_empty());
+    let tokens = tokens_file.map(|file| Tokens::open(file.as_ref()).map(Arc::new)).transpose()?;
+    let peers = Peers::new(settings.peers.clone()).with_tls(process.tls.peers.clone());
+    let inquiries = RingInquiries::new(cluster.handle(), cluster.own_id().clone(), peers);
+    let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
+    let (store, fetching_symbols) = store::open(&deps, &limits).await?;
     // Build these two first, because the other roles call them. A role that does not run in this process contributes nothing.
     let (ingester, ingesting) = ingester::build(&deps, &store).await?;
     let (gateway, answering_for_blocks) = store_gateway::build(&deps, &store).await?;
     let local = LocalRoles { ingester: ingester.as_ref().map(|built| Arc::clone(&built.api)), gateway };
-    let contribution = Contribution::from_iter([
+    let serving = Contribution::from_iter([
         membership(&deps),
         ingesting,
         answering_for_blocks,
-        querier::build(&deps, &store, &local).await?,
-        compactor::build(&deps, &store, &local).await?,
+        querier::build(&deps, &store, &local)?,
         distributor::build(&deps, &local)?,
-        distributor::uploads(&deps, &store).await?,
-        store.into_contribution(),
+        distributor::reports(&deps),
+        distributor::uploads(&deps, &store),
+        fetching_symbols,
     ]);
     let (ingester, ownership) = ingester.map(|built| (built.ingester, built.ownership)).unzip();
-    Ok(System { contribution, ingester, ownership: ownership.flatten(), limits })
+    let (admin, operating) =
+        admin::build(&deps, &store, &local, ingester.clone(), (tokens.clone(), serving.meters.clone())).await;
+    let contribution = Contribution::from_iter([serving, operating, compactor::build(&deps, &store, &local, admin)]);
+    Ok(System { contribution, ingester, ownership: ownership.flatten(), limits, tokens, directory: store.directory })
 }
 
 /// The dependencies that the builders of all roles share.
@@ -73,6 +85,7 @@ struct Deps<'a> {
     clock: &'a SharedClock,
     registry: &'a Registry,
     limits: Arc<dyn LimitsSource>,
+    inquiries: Arc<RingInquiries>,
 }
 
 impl Deps<'_> {

@@ -42,6 +42,13 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
     }
 }
 
+pub(crate) fn sort_by_cost(findings: &mut [Finding]) {
+    let rank =
+        |it: &Finding| (it.state != FindingState::Open, Reverse((it.cost_per_year.unwrap_or_default() * 100.0) as i64));
+    let size = |it: &Finding| (Reverse((it.cores * 1e6) as i64), Reverse(it.memory_bytes as i64), Reverse(it.since_ms));
+    findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));
+}
+
 impl Findings {
     /// Loads what may be shown.
     async fn load_shown(&self, tenant: &TenantId) -> Result<Document, StatusError> {
@@ -69,12 +76,7 @@ impl Findings {
         };
         let mut findings: Vec<Finding> =
             document.findings.into_iter().map(|stored| stored.finding).filter(matches).collect();
-        let rank = |it: &Finding| {
-            (it.state != FindingState::Open, Reverse((it.cost_per_year.unwrap_or_default() * 100.0) as i64))
-        };
-        let size =
-            |it: &Finding| (Reverse((it.cores * 1e6) as i64), Reverse(it.memory_bytes as i64), Reverse(it.since_ms));
-        findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));
+        sort_by_cost(&mut findings);
         let total = findings.len();
         findings.truncate(filter.limit);
         Ok(FindingList { findings, total, checked, price_note: prices.assumption(), prices })

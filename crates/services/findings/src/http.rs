@@ -7,10 +7,11 @@ use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingStat
 use flamelake_analysis::moment::{MOMENTS, moment_ms};
 use flamelake_analysis::watch::Span;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
-use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_rpc::{HttpError, Tenancy, Tenants};
 use http::HeaderMap;
 
 use crate::answers::FindingFilter;
+use crate::joined::{join_findings, join_releases};
 use crate::service::Findings;
 
 const LIMIT_DEFAULT: usize = 100;
@@ -30,19 +31,22 @@ impl Findings {
     }
 }
 
-/// The tenant of a request, and the parameters of its query string.
+/// The tenants of a request, and the parameters of its query string.
 struct Request {
-    tenant: TenantId,
+    tenants: Tenants,
     params: Vec<(String, String)>,
 }
 
 impl Request {
     fn new(tenancy: Tenancy, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
-        let tenant = tenancy.tenants(headers)?.exactly_one("findings")?.clone();
         Ok(Self {
-            tenant,
+            tenants: tenancy.tenants(headers)?,
             params: url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned().collect(),
         })
+    }
+
+    fn tenant(&self) -> Result<&TenantId, StatusError> {
+        self.tenants.exactly_one("a change of findings")
     }
 
     /// An empty parameter counts as missing.
@@ -99,7 +103,11 @@ async fn findings(
     query: RawQuery,
 ) -> Result<Json<FindingList>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    Ok(Json(findings.list_findings(&request.tenant, request.filter()?).await?))
+    let mut lists = Vec::new();
+    for tenant in &request.tenants {
+        lists.push(findings.list_findings(tenant, request.filter()?).await?);
+    }
+    Ok(Json(join_findings(request.tenants.as_slice(), lists, request.limit()?)))
 }
 
 async fn refresh(
@@ -113,8 +121,8 @@ async fn refresh(
     if span.length_ms() == 0 {
         return Err(StatusError::invalid_argument("from must be in the past, and before until").into());
     }
-    Box::pin(findings.refresh(&request.tenant, filter.service, span)).await?;
-    Ok(Json(findings.list_findings(&request.tenant, filter).await?))
+    Box::pin(findings.refresh(request.tenant()?, filter.service, span)).await?;
+    Ok(Json(findings.list_findings(request.tenant()?, filter).await?))
 }
 
 async fn dismiss(
@@ -123,7 +131,7 @@ async fn dismiss(
     query: RawQuery,
 ) -> Result<Json<Finding>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    Ok(Json(findings.set_dismissed(&request.tenant, request.id()?, true).await?))
+    Ok(Json(findings.set_dismissed(request.tenant()?, request.id()?, true).await?))
 }
 
 async fn restore(
@@ -132,7 +140,7 @@ async fn restore(
     query: RawQuery,
 ) -> Result<Json<Finding>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    Ok(Json(findings.set_dismissed(&request.tenant, request.id()?, false).await?))
+    Ok(Json(findings.set_dismissed(request.tenant()?, request.id()?, false).await?))
 }
 
 async fn releases(
@@ -142,5 +150,13 @@ async fn releases(
 ) -> Result<Json<ReleaseList>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
     let which = ["service", "version"].map(|name| request.get(name));
-    Ok(Json(findings.list_releases(&request.tenant, which, request.limit()?).await?))
+    // A gate must not get the verdict of another tenant's release.
+    if which[1].is_some() {
+        request.tenants.exactly_one("the verdict on a version")?;
+    }
+    let mut lists = Vec::new();
+    for tenant in &request.tenants {
+        lists.push(findings.list_releases(tenant, which, request.limit()?).await?);
+    }
+    Ok(Json(join_releases(request.tenants.as_slice(), lists, request.limit()?)))
 }

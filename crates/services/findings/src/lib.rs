@@ -18,6 +18,7 @@ mod delivery;
 mod round;
 mod watch;
 mod answers;
+mod joined;
 mod evidence;
 mod http;
 #[cfg(test)]

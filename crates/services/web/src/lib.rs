@@ -18,9 +18,9 @@ const NO_PAGE: &str = "Flamelake is running, but this binary was built without i
     Build the page, then the server:  make web && make build  (needs Node 20)\n\
     Meanwhile: Grafana's Grafana Pyroscope data source, or flamelake query --help\n";
 
-/// Returns the routes of the web UI: `/`, the paths that older links use, and the files that the UI loads.
+/// Returns the routes of the web UI: `/`, and the paths that older links use.
 pub fn routes() -> Router {
-    let page = || get(async |headers: HeaderMap| page(&headers));
+    let page = || get(async |headers: HeaderMap| page("index.html", &headers));
     Router::new()
         .route("/", page())
         .route("/explore", page())
@@ -28,6 +28,21 @@ pub fn routes() -> Router {
         .route("/comparison-diff", page())
         .route("/ui", get(redirect_to_root))
         .route("/ui/{*rest}", get(redirect_to_root))
+}
+
+/// Returns the route of the pages for operators.
+pub fn admin_routes() -> Router {
+    Router::new().route("/admin", get(async |headers: HeaderMap| page("admin.html", &headers)))
+}
+
+/// Leads from the root of the admin port to those pages.
+pub fn admin_root() -> Router {
+    Router::new().route("/", get(async || (StatusCode::FOUND, [(header::LOCATION, "admin")])))
+}
+
+/// Returns the routes of the files that both kinds of pages load.
+pub fn file_routes() -> Router {
+    Router::new()
         .route("/icon.svg", get(async |headers: HeaderMap| serve_file("icon.svg", &headers)))
         .route("/assets/{*name}", get(asset))
 }
@@ -48,8 +63,8 @@ async fn asset(Path(name): Path<String>, headers: HeaderMap) -> Response {
     serve_file(&format!("assets/{name}"), &headers)
 }
 
-fn page(headers: &HeaderMap) -> Response {
-    match File::find(FILES, "index.html") {
+fn page(name: &str, headers: &HeaderMap) -> Response {
+    match File::find(FILES, name) {
         Some(file) => file.respond(headers),
         None => ([(header::CACHE_CONTROL, "no-store")], NO_PAGE).into_response(),
     }

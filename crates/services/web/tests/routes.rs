@@ -8,7 +8,7 @@ use tower::ServiceExt as _;
 
 async fn get(path: &str) -> Response<Body> {
     let request = Request::get(path).header(header::ACCEPT_ENCODING, "gzip").body(Body::empty()).unwrap();
-    routes().oneshot(request).await.unwrap()
+    routes().merge(flamelake_web::file_routes()).oneshot(request).await.unwrap()
 }
 
 async fn status(path: &str) -> u16 {
@@ -47,7 +47,16 @@ async fn what_the_page_loads_is_there() {
     }
     assert_eq!(answer.headers()[header::CONTENT_ENCODING], "gzip");
     let request = Request::get("/").body(Body::empty()).unwrap();
-    let page = routes().oneshot(request).await.unwrap().into_body().collect().await.unwrap().to_bytes();
+    let page = routes()
+        .merge(flamelake_web::file_routes())
+        .oneshot(request)
+        .await
+        .unwrap()
+        .into_body()
+        .collect()
+        .await
+        .unwrap()
+        .to_bytes();
     let page = String::from_utf8(page.to_vec()).unwrap();
     // Relative, so that a proxy may show the page below a path.
     let loaded: Vec<_> =

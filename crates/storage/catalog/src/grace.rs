@@ -25,6 +25,8 @@ pub enum GraceCondition {
     Expired,
     /// Live, and old enough to be replaced by hourly sums.
     Summable,
+    /// An uploaded file that is past the retention.
+    ExpiredUpload,
     /// Stored, but not live.
     Unlisted,
 }
@@ -78,6 +80,7 @@ impl CatalogStore {
     ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
         let name = match condition {
             GraceCondition::Expired => "expired",
+            GraceCondition::ExpiredUpload => "uploads",
             GraceCondition::Summable => "summable",
             GraceCondition::Unlisted => "unlisted",
         };
@@ -113,7 +116,9 @@ impl CatalogStore {
     /// Call this when another process takes over the tenant's cleanup. The time until this process resumes must not count as observed.
     pub fn stop_observing(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
-        for condition in [GraceCondition::Expired, GraceCondition::Summable, GraceCondition::Unlisted] {
+        for condition in
+            [GraceCondition::Expired, GraceCondition::ExpiredUpload, GraceCondition::Summable, GraceCondition::Unlisted]
+        {
             countdowns.remove(&(tenant.clone(), condition));
         }
     }

@@ -89,6 +89,12 @@ impl CatalogStore {
         self.inner.cache.lock().get(tenant).map(|confirmed| confirmed.state)
     }
 
+    /// Drops what this process knows of a tenant that is erased, so that the missing catalog is not taken for a loss.
+    pub fn forget(&self, tenant: &TenantId) {
+        self.inner.cache.lock().forget(tenant);
+        self.stop_observing(tenant);
+    }
+
     /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;

@@ -56,6 +56,8 @@ pub struct NumberedDocument<T> {
     clock: SharedClock,
     /// The document's folder, relative to the tenant's folder.
     folder: &'static str,
+    /// If set, each tenant has a folder below this one instead.
+    root: Option<String>,
     /// The document's name in error messages, where it follows "the".
     what: &'static str,
     content: PhantomData<fn() -> T>,
@@ -63,9 +65,9 @@ pub struct NumberedDocument<T> {
 
 impl<T> Clone for NumberedDocument<T> {
     fn clone(&self) -> Self {
-        let Self { bucket, clock, folder, what, content } = self;
+        let Self { bucket, clock, folder, root, what, content } = self;
         let (bucket, clock) = (bucket.clone(), SharedClock::clone(clock));
-        Self { bucket, clock, folder: *folder, what: *what, content: *content }
+        Self { bucket, clock, folder: *folder, root: root.clone(), what: *what, content: *content }
     }
 }
 
@@ -75,7 +77,13 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
 
     /// Stores the states in `tenants/<tenant>/<folder>/`. `what` names the document in error messages.
     pub fn new(bucket: Bucket, clock: SharedClock, folder: &'static str, what: &'static str) -> Self {
-        Self { bucket, clock, folder, what, content: PhantomData }
+        Self { bucket, clock, folder, root: None, what, content: PhantomData }
+    }
+
+    /// Stores the states in `<root><tenant>/` instead, where they outlast the tenant.
+    #[must_use]
+    pub fn below(self, root: String) -> Self {
+        Self { root: Some(root), ..self }
     }
 
     /// Returns the bucket that holds the states.
@@ -191,7 +199,9 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     }
 
     fn folder(&self, tenant: &TenantId) -> String {
-        format!("tenants/{tenant}/{}/", self.folder)
+        self.root
+            .as_ref()
+            .map_or_else(|| format!("tenants/{tenant}/{}/", self.folder), |root| format!("{root}{tenant}/"))
     }
 
     fn key(&self, tenant: &TenantId, number: u64) -> String {

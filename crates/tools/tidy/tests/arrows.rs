@@ -31,6 +31,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "rpc" => &["auth", "config", "model", "runtime", "telemetry"],
         "ring" => &["config", "model", "runtime"],
         // services: they reach the roles only through the traits in `api::roles`.
+        "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry"],
         "debuginfo" => &["api", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
         "findings" => &["analysis", "api", "config", "model", "object-storage", "rpc", "runtime"],
         "promql" => &["model", "runtime"],
@@ -55,8 +56,8 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "backup" => &["block", "catalog", "ingester", "journal", "model", "object-storage"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
-            "analysis", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo", "distributor",
-            "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
+            "admin", "analysis", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
+            "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
             "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web",
         ],
         // tools: the simulation builds the roles itself. The other tools reach a server only over the network.

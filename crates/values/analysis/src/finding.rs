@@ -61,6 +61,9 @@ pub enum FindingState {
 pub struct Finding {
     /// Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes.
     pub id: String,
+    /// Its tenant, if the list is that of several.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub tenant: String,
     /// What the finding is about.
     pub kind: FindingKind,
     /// Whether it still needs attention.
@@ -235,6 +238,9 @@ pub struct EnvironmentVerdict {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Release {
+    /// Its tenant, if the list is that of several.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub tenant: String,
     /// The value of `service_name`.
     pub service: String,
     /// The value of the version label.

@@ -39,6 +39,8 @@ pub mod label_name {
     pub const STATES: &str = "__states__";
     /// Marks a series of [hourly sums](crate::hourly), and has their weight in percent. Hidden from clients.
     pub const HOURLY: &str = "__hourly__";
+    /// The tenant of a series in the answer to a query. Never stored.
+    pub const TENANT_ID: &str = "__tenant_id__";
     /// The SDK that sent the profile. Used for language detection.
     pub const PYROSCOPE_SPY: &str = "pyroscope_spy";
     /// Not a label name: the value of `service_name` for profiles that lack it.

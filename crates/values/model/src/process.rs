@@ -79,12 +79,21 @@ impl ProcessFilter {
 /// Hashes the labels of a process. All members of a cluster must agree on the result, so it must not change between releases.
 pub fn fingerprint(process: &Labels) -> u64 {
     let mut hash = Xxh3::new();
-    for text in process.iter().flat_map(|label| [&label.name, &label.value]) {
+    for text in process
+        .iter()
+        .filter(|label| &*label.name != label_name::TENANT_ID)
+        .flat_map(|label| [&label.name, &label.value])
+    {
         hash.update(text.as_bytes());
         // This byte does not occur in UTF-8.
         hash.update(&[0xff]);
     }
-    hash.digest()
+    hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant)
+}
+
+/// The part of a [`fingerprint`] that a querier takes out again before it sends a filter to the members, whose series have no tenant label.
+pub fn hash_tenant(tenant: &str) -> u64 {
+    xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }
 
 #[cfg(test)]

@@ -108,6 +108,24 @@ impl PartialQuery {
         }
     }
 
+    /// Like [`selection`](Self::selection), to change it.
+    pub fn selection_mut(&mut self) -> &mut Selection {
+        match self {
+            Self::LabelNames(selection)
+            | Self::LabelValues { selection, .. }
+            | Self::Series { selection, .. }
+            | Self::Tree { selection, .. }
+            | Self::TreeSet { selection, .. }
+            | Self::Pprof { selection, .. }
+            | Self::TimeSpan(selection) => selection,
+            Self::TimeSeries(query) => &mut query.selection,
+            Self::FunctionSeries(query) => &mut query.selection,
+            Self::Functions(query) => &mut query.selection,
+            Self::Heatmap(query) => &mut query.selection,
+            Self::Coverage(query) => &mut query.selection,
+        }
+    }
+
     /// The filter on samples, if this kind of query has one.
     pub fn filter(&self) -> Option<&SampleFilter> {
         match self {

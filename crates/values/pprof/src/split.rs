@@ -152,7 +152,8 @@ fn merged_labels<'a>(
 }
 
 /// Labels that the server sets or removes. A client's values for them are not stored.
-const SERVER_LABELS: [&str; 10] = [
+const SERVER_LABELS: [&str; 11] = [
+    label_name::TENANT_ID,
     label_name::HOURLY,
     label_name::DELTA,
     label_name::EMPTY,

@@ -1,318 +1,68 @@
-//! `flamelake admin delete`: permanently deletes profiles, and shows the progress of deletes.
-//!
-//! The other `admin` commands read the storage without a server, and are in the crate `flamelake`.
+//! The commands of `flamelake admin` that use a server. The others read the storage themselves, and are in the crate `flamelake`.
 
-use std::collections::BTreeSet;
-use std::fmt::Write as _;
-use std::io::{BufRead, IsTerminal as _, Write as _};
-use std::time::Duration;
+mod api;
+mod delete;
+mod tenants;
+mod tokens;
+mod usage;
 
-use anyhow::{Context as _, bail, ensure};
-use clap::{Args, Subcommand};
-use flamelake_api::types::v1::Labels;
-use flamelake_client::Client;
-use flamelake_client::query::QueryClient;
-use flamelake_client::readings::ReadingsRequest;
-use flamelake_config::format_duration;
-use flamelake_model::label_name;
-use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_runtime::Backoff;
-use flamelake_runtime::clock::SystemClock;
-use serde::Deserialize;
-use serde_json::json;
+use axum::http::Method;
+use clap::Subcommand;
 
-use crate::arguments::SeriesArgs;
-use crate::exit::Exit;
-use crate::hints::{explain_empty, open_queries, show_warnings};
-use crate::output::terminal::{escape_controls, print, remark};
-use crate::target::Target;
-use crate::time;
-use crate::time::Zone;
-use crate::time::show as show_time;
+use self::api::ApiArgs;
+use crate::output::terminal::print;
 
-/// The first and the longest pause between polls of a delete in progress.
-const WAITS: [Duration; 2] = [Duration::from_millis(250), Duration::from_secs(10)];
-/// Stop waiting after this many consecutive failed polls.
-const FAILURES_MAX: u32 = 60;
-
-/// The operator commands that use a server.
 #[derive(Debug, Subcommand)]
 pub(crate) enum Admin {
+    /// Create, list, show, suspend, resume and remove tenants, and set their limits.
+    #[command(alias = "tenant")]
+    Tenants(tenants::Tenants),
+    /// Create, list and revoke tokens.
+    #[command(alias = "token")]
+    Tokens(tokens::Tokens),
+    /// Show what each tenant has used in a month.
+    Usage(usage::Usage),
+    /// Show who was refused in the last hour for their token or the state of their tenant.
+    Refused(ApiArgs),
+    /// Show who has changed tenants, limits and tokens, the newest 50 changes first.
+    Changes {
+        /// List the changes before this version.
+        #[arg(long, value_name = "VERSION")]
+        before: Option<u64>,
+        #[command(flatten)]
+        api: ApiArgs,
+    },
+    /// After a loss in the bucket: store the tenants and tokens again, as far as the running processes know them.
+    Repair(ApiArgs),
     /// Delete profiles permanently, with a receipt once no stored byte is left.
     #[command(subcommand)]
-    Delete(Delete),
-}
-
-#[derive(Debug, Subcommand)]
-pub(crate) enum Delete {
-    /// Delete the matching profiles that the server has acknowledged so far.
-    Create(Create),
-    /// List the newest deletes of the tenant.
-    List(List),
-    /// Show one delete, with its receipt once it is done.
-    Show(Show),
-}
-
-#[derive(Debug, Args)]
-#[command(after_help = "Examples:
-  flamelake admin delete create shop
-  flamelake admin delete create shop pod=shop-1 --until yesterday --wait")]
-pub(crate) struct Create {
-    #[command(flatten)]
-    which: SeriesArgs,
-    /// Series to delete, `{}` for all: shop, pod=a or {service_name="my-app"}.
-    #[arg(long, short = 'q', alias = "selector", value_name = "SELECTOR", required_unless_present = "words")]
-    query: Option<String>,
-    /// Delete only this profile type.
-    #[arg(long = "type", short = 't', value_name = "TYPE")]
-    profile_type: Option<String>,
-    /// Start of the range. Default: the oldest profile.
-    #[arg(long, alias = "since", allow_hyphen_values = true)]
-    from: Option<String>,
-    /// End of the range. Default: the newest profile.
-    #[arg(long, alias = "to", allow_hyphen_values = true)]
-    until: Option<String>,
-    /// Delete without asking. A script needs this flag to delete all services.
-    #[arg(long, short = 'y')]
-    yes: bool,
-    /// Wait until no stored byte is left, and report how long that took. If you stop this command, the delete continues.
-    #[arg(long)]
-    wait: bool,
-    #[command(flatten)]
-    target: Target,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct List {
-    #[command(flatten)]
-    target: Target,
-}
-
-#[derive(Debug, Args)]
-pub(crate) struct Show {
-    /// ID of the delete, as shown by `create` and `list`.
-    id: String,
-    #[command(flatten)]
-    target: Target,
-}
-
-#[derive(Deserialize)]
-struct DeleteList {
-    deletes: Vec<Row>,
-}
-
-#[derive(Deserialize)]
-struct Row {
-    id: String,
-    state: String,
-    selector: String,
-    requested_at_ms: i64,
-    /// Present once the delete is done.
-    receipt: Option<Receipt>,
-}
-
-#[derive(Deserialize)]
-struct Receipt {
-    done_at_ms: i64,
+    Delete(delete::Delete),
 }
 
 impl Admin {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         match self {
-            Self::Delete(Delete::Create(create)) => create.run().await,
-            Self::Delete(Delete::List(list)) => print(&table(&list.target.client()?.get_text("api/v1/delete").await?)?),
-            Self::Delete(Delete::Show(show)) => {
-                let text = show.target.client()?.get_text(&format!("api/v1/delete/{}", show.id)).await?;
-                print(&pretty(&text)?)
+            Self::Tenants(tenants) => tenants.run().await,
+            Self::Tokens(tokens) => tokens.run().await,
+            Self::Usage(usage) => usage.run().await,
+            Self::Delete(delete) => delete.run().await,
+            Self::Refused(args) => {
+                let senders = &args.open()?.get(&["refused"], &[]).await?["senders"];
+                args.print(senders, &["last_at_ms", "requests", "token", "tenant", "address", "reason"])
+            }
+            Self::Changes { before, api } => {
+                let listed =
+                    api.open()?.get(&["changes"], &[("before", before.map(|it| it.to_string()).as_deref())]).await?;
+                api.print(&listed["changes"], &["version", "at_ms", "by", "action"])
+            }
+            Self::Repair(args) => {
+                match args.open()?.call(Method::POST, &["repair"], &[], None).await?["repaired"].as_str() {
+                    Some(damage) => print(&format!(
+                        "repaired, because {damage}: check the tenants, their retention and the tokens\n"
+                    )),
+                    None => print("the tenants and tokens are stored whole\n"),
+                }
             }
         }
-    }
-}
-
-impl Create {
-    async fn run(self) -> anyhow::Result<()> {
-        let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
-        let ms = |text: Option<&String>| text.map(|text| time::parse(text, now_ms)).transpose().map_err(Exit::usage);
-        let selector = self.which.selector(self.query.as_deref().unwrap_or("{}"))?;
-        let (start, end) = (ms(self.from.as_ref())?, ms(self.until.as_ref())?);
-        let client = self.target.client()?;
-        let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
-        let queries = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
-        // The server accepts only complete type IDs, so resolve a short name before asking for confirmation.
-        let profile_type = if self.profile_type.is_some() { queries.profile_type().await? } else { None };
-        if self.profile_type.is_some() && profile_type.is_none() {
-            bail!(Exit::Empty(explain_empty(&queries).await));
-        }
-        if !self.yes {
-            let is_person = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-            if is_person {
-                let preview = preview(&queries, start.is_some()).await;
-                show_warnings(&client);
-                ensure!(is_confirmed(&preview, std::io::stdin().lock())?, "nothing was deleted");
-            } else if is_everything(&selector) {
-                bail!(
-                    "{selector} selects all services: nothing was deleted. Repeat the command with --yes to delete them"
-                );
-            }
-        }
-        let body = json!({ "selector": selector, "profile_type": profile_type, "start": start, "end": end });
-        let mut answer = client.post_json("api/v1/delete", body.to_string()).await?;
-        if self.wait {
-            answer = wait_until_done(&client, &answer).await?;
-        }
-        print(&pretty(&answer)?)
-    }
-}
-
-/// Polls a delete until it has a receipt, and returns the server's final description of it.
-async fn wait_until_done(client: &Client, created: &str) -> anyhow::Result<String> {
-    let read = |text: &str| serde_json::from_str::<Row>(text).context("cannot read the server's response");
-    let (clock, mut row) = (SystemClock::shared(), read(created)?);
-    let (mut backoff, mut failures, mut reported) = (Backoff::new(WAITS[0], WAITS[1]), 0, String::new());
-    loop {
-        if row.state != reported {
-            remark(&format!("{}: {}", row.state, describe_state(&row.state)));
-            reported.clone_from(&row.state);
-        }
-        clock.sleep(backoff.next_pause()).await;
-        let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
-            Ok(answer) => answer,
-            // The server may be restarting, and resumes its deletes afterwards.
-            Err(_) if failures < FAILURES_MAX => {
-                failures += 1;
-                continue;
-            }
-            Err(error) => return Err(error),
-        };
-        (failures, row) = (0, read(&answer)?);
-        if let Some(receipt) = &row.receipt {
-            let took = receipt.done_at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000;
-            remark(&format!(
-                "done: no stored byte is left, {} after the request",
-                format_duration(Duration::from_secs(took))
-            ));
-            return Ok(answer);
-        }
-    }
-}
-
-fn describe_state(state: &str) -> &'static str {
-    match state {
-        "accepted" => "waiting for every ingester to write its recent profiles",
-        "rewriting" => "rewriting the blocks without the deleted profiles",
-        "purging" => {
-            "queries no longer find the profiles; their bytes are deleted after catalog.delete-delay (2 h by default)"
-        }
-        _ => "in progress",
-    }
-}
-
-/// Describes what would be deleted, as far as queries can see it.
-async fn preview(queries: &QueryClient, has_start: bool) -> String {
-    let (zone, [start, end]) = (Zone::local(), queries.range);
-    let (until, name) = (zone.show(end), zone.name(end));
-    let range = if has_start {
-        format!("from {} to {until} {name}", zone.show(start))
-    } else {
-        format!("up to {until} {name}")
-    };
-    let counted = async {
-        let series = queries.series().await?;
-        let mut profiles = 0;
-        for profile_type in types(&series) {
-            let request = ReadingsRequest { profile_type: profile_type.to_owned(), ..queries.request() };
-            profiles += queries.report(&request).await?.total.profiles;
-        }
-        anyhow::Ok(format!("{profiles} profiles in {}", describe_series(&series)))
-    };
-    match counted.await {
-        Ok(counted) => format!("This permanently deletes {counted} {range}."),
-        Err(error) => {
-            format!(
-                "This permanently deletes {} {range}. The profiles could not be counted: {error}.",
-                queries.selector
-            )
-        }
-    }
-}
-
-fn types(series: &[Labels]) -> BTreeSet<&str> {
-    let labels = series.iter().flat_map(|series| &series.labels);
-    labels.filter(|label| label.name == label_name::PROFILE_TYPE).map(|label| label.value.as_str()).collect()
-}
-
-/// Summarises series: `4 series of 2 services (cart, shop)`.
-fn describe_series(series: &[Labels]) -> String {
-    const SHOWN: usize = 10;
-    let labels = series.iter().flat_map(|series| &series.labels);
-    let services: BTreeSet<&str> =
-        labels.filter(|label| label.name == label_name::SERVICE_NAME).map(|label| label.value.as_str()).collect();
-    let names: Vec<&str> = services.iter().take(SHOWN).copied().collect();
-    let more = if services.len() > SHOWN { ", …" } else { "" };
-    format!("{} series of {} services ({}{more})", series.len(), services.len(), names.join(", "))
-}
-
-fn is_confirmed(preview: &str, mut answers: impl BufRead) -> anyhow::Result<bool> {
-    let mut prompt = std::io::stderr();
-    write!(prompt, "{}\nType yes to delete: ", escape_controls(preview))?;
-    prompt.flush()?;
-    let mut answer = String::new();
-    answers.read_line(&mut answer)?;
-    Ok(answer.trim() == "yes")
-}
-
-/// Whether the selector has no matchers, or only the catch-all patterns `.*` and `.+`.
-fn is_everything(selector: &str) -> bool {
-    let all = |matcher: &Matcher| matcher.op() == MatchOp::Matches && [".*", ".+"].contains(&matcher.value());
-    Selector::parse(selector).is_ok_and(|selector| selector.matchers().iter().all(all))
-}
-
-fn pretty(text: &str) -> anyhow::Result<String> {
-    let value: serde_json::Value = serde_json::from_str(text).context("cannot read the server's response")?;
-    Ok(serde_json::to_string_pretty(&value)? + "\n")
-}
-
-fn table(text: &str) -> anyhow::Result<String> {
-    let DeleteList { deletes } = serde_json::from_str(text).context("cannot read the server's response")?;
-    let mut table = format!("{:<26}  {:<9}  {:<19}  SELECTOR\n", "DELETE", "STATE", "REQUESTED");
-    for Row { id, state, selector, requested_at_ms, .. } in deletes {
-        writeln!(table, "{id}  {state:<9}  {:<19}  {selector}", show_time(requested_at_ms))?;
-    }
-    Ok(table)
-}
-
-#[cfg(test)]
-mod tests {
-    use flamelake_api::types::v1::LabelPair;
-
-    use super::*;
-
-    #[test]
-    fn deletes_are_shown_as_a_table() {
-        let text =
-            r#"{"deletes":[{"id":"01ARZ3NDEKTSV4RRFFQ69G5FAV","state":"done","selector":"{}","requested_at_ms":0}]}"#;
-        let shown = table(text).unwrap();
-        assert!(shown.ends_with("01ARZ3NDEKTSV4RRFFQ69G5FAV  done       1970-01-01 00:00:00  {}\n"), "{shown}");
-        assert!(table("no").is_err());
-    }
-
-    #[test]
-    fn only_yes_deletes() {
-        for (answer, expected) in [("yes\n", true), (" yes ", true), ("y\n", false), ("\n", false), ("", false)] {
-            assert_eq!(is_confirmed("This deletes much.", answer.as_bytes()).unwrap(), expected, "{answer:?}");
-        }
-        for (selector, expected) in [
-            ("{}", true),
-            ("{service_name=~\".+\"}", true),
-            ("{service_name=\"shop\"}", false),
-            ("{service_name=~\".*\", pod=\"a\"}", false),
-        ] {
-            assert_eq!(is_everything(selector), expected, "{selector}");
-        }
-        let of = |service: &str| {
-            let label = LabelPair { name: "service_name".to_owned(), value: service.to_owned() };
-            Labels { labels: vec![label] }
-        };
-        assert_eq!(describe_series(&[of("shop"), of("cart"), of("shop")]), "3 series of 2 services (cart, shop)");
     }
 }

@@ -1,7 +1,11 @@
-//! Results as rows with named columns, written as a JSON array or as CSV (RFC 4180).
+//! Results as rows with named columns, written as a table, as a JSON array or as CSV (RFC 4180).
 
 use clap::ValueEnum;
+use console::measure_text_width;
+use flamelake_analysis::amount::format_value;
 use serde_json::{Map, Value};
+
+use super::terminal::{escape_controls, escape_line_breaks};
 
 /// The output format of a command.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
@@ -43,6 +47,33 @@ impl Rows {
             Format::Json => Some(self.json()),
             Format::Csv => Some(self.csv()),
         }
+    }
+
+    /// Draws a plain table. Times and sizes are recognised by the names of their columns.
+    pub(crate) fn draw(&self) -> String {
+        let show = |(name, value): (&&str, &Value)| match (value, value.as_i64()) {
+            (_, Some(ms)) if name.ends_with("at_ms") => crate::time::show(ms),
+            (_, Some(0)) if name.starts_with("max_") => "none".to_owned(),
+            (_, Some(bytes)) if name.contains("byte") => format_value(bytes as f64, "bytes"),
+            (Value::String(text), _) => escape_controls(&escape_line_breaks(text)).into_owned(),
+            (Value::Bool(is), _) => if *is { "yes" } else { "no" }.to_owned(),
+            (Value::Object(counts), _) => {
+                Vec::from_iter(counts.iter().map(|(name, count)| format!("{name} {count}"))).join(", ")
+            }
+            _ => cell(value),
+        };
+        let title =
+            |name: &&str| name.trim_start_matches("is_").replace("at_ms", "at").replace('_', " ").to_uppercase();
+        let mut lines = vec![Vec::from_iter(self.columns.iter().map(title))];
+        lines.extend(self.rows.iter().map(|row| self.columns.iter().zip(row).map(show).collect()));
+        for at in 0..self.columns.len() {
+            let width = lines.iter().map(|line| measure_text_width(&line[at])).max().unwrap_or(0);
+            let is_number = self.rows.iter().any(|row| row[at].is_number());
+            for text in lines.iter_mut().map(|line| &mut line[at]) {
+                text.insert_str(if is_number { 0 } else { text.len() }, &" ".repeat(width - measure_text_width(text)));
+            }
+        }
+        lines.iter().flat_map(|line| [line.join("  ").trim_end().to_owned(), "\n".to_owned()]).collect()
     }
 
     fn json(&self) -> String {

@@ -9,6 +9,9 @@ use flamelake_model::{StatusError, TenantId, TimeRange};
 /// Stored data that contains names from profiles.
 #[async_trait]
 pub trait DerivedData: Debug + Send + Sync {
+    /// Called while the matching profiles are still in their blocks.
+    async fn before_rewrite(&self, _tenant: &TenantId) {}
+
     /// Removes every stored copy of what may come from the matching profiles. The profiles are no longer in any answer.
     ///
     /// It is called several times for one delete, with the same `delete_id`.

@@ -1,7 +1,7 @@
 //! Tests of which requests the guard admits, and for which tenants.
 
 use super::*;
-use crate::{Rights, TenantScope, generate_token};
+use crate::{Rights, generate_token};
 
 fn access(path: &str) -> Access {
     match path {

@@ -1,33 +1,31 @@
-//! The HTML of the ring page: a table and a picture, with no scripts.
+//! The HTML of the ring page: a table without scripts.
 
 use std::fmt::Write as _;
 
-use super::{MemberReport, RingReport, circle};
-use crate::snapshot::Snapshot;
+use super::{MemberReport, RingReport};
 
 const STYLE: &str = "body{font:14px system-ui,sans-serif;margin:2rem;color:#222}table{border-collapse:collapse}\
 th,td{padding:.3rem .7rem;text-align:left;border-bottom:1px solid #ddd}td.n{text-align:right}\
-.bad{color:#b00020;font-weight:600}.ok{color:#1b7f3b}svg{max-width:26rem;display:block;margin:1rem 0}\
+.bad{color:#b00020;font-weight:600}.ok{color:#1b7f3b}\
 @media(prefers-color-scheme:dark){body{background:#181818;color:#ddd}th,td{border-color:#444}}";
 
 /// Renders the page. All text that members supply is escaped.
-pub(super) fn page(report: &RingReport, snapshot: &Snapshot) -> String {
+pub(super) fn page(report: &RingReport) -> String {
     let mut text = format!(
         "<!doctype html><html lang=en><meta charset=utf-8><title>Ring</title><style>{STYLE}</style><h1>Ring</h1>\
-         <p>Epoch {}, {} members. <a href=\"?format=json\">JSON</a></p>\
-         <table><thead><tr><th><th>Member<th>Roles<th>State<th>Alive<th>Zone<th>Address<th>Tokens<th>Share<th>Since<th>Started<th></tr></thead><tbody>",
+         <p>Epoch {}, members: {}. <a href=\"admin?view=members\">Versions and health</a> · <a href=\"?format=json\">JSON</a></p>\
+         <table><thead><tr><th>Member<th>Roles<th>State<th>Alive<th>Zone<th>Address<th>Tokens<th>Share<th>Since<th>Started<th></tr></thead><tbody>",
         report.epoch,
         report.members.len()
     );
-    for (index, member) in report.members.iter().enumerate() {
-        row(&mut text, index, member, report.now_ms);
+    for member in &report.members {
+        row(&mut text, member, report.now_ms);
     }
     text.push_str("</tbody></table>");
-    circle::draw(&mut text, snapshot);
     text
 }
 
-fn row(text: &mut String, index: usize, member: &MemberReport, now_ms: i64) {
+fn row(text: &mut String, member: &MemberReport, now_ms: i64) {
     let shares: Vec<String> =
         member.shares.iter().map(|(role, share)| format!("{role} {:.1} %", share * 100.0)).collect();
     let alive = match (member.healthy, member.unhealthy_seconds) {
@@ -52,8 +50,7 @@ fn row(text: &mut String, index: usize, member: &MemberReport, now_ms: i64) {
     let since = |ms: i64| age(u64::try_from((now_ms - ms) / 1000).unwrap_or(0));
     let _ = write!(
         text,
-        "<tr><td style=\"color:{}\">&#9679;<td>{}<td>{}<td>{state}<td>{alive}<td>{}<td>{}<td class=n>{}<td>{}<td>{}<td>{}<td>{button}</tr>",
-        circle::colour(index),
+        "<tr><td>{}<td>{}<td>{state}<td>{alive}<td>{}<td>{}<td class=n>{}<td>{}<td>{}<td>{}<td>{button}</tr>",
         escape(&member.id),
         escape(&member.roles.join(", ")),
         escape(&member.zone),

@@ -36,7 +36,7 @@ async fn members_are_shown_and_forgotten() {
 
     let (status, page) = send(&ring, get_request("/ring")).await;
     assert_eq!(status, 200);
-    assert!(page.contains("&lt;script&gt;") && !page.contains("<script>") && page.contains("<path d="), "{page}");
+    assert!(page.contains("&lt;script&gt;") && !page.contains("<script>"), "{page}");
     let (_, json) = send(&ring, get_request("/ring?format=json")).await;
     let json: serde_json::Value = serde_json::from_str(&json).unwrap();
     assert_eq!(json["members"][0]["id"], "a");

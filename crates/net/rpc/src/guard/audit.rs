@@ -33,10 +33,11 @@ impl Change {
         token: Option<&str>,
         tenants: Option<&HeaderValue>,
     ) -> Option<Self> {
-        let changes = matches!(required, Access::Needs(Right::WriteSettings | Right::Delete | Right::Admin))
-            && !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
-            && !is_reading(request.uri().path())
-            && request.extensions().get::<MatchedPath>().is_some();
+        let changes =
+            matches!(required, Access::Operator | Access::Needs(Right::WriteSettings | Right::Delete | Right::Admin))
+                && !matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
+                && !is_reading(request.uri().path())
+                && request.extensions().get::<MatchedPath>().is_some();
         changes.then(|| Self {
             token: token.unwrap_or_default().to_owned(),
             caller: request.extensions().get::<Caller>().map(|caller| caller.address),

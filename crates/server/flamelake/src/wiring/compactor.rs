@@ -2,26 +2,25 @@
 
 use std::sync::Arc;
 
+use flamelake_admin::{Admin, Directory};
+use flamelake_api::roles::inquiry::Topic;
 use flamelake_cluster::RingMembers;
-use flamelake_compactor::{
-    Compactor, CompactorDeps, Ownership, OwnsAll, Seat, compactor_service, delete_routes, status_routes,
-};
+use flamelake_compactor::{Compactor, CompactorDeps, Ownership, Seat, compactor_service, delete_routes, status_routes};
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::Role;
 use flamelake_rpc::App;
 
-use super::store::LazyStore;
+use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::contribution::Contribution;
 
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles) -> anyhow::Result<Contribution> {
+pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: Arc<Admin>) -> Contribution {
     if !deps.roles.has(Role::Compactor) {
-        return Ok(Contribution::default());
+        return Contribution::default();
     }
-    let store = store.open(deps).await?;
-    let ownership: Arc<dyn Ownership> =
-        if deps.cluster.is_alone() { Arc::new(OwnsAll) } else { Arc::new(OwnedByRing(deps.cluster.members())) };
+    let members = (!deps.cluster.is_alone()).then(|| deps.cluster.members());
+    let ownership = Arc::new(OwnedTenants { members, directory: Arc::clone(&store.directory) });
     let compactor = Compactor::new(
         deps.settings.compactor.clone(),
         CompactorDeps {
@@ -35,30 +34,42 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles
         },
     );
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
-    let compactor = Arc::new(compactor.erasing(Arc::new(findings)));
+    let compactor = Arc::new(compactor.erasing(Arc::new(findings)).erasing(admin));
+    deps.inquiries.register(Topic::StoredBytes, &compactor);
     let contribution = Contribution {
         operators: App::new().plain(status_routes(Arc::clone(&compactor))),
-        deletes: delete_routes(Arc::clone(&compactor), deps.settings.tenancy()),
+        guarded: delete_routes(Arc::clone(&compactor), deps.settings.tenancy()),
         members: App::new().grpc(compactor_service(Arc::clone(&compactor))),
         ..Contribution::default()
     };
-    Ok(contribution.task("compactor", |stop| async move { compactor.run(stop).await }))
+    contribution.task("compactor", |stop| async move { compactor.run(stop).await })
 }
 
-/// The ring assigns the blocks of each tenant to one compactor.
+/// In a cluster, the ring assigns the blocks of each tenant to one compactor.
 #[derive(Debug)]
-struct OwnedByRing(Arc<RingMembers>);
+struct OwnedTenants {
+    members: Option<Arc<RingMembers>>,
+    directory: Arc<Directory>,
+}
 
-impl Ownership for OwnedByRing {
+impl Ownership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.0.merges_blocks_of(tenant)
+        self.members.as_ref().is_none_or(|ring| ring.merges_blocks_of(tenant)) && !self.is_barred(tenant)
+    }
+
+    fn is_barred(&self, tenant: &TenantId) -> bool {
+        !self.directory.may_compact(tenant)
     }
 
     fn seat(&self) -> Option<Seat> {
-        self.0.compactor_seat().filter(|(_, count)| *count > 1).map(|(index, count)| Seat { index, count })
+        self.members
+            .as_ref()?
+            .compactor_seat()
+            .filter(|(_, count)| *count > 1)
+            .map(|(index, count)| Seat { index, count })
     }
 
     fn is_ready(&self) -> bool {
-        self.0.is_usable()
+        self.members.as_ref().is_none_or(|ring| ring.is_usable())
     }
 }

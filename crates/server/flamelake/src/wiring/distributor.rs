@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use flamelake_api::roles::IngesterAppendApi;
+use flamelake_api::roles::inquiry::Topic;
 use flamelake_debuginfo::Uploads;
 use flamelake_distributor::{Distributor, DistributorDeps, Distributors, RouteDeps, RoutedIngesters};
 use flamelake_ring::Role;
 use flamelake_rpc::{App, RpcRouter};
 
-use super::store::LazyStore;
+use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::contribution::Contribution;
 
@@ -19,22 +20,32 @@ pub(super) fn build(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Contr
     let distributor = distributor(deps, local)?;
     let body_bytes_max = body_bytes_max(deps.settings.limits.ingestion_body_limit_mb);
     let methods = flamelake_distributor::register(RpcRouter::new(), Arc::clone(&distributor), body_bytes_max);
-    let refusals = flamelake_distributor::discarded_route(Arc::clone(&distributor), deps.settings.tenancy());
+    let meters = vec![Arc::clone(distributor.meter())];
+    deps.inquiries.register(Topic::Pushes, &distributor);
     let routes = flamelake_distributor::routes(distributor, deps.settings.tenancy());
-    Ok(Contribution { public: App::new().rpc(methods).plain(routes), refusals, ..Contribution::default() })
+    Ok(Contribution { public: App::new().rpc(methods).plain(routes), meters, ..Contribution::default() })
+}
+
+/// Serves the refusals, costs and cardinality of all distributors.
+pub(super) fn reports(deps: &Deps<'_>) -> Contribution {
+    let refusals = flamelake_distributor::report_routes(
+        Arc::clone(&deps.inquiries) as _,
+        deps.settings.tenancy(),
+        Arc::clone(deps.clock),
+    );
+    Contribution { public: App::new().plain(refusals.clone()), refusals, ..Contribution::default() }
 }
 
 /// Builds the service for uploads of debug information, which go directly to the bucket and bypass the ingesters.
-pub(super) async fn uploads(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<Contribution> {
+pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
     let config = &deps.settings.symbolizer;
     if !config.enabled || !deps.roles.has(Role::Distributor) {
-        return Ok(Contribution::default());
+        return Contribution::default();
     }
-    let store = store.open(deps).await?;
     let (clock, symboliser) = (Arc::clone(deps.clock), store.symboliser.clone());
     let uploads = Uploads::new(config.clone(), store.bucket.clone(), clock, symboliser);
     let public = App::new().rpc(uploads.rpc()).plain(uploads.http(deps.settings.tenancy()));
-    Ok(Contribution { public, ..Contribution::default() })
+    Contribution { public, ..Contribution::default() }
 }
 
 fn distributor(deps: &Deps<'_>, local: &LocalRoles) -> anyhow::Result<Arc<Distributor>> {

@@ -8,7 +8,7 @@ use flamelake_journal::{JournalConfig, open_log_store};
 use flamelake_ring::Role;
 use flamelake_rpc::App;
 
-use super::store::LazyStore;
+use super::store::Store;
 use super::{Deps, log_url};
 use crate::contribution::Contribution;
 use crate::leftovers;
@@ -24,7 +24,7 @@ pub(super) struct LocalIngester {
 }
 
 /// Builds and starts the ingester. Returns after older logs have been replayed.
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<LocalIngester>, Contribution)> {
+pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Option<LocalIngester>, Contribution)> {
     if !deps.roles.has(Role::Ingester) {
         return Ok((None, Contribution::default()));
     }
@@ -41,8 +41,8 @@ pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<
     ))
 }
 
-async fn start(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Ingester, Option<Arc<Ownership>>)> {
-    let (settings, store) = (deps.settings, store.open(deps).await?);
+async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Option<Arc<Ownership>>)> {
+    let settings = deps.settings;
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
     // After this, no other process holds the log. Without a ring, the same is true of the storage folder.
     let takeover = match deps.cluster.is_alone() {

@@ -3,34 +3,34 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
+use flamelake_admin::Directory;
 use flamelake_analysis::finding::{Finding, Scope};
 use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
 use flamelake_findings::{Findings, FindingsDeps, Ownership};
 use flamelake_model::TenantId;
 use flamelake_querier::{Querier, QuerierDeps, ShardedGateways, StoredFindings};
-use flamelake_recording_rules::{OwnsAllRules, RecordingRules, RecordingRulesDeps, RuleOwnership};
+use flamelake_recording_rules::{RecordingRules, RecordingRulesDeps, RuleOwnership};
 use flamelake_ring::Role;
 use flamelake_rpc::App;
 use flamelake_tenant_documents::{AdHocProfiles, AsyncQueries, AsyncQueriesDeps, Settings};
 use flamelake_vcs::{Vcs, VcsDeps};
 
-use super::store::{LazyStore, Store};
+use super::store::Store;
 use super::{Deps, LocalRoles};
 use crate::adhoc_formats;
 use crate::contribution::Contribution;
 
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore, local: &LocalRoles) -> anyhow::Result<Contribution> {
+pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyhow::Result<Contribution> {
     if !deps.roles.has(Role::Querier) {
         return Ok(Contribution::default());
     }
-    let store = store.open(deps).await?;
     let settings = Settings::new(store.bucket.clone(), Arc::clone(deps.clock));
     let querier = querier(deps, store, local).with_own_code(Arc::new(settings.clone()));
     let adhoc = adhoc_profiles(deps, store);
     let findings = findings(deps, store, &querier)?;
     Ok(Contribution::from_iter([
-        queries(deps, store, &querier, &findings),
+        Contribution { meters: vec![Arc::clone(querier.meter())], ..queries(deps, store, &querier, &findings) },
         mcp_queries(deps, &querier, &findings),
         Contribution::default().task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
@@ -97,8 +97,8 @@ fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum
 
 fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {
     // The querier that evaluates a tenant's recording rules also watches it.
-    let members = (!deps.cluster.is_alone()).then(|| deps.cluster.members());
-    let owns: Ownership = Arc::new(move |tenant| members.as_ref().is_none_or(|ring| ring.evaluates_rules_of(tenant)));
+    let owned = OwnedTenants::new(deps, store);
+    let owns: Ownership = Arc::new(move |tenant| owned.owns(tenant));
     let findings_deps = FindingsDeps {
         querier: Arc::new(querier.clone()),
         bucket: store.bucket.clone(),
@@ -124,8 +124,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
     if !deps.settings.recording_rules.enabled {
         return Ok(Contribution::default());
     }
-    let ownership: Arc<dyn RuleOwnership> =
-        if deps.cluster.is_alone() { Arc::new(OwnsAllRules) } else { Arc::new(OwnedByRing(deps.cluster.members())) };
+    let ownership = Arc::new(OwnedTenants::new(deps, store));
     let rules = RecordingRules::new(
         deps.settings.recording_rules.clone(),
         RecordingRulesDeps {
@@ -140,13 +139,19 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
     Ok(public(App::new().rpc(rules.rpc())).task("recording rules", |stop| rules.run(stop)))
 }
 
-/// The ring assigns the rules of each tenant to one querier.
+/// In a cluster, the ring assigns the rules of each active tenant to one querier.
 #[derive(Debug)]
-struct OwnedByRing(Arc<RingMembers>);
+struct OwnedTenants(Option<Arc<RingMembers>>, Arc<Directory>);
 
-impl RuleOwnership for OwnedByRing {
+impl OwnedTenants {
+    fn new(deps: &Deps<'_>, store: &Store) -> Self {
+        Self((!deps.cluster.is_alone()).then(|| deps.cluster.members()), Arc::clone(&store.directory))
+    }
+}
+
+impl RuleOwnership for OwnedTenants {
     fn owns(&self, tenant: &TenantId) -> bool {
-        self.0.evaluates_rules_of(tenant)
+        self.0.as_ref().is_none_or(|ring| ring.evaluates_rules_of(tenant)) && self.1.is_active(tenant)
     }
 }
 

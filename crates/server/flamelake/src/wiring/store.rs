@@ -1,46 +1,29 @@
-//! Opens the bucket and the catalogs when the first role needs them. A process that only accepts pushes never opens a bucket.
+//! Opens the bucket and the catalogs.
 
 use std::sync::Arc;
 
+use flamelake_admin::Directory;
 use flamelake_catalog::{CatalogStore, FORMAT_MAX};
-use flamelake_debuginfo::{Debuginfod, Symboliser, SymboliserDeps};
+use flamelake_config::TenantLimits;
+use flamelake_debuginfo::{Symboliser, SymboliserDeps};
 use flamelake_object_storage::Bucket;
 use flamelake_ring::Role;
-use tokio::sync::OnceCell;
 
 use super::Deps;
 use crate::arbiter;
 use crate::contribution::Contribution;
 
-/// A [`Store`] that is opened on first use.
-#[derive(Default)]
-pub(super) struct LazyStore(OnceCell<(Store, Option<Debuginfod>)>);
-
 /// The storage that the roles of this process share. Clones share all state.
 pub(super) struct Store {
     pub(super) bucket: Bucket,
     pub(super) catalog: Arc<CatalogStore>,
+    pub(super) directory: Arc<Directory>,
     /// `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(super) symboliser: Option<Symboliser>,
 }
 
-impl LazyStore {
-    pub(super) async fn open(&self, deps: &Deps<'_>) -> anyhow::Result<&Store> {
-        let (store, _) = self.0.get_or_try_init(|| open(deps)).await?;
-        Ok(store)
-    }
-
-    /// Returns the task that fetches missing debug information from debuginfod, if the store was opened and that task exists.
-    pub(super) fn into_contribution(self) -> Contribution {
-        let debuginfod = self.0.into_inner().and_then(|(_, debuginfod)| debuginfod);
-        match debuginfod {
-            Some(debuginfod) => Contribution::default().finite_task("debuginfod", debuginfod.run()),
-            None => Contribution::default(),
-        }
-    }
-}
-
-async fn open(deps: &Deps<'_>) -> anyhow::Result<(Store, Option<Debuginfod>)> {
+/// Also returns the task that fetches missing debug information, if there is one.
+pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
     // Only roles that write check the store, so that a read-only process needs no write permission.
     if deps.roles.has(Role::Ingester) || deps.roles.has(Role::Compactor) {
@@ -62,5 +45,13 @@ async fn open(deps: &Deps<'_>) -> anyhow::Result<(Store, Option<Debuginfod>)> {
         || SymboliserDeps { bucket: bucket.clone(), clock: Arc::clone(deps.clock), registry: deps.registry.clone() };
     let symboliser = symbolizer.enabled.then(|| Symboliser::new(symbolizer, symboliser_deps()));
     let (symboliser, debuginfod) = symboliser.unzip();
-    Ok((Store { bucket, catalog: Arc::new(catalog), symboliser }, debuginfod.flatten()))
+    let fetching =
+        debuginfod.flatten().map(|debuginfod| Contribution::default().finite_task("debuginfod", debuginfod.run()));
+    let directory = Directory::new(
+        bucket.clone(),
+        Arc::clone(deps.clock),
+        Arc::clone(limits),
+        deps.settings.require_created_tenants,
+    );
+    Ok((Store { bucket, catalog: Arc::new(catalog), directory, symboliser }, fetching.unwrap_or_default()))
 }

@@ -10,18 +10,17 @@ use flamelake_rpc::App;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps, store_gateway_service};
 
 use super::Deps;
-use super::store::LazyStore;
+use super::store::Store;
 use crate::contribution::Contribution;
 use crate::warm_up::WarmUp;
 
 /// The interface through which the other roles of this process call the store-gateway.
 type LocalGateway = Arc<dyn StoreGatewayApi>;
 
-pub(super) async fn build(deps: &Deps<'_>, store: &LazyStore) -> anyhow::Result<(Option<LocalGateway>, Contribution)> {
+pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Option<LocalGateway>, Contribution)> {
     if !deps.roles.has(Role::StoreGateway) {
         return Ok((None, Contribution::default()));
     }
-    let store = store.open(deps).await?;
     let cache = local_cache(deps).await?;
     let bucket = match &cache {
         Some(cache) => store.bucket.clone().with_local_cache(cache.clone()),

@@ -1,0 +1,81 @@
+//! Calls the admin API, and prints its lists.
+
+use anyhow::{Context as _, bail};
+use axum::http::{Method, StatusCode, header};
+use clap::Args;
+use flamelake_client::Client;
+use serde_json::Value;
+use url::Url;
+
+use crate::output::rows::{Format, Rows};
+use crate::output::terminal::print;
+use crate::target::Target;
+
+#[derive(Debug, Args)]
+pub(crate) struct ApiArgs {
+    /// Output format.
+    #[arg(long, global = true, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
+    pub(super) output: Format,
+    #[command(flatten)]
+    pub(super) target: Target,
+}
+
+impl ApiArgs {
+    pub(super) fn open(&self) -> anyhow::Result<Api> {
+        self.target.client().map(Api)
+    }
+
+    /// Prints some fields of an object or of a list of objects. JSON has all fields.
+    pub(super) fn print(&self, answer: &Value, columns: &[&'static str]) -> anyhow::Result<()> {
+        if self.output == Format::Json {
+            return print(&format!("{answer:#}\n"));
+        }
+        let mut rows = Rows::new(columns);
+        for object in answer.as_array().map_or(std::slice::from_ref(answer), Vec::as_slice) {
+            let join = |words: &Vec<Value>| Vec::from_iter(words.iter().filter_map(Value::as_str)).join(",").into();
+            rows.push(
+                columns.iter().map(|name| object[name].as_array().map_or_else(|| object[name].clone(), join)).collect(),
+            );
+        }
+        print(&rows.text(self.output).unwrap_or_else(|| rows.draw()))
+    }
+}
+
+pub(super) struct Api(Client);
+
+/// A parameter without a value is left out.
+type Params<'a> = &'a [(&'a str, Option<&'a str>)];
+
+impl Api {
+    pub(super) async fn get(&self, path: &[&str], params: Params<'_>) -> anyhow::Result<Value> {
+        self.call(Method::GET, path, params, None).await
+    }
+
+    pub(super) async fn call(
+        &self,
+        method: Method,
+        path: &[&str],
+        params: Params<'_>,
+        body: Option<Value>,
+    ) -> anyhow::Result<Value> {
+        if let Some(name) = path.iter().find(|name| ["", ".", ".."].contains(name)) {
+            bail!("{name:?} cannot be a name");
+        }
+        let mut url = Url::parse("http://server/api/v1/admin")?;
+        url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.extend(path));
+        url.query_pairs_mut().extend_pairs(params.iter().filter_map(|(name, value)| Some((name, (*value)?))));
+        let request =
+            self.0.request(method, &url[url::Position::BeforePath..]).header(header::CONTENT_TYPE, "application/json");
+        let response = request.body(body.map(|body| body.to_string()).unwrap_or_default()).send().await;
+        let response = response.map_err(|error| self.0.connection_error(error))?;
+        if response.status() == StatusCode::NOT_FOUND
+            && response.headers().get(header::CONTENT_TYPE).is_none_or(|it| it != "application/json")
+        {
+            bail!(
+                "{} does not serve the admin API: give the admin port in --url, which is 4041 in Kubernetes",
+                self.0.base()
+            );
+        }
+        serde_json::from_slice(&self.0.read_body(response).await?).context("cannot read the server's response")
+    }
+}

@@ -1,0 +1,181 @@
+//! `flamelake admin tenants`.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, bail};
+use axum::http::Method;
+use clap::{Args, Subcommand};
+use flamelake_config::format_duration;
+use flamelake_runtime::Backoff;
+use flamelake_runtime::clock::SystemClock;
+use serde_json::{Map, Value, json};
+
+use super::api::{Api, ApiArgs};
+use crate::exit::Exit;
+use crate::output::rows::Format;
+use crate::output::terminal::{print, remark};
+use crate::time;
+
+const COLUMNS: [&str; 9] = [
+    "tenant",
+    "state",
+    "stored_bytes",
+    "max_stored_bytes",
+    "profiles_today",
+    "refused_today",
+    "queries_today",
+    "title",
+    "refused_now",
+];
+/// A shorter grace period leaves too little time to notice a mistake.
+const GRACE_UNASKED_MIN: Duration = Duration::from_secs(3600);
+/// Stop waiting after this many consecutive failed polls.
+const FAILURES_MAX: u32 = 60;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake admin tenants create acme --title 'Acme Ltd' retention_period=90d
+  flamelake admin tenants set acme ingestion_rate_mb=20 max_stored_bytes=50GiB")]
+pub(crate) struct Tenants {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List all tenants with today's usage.
+    List,
+    /// Show a tenant, and where each of its limits comes from.
+    Show(Named),
+    /// Create a tenant. If it exists, this sets what is given.
+    Create(Settings),
+    /// Set limits or the title of a tenant.
+    Set(Settings),
+    /// Refuse the pushes and queries of a tenant. Its data stays.
+    Suspend(Named),
+    /// End a suspension, or undo a removal within its grace period.
+    Resume(Named),
+    /// Refuse the requests of a tenant now, and erase all its data after a grace period.
+    Remove(Remove),
+}
+
+#[derive(Debug, Args)]
+struct Named {
+    /// ID of the tenant.
+    name: String,
+}
+
+#[derive(Debug, Args)]
+struct Settings {
+    /// ID of the tenant.
+    name: String,
+    /// Limits to set, such as retention_period=90d.
+    #[arg(value_name = "LIMIT=VALUE")]
+    limits: Vec<String>,
+    /// Return a limit to the value of runtime-config.file, or to the default. Can be repeated.
+    #[arg(long, value_name = "LIMIT")]
+    unset: Vec<String>,
+    /// What people call the tenant.
+    #[arg(long)]
+    title: Option<String>,
+}
+
+#[derive(Debug, Args)]
+struct Remove {
+    /// ID of the tenant.
+    name: String,
+    /// How long the removal can be undone. Less than an hour requires --yes.
+    #[arg(long, default_value = "7d", value_parser = parse_grace)]
+    grace: Duration,
+    /// Accept a short grace period.
+    #[arg(long, short = 'y')]
+    yes: bool,
+    /// Wait for the receipt. If you stop this command, the removal continues.
+    #[arg(long)]
+    wait: bool,
+}
+
+fn parse_grace(text: &str) -> Result<Duration, &'static str> {
+    flamelake_config::parse_duration(text).ok_or("write a duration, such as 7d or 0s")
+}
+
+impl Tenants {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let (api, shows_defaults) = (self.api.open()?, matches!(self.command, Some(Command::Show(_))));
+        let tenant = match self.command {
+            None | Some(Command::List) => {
+                return self.api.print(&api.get(&["tenants"], &[]).await?["tenants"], &COLUMNS);
+            }
+            Some(Command::Show(it)) => api.get(&["tenants", &it.name], &[]).await?,
+            Some(Command::Create(it)) => {
+                api.call(Method::PUT, &["tenants", &it.name], &[], Some(it.to_body()?)).await?
+            }
+            Some(Command::Set(it)) => api.call(Method::PATCH, &["tenants", &it.name], &[], Some(it.to_body()?)).await?,
+            Some(Command::Suspend(it)) => api.call(Method::POST, &["tenants", &it.name, "suspend"], &[], None).await?,
+            Some(Command::Resume(it)) => api.call(Method::POST, &["tenants", &it.name, "resume"], &[], None).await?,
+            Some(Command::Remove(it)) => it.run(&api).await?,
+        };
+        self.api.print(&tenant, &COLUMNS)?;
+        let limits = tenant["limits"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter(|limit| shows_defaults || limit["source"] != "default");
+        let receipt = ["requested_by", "requested_at_ms", "erase_at_ms", "done_at_ms", "objects", "bytes", "kept"];
+        for (details, columns) in
+            [(&limits.cloned().collect(), &["name", "source", "value"][..]), (&tenant["removal"], &receipt)]
+        {
+            if self.api.output == Format::Table && ![Value::Null, json!([])].contains(details) {
+                print("\n")?;
+                self.api.print(details, columns)?;
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Settings {
+    fn to_body(&self) -> anyhow::Result<Value> {
+        let mut limits = Map::from_iter(self.unset.iter().map(|name| (name.clone(), Value::Null)));
+        for pair in &self.limits {
+            let (name, value) =
+                pair.split_once('=').ok_or_else(|| Exit::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
+            limits.insert(name.trim().to_owned(), value.trim().into());
+        }
+        Ok(json!({"title": self.title, "limits": limits}))
+    }
+}
+
+impl Remove {
+    async fn run(self, api: &Api) -> anyhow::Result<Value> {
+        let (path, grace) = (["tenants", &self.name], format_duration(self.grace));
+        if self.grace < GRACE_UNASKED_MIN && !self.yes {
+            bail!(Exit::Usage(format!(
+                "this erases all data of {} after {grace}, for good: repeat the command with --yes",
+                self.name
+            )));
+        }
+        let mut tenant = api.call(Method::DELETE, &path, &[("grace", Some(&grace))], None).await?;
+        if let Some(at_ms) =
+            tenant["removal"]["erase_at_ms"].as_i64().filter(|_| tenant["state"] == "removing" && !self.grace.is_zero())
+        {
+            remark(&format!(
+                "its data is erased at {}; until then, flamelake admin tenants resume undoes the removal",
+                time::show(at_ms)
+            ));
+        }
+        let (mut backoff, mut failures) = (Backoff::new(Duration::from_millis(250), Duration::from_secs(10)), 0);
+        while self.wait && tenant["state"] != "removed" {
+            tenant["removal"].as_object().context("another operator has undone the removal")?;
+            SystemClock::shared().sleep(backoff.next_pause()).await;
+            match api.get(&path, &[]).await {
+                // The server may be restarting.
+                Err(_) if failures < FAILURES_MAX => failures += 1,
+                answer => (tenant, failures) = (answer?, 0),
+            }
+        }
+        Ok(tenant)
+    }
+}

@@ -1,0 +1,111 @@
+//! `flamelake admin tokens`.
+
+use std::path::PathBuf;
+
+use anyhow::bail;
+use axum::http::Method;
+use clap::{Args, Subcommand};
+use flamelake_auth::hash_token;
+use flamelake_runtime::clock::SystemClock;
+use serde_json::json;
+
+use super::api::ApiArgs;
+use crate::exit::Exit;
+use crate::output::rows::Format;
+use crate::output::terminal::print;
+use crate::target::secret_or_file;
+use crate::time;
+
+const COLUMNS: [&str; 8] =
+    ["name", "state", "tenants", "rights", "source", "expires_at_ms", "last_used_at_ms", "last_used_from"];
+/// A shorter token could be guessed from its hash.
+const SECRET_BYTES_MIN: usize = 32;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Example:
+  flamelake admin tokens create acme-agents-2027 --for acme --right push --expires 365d")]
+pub(crate) struct Tokens {
+    #[command(subcommand)]
+    command: Option<Command>,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// List the tokens, or those of --tenant, and when and from where each was last used.
+    List,
+    /// Create a token and print it. The server stores only its hash.
+    Create(Create),
+    /// Make all processes refuse a token.
+    Revoke {
+        /// Name of the token.
+        name: String,
+    },
+}
+
+#[derive(Debug, Args)]
+struct Create {
+    /// Name of the token in lists and audit logs. It cannot be used for another one.
+    name: String,
+    /// Tenant that the token gives access to; `*` for all. Can be repeated.
+    #[arg(long = "for", required = true, value_name = "TENANT")]
+    tenants: Vec<String>,
+    /// What the token allows: push, query, delete, write-settings, admin. Can be repeated.
+    #[arg(long = "right", required = true, value_name = "RIGHT")]
+    rights: Vec<String>,
+    /// How long the token is valid, or until when: 90d, 2027-06-30. Default: until it is revoked.
+    #[arg(long, value_name = "WHEN")]
+    expires: Option<String>,
+    /// Use the token in this file instead of generating one. The command can then be repeated.
+    #[arg(long, value_name = "FILE")]
+    from_file: Option<PathBuf>,
+}
+
+impl Tokens {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let api = self.api.open()?;
+        let answer = match &self.command {
+            None | Some(Command::List) => {
+                api.get(&["tokens"], &[("tenant", self.api.target.tenant.as_deref())]).await?["tokens"].take()
+            }
+            Some(Command::Revoke { name }) => api.call(Method::DELETE, &["tokens", name], &[], None).await?,
+            Some(Command::Create(create)) => {
+                let answer = api.call(Method::PUT, &["tokens", &create.name], &[], Some(create.to_body()?)).await?;
+                match answer["token"].as_str() {
+                    _ if self.api.output == Format::Json || create.from_file.is_some() => answer,
+                    Some(token) => return print(&format!("{token}\n")),
+                    // A script must not take empty output for a token.
+                    None => bail!(
+                        "the token {} exists, and was shown only when it was created: choose another name",
+                        create.name
+                    ),
+                }
+            }
+        };
+        self.api.print(&answer, &COLUMNS)
+    }
+}
+
+impl Create {
+    fn to_body(&self) -> anyhow::Result<serde_json::Value> {
+        let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
+        let parse = |text: &str| {
+            time::duration(text)
+                .map(|span| now_ms.saturating_add(span.as_millis() as i64))
+                .or_else(|_| time::parse(text, now_ms))
+        };
+        let expires_at_ms = self.expires.as_deref().map(parse).transpose().map_err(Exit::usage)?;
+        let secret = secret_or_file(None, self.from_file.as_deref(), "--from-file")?;
+        let secret = secret.as_ref().map(|secret| secret.expose().trim());
+        if secret.is_some_and(|text| text.len() < SECRET_BYTES_MIN || !text.bytes().all(|byte| byte.is_ascii_graphic()))
+        {
+            bail!(Exit::Usage(format!(
+                "--from-file needs one line of at least {SECRET_BYTES_MIN} ASCII characters without spaces"
+            )));
+        }
+        Ok(
+            json!({"tenants": self.tenants, "rights": self.rights, "expires_at_ms": expires_at_ms, "sha256": secret.map(|text| hash_token(text.as_bytes()))}),
+        )
+    }
+}

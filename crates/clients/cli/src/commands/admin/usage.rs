@@ -1,0 +1,85 @@
+//! `flamelake admin usage`.
+
+use anyhow::Context as _;
+use axum::http::Method;
+use clap::Args;
+use futures::stream::{self, StreamExt as _, TryStreamExt as _};
+use serde_json::Value;
+
+use super::api::{Api, ApiArgs};
+use crate::output::rows::Format;
+use crate::output::terminal::remark;
+
+const FIGURES: [&str; 10] = [
+    "profiles",
+    "bytes",
+    "stored_bytes",
+    "stored_byte_days",
+    "queries",
+    "query_ms",
+    "query_rows",
+    "is_estimate",
+    "refused_profiles",
+    "refused",
+];
+const RECOUNTS_AT_ONCE: usize = 8;
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake admin usage --month last --output csv
+  flamelake admin usage --tenant acme --by day,service")]
+pub(crate) struct Usage {
+    /// The month in UTC: 2026-12, this or last.
+    #[arg(long, num_args = 0..=1, default_value = "this", default_missing_value = "this")]
+    month: String,
+    /// Divide the row of each tenant.
+    #[arg(long, value_delimiter = ',', value_parser = ["day", "service"], ignore_case = true)]
+    by: Vec<String>,
+    /// Do not count the newest profiles first. Their number is then an estimate.
+    #[arg(long)]
+    quick: bool,
+    #[command(flatten)]
+    api: ApiArgs,
+}
+
+impl Usage {
+    pub(super) async fn run(self) -> anyhow::Result<()> {
+        let (api, by, tenant) =
+            (self.api.open()?, self.by.join(",").to_ascii_lowercase(), self.api.target.tenant.as_deref());
+        let params = [("month", Some(&*self.month)), ("by", Some(&*by)), ("tenant", tenant)];
+        // A wrong month is refused before anything is counted.
+        let mut report = api.get(&["usage"], &params).await?;
+        if !self.quick {
+            recount(&api, tenant).await.context("the newest profiles could not be counted, which --quick skips")?;
+            report = api.get(&["usage"], &params).await?;
+        }
+        let month = report["month"].take();
+        for row in report["rows"].as_array_mut().into_iter().flatten() {
+            row["refused_profiles"] = row["refused"]
+                .as_object()
+                .into_iter()
+                .flatten()
+                .filter_map(|(_, count)| count.as_u64())
+                .sum::<u64>()
+                .into();
+            row["month"] = month.clone();
+        }
+        if report["rows"].as_array().is_some_and(Vec::is_empty) && self.api.output == Format::Table {
+            remark(&format!("no usage is recorded for {}", month.as_str().unwrap_or_default()));
+        }
+        let keys = [
+            Some("tenant"),
+            Some(if by.contains("day") { "day" } else { "month" }),
+            by.contains("service").then_some("service"),
+        ];
+        self.api.print(&report["rows"], &Vec::from_iter(keys.into_iter().flatten().chain(FIGURES)))
+    }
+}
+
+async fn recount(api: &Api, tenant: Option<&str>) -> anyhow::Result<()> {
+    let listed = if tenant.is_none() { api.get(&["tenants"], &[]).await? } else { Value::Null };
+    let names =
+        listed["tenants"].as_array().into_iter().flatten().filter_map(|row| row["tenant"].as_str()).chain(tenant);
+    let count = async |name: &str| api.call(Method::POST, &["tenants", name, "recount"], &[], None).await.map(drop);
+    stream::iter(names).map(count).buffer_unordered(RECOUNTS_AT_ONCE).try_collect().await
+}

@@ -1,0 +1,110 @@
+//! What one role of one process has done for each tenant and service, today and yesterday (docs/design/admin.md#usage).
+
+use std::collections::BTreeMap;
+
+use flamelake_model::{DAY_MS, TenantId};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+/// Further services of a tenant count as [`OTHER_SERVICES`].
+pub const SERVICES_MAX: usize = 10_000;
+/// See [`SERVICES_MAX`].
+pub const OTHER_SERVICES: &str = "other";
+/// With this many services in a day, only tenants are added. With twice as many entries, nothing is.
+const ENTRIES_MAX: usize = 50_000;
+const NAME_BYTES_MAX: usize = 256;
+
+/// The work for one service. Work that belongs to no single service has the empty name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Work {
+    /// Acknowledged profiles, including repetitions.
+    pub profiles: u64,
+    /// Their size without compression.
+    pub bytes: u64,
+    /// Profiles that were not stored, by reason.
+    pub refused: BTreeMap<String, u64>,
+    /// When and why a push last failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_refusal: Option<(i64, String)>,
+    /// Queries of clients.
+    pub queries: u64,
+    /// The time that they took.
+    pub query_ms: u64,
+    /// The stored samples and profiles that they read.
+    pub query_rows: u64,
+}
+
+impl Work {
+    /// Adds other work.
+    pub fn add(&mut self, other: &Self) {
+        self.profiles += other.profiles;
+        self.bytes += other.bytes;
+        self.queries += other.queries;
+        self.query_ms += other.query_ms;
+        self.query_rows += other.query_rows;
+        self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
+        other.refused.iter().for_each(|(reason, count)| *self.refused.entry(reason.clone()).or_default() += count);
+    }
+}
+
+/// The work of one day, by tenant and service.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct MeteredDay(pub BTreeMap<String, BTreeMap<String, Work>>);
+
+impl MeteredDay {
+    /// Adds the work of one tenant, or of all.
+    pub fn add(&mut self, other: &Self, tenant: Option<&str>) {
+        let one = tenant.and_then(|tenant| other.0.get_key_value(tenant));
+        for (tenant, services) in other.0.iter().take_while(|_| tenant.is_none()).chain(one) {
+            let own = self.0.entry(tenant.clone()).or_default();
+            services.iter().for_each(|(service, work)| own.entry(service.clone()).or_default().add(work));
+        }
+    }
+}
+
+/// Counts in memory. Days are numbered from 1970, in UTC.
+#[derive(Debug, Default)]
+pub struct Meter {
+    /// Each day with its number of entries.
+    days: Mutex<BTreeMap<i64, (MeteredDay, usize)>>,
+    stored_bytes: Mutex<BTreeMap<String, u64>>,
+}
+
+impl Meter {
+    /// Counts work that is done now.
+    pub fn count(&self, now_ms: i64, tenant: &TenantId, service: &str, change: impl FnOnce(&mut Work)) {
+        let (mut days, today, service) = (self.days.lock(), now_ms.div_euclid(DAY_MS), Self::shorten(service));
+        days.retain(|day, _| *day >= today - 1);
+        let (MeteredDay(tenants), entries) = days.entry(today).or_default();
+        if let Some(work) = tenants.get_mut(tenant.as_str()).and_then(|services| services.get_mut(service)) {
+            return change(work);
+        }
+        if *entries < 2 * ENTRIES_MAX || tenants.contains_key(tenant.as_str()) {
+            let services = tenants.entry(tenant.to_string()).or_default();
+            let name = if *entries < ENTRIES_MAX && services.len() < SERVICES_MAX { service } else { OTHER_SERVICES };
+            *entries += usize::from(!services.contains_key(name));
+            change(services.entry(name.to_owned()).or_default());
+        }
+    }
+
+    /// The name under which a service is counted.
+    pub fn shorten(service: &str) -> &str {
+        &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
+    }
+
+    /// Adds the work of one tenant, or of all, to `days`.
+    pub fn add_to(&self, days: &mut BTreeMap<i64, MeteredDay>, tenant: Option<&str>) {
+        self.days.lock().iter().for_each(|(day, (own, _))| days.entry(*day).or_default().add(own, tenant));
+    }
+
+    /// The size of a tenant's blocks, as a compactor last reported it. It is known only if the tenant has a limit on it.
+    pub fn stored_bytes(&self, tenant: &TenantId) -> Option<u64> {
+        self.stored_bytes.lock().get(tenant.as_str()).copied()
+    }
+
+    /// Records newer sizes.
+    pub fn note_stored_bytes(&self, sizes: BTreeMap<String, u64>) {
+        self.stored_bytes.lock().extend(sizes);
+    }
+}

@@ -1,0 +1,45 @@
+//! Applies the retention to uploaded files, if the tenant's limits say so.
+
+use std::collections::BTreeMap;
+
+use flamelake_catalog::{CatalogError, GraceCondition, Ulid};
+use flamelake_model::TenantId;
+use tracing::info;
+
+use crate::Compactor;
+use crate::retention::overdue;
+
+impl Compactor {
+    /// Looks at the files with each sweep, and in every round while one of them is in its grace period.
+    pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
+        let (limits, condition, grace) =
+            (self.deps.limits.for_tenant(tenant), GraceCondition::ExpiredUpload, self.config.retention_grace);
+        if !((is_sweeping && limits.retention_includes_uploads) || self.deps.catalog.is_observing(tenant, condition)) {
+            return Ok(());
+        }
+        let folder = format!("tenants/{tenant}/adhoc/");
+        let if_expired = |key: String| {
+            let id: Ulid = key.strip_prefix(&folder)?.get(..ulid::ULID_LEN)?.parse().ok()?;
+            overdue(
+                (id.timestamp_ms() as i64).saturating_mul(1_000_000),
+                limits.retention_period,
+                self.deps.clock.unix_nanos(),
+            )?;
+            limits.retention_includes_uploads.then_some((id, key))
+        };
+        let mut expired = BTreeMap::from_iter(
+            self.deps.bucket.list(&folder).await?.into_iter().filter_map(|entry| if_expired(entry.key)),
+        );
+        let waits = self
+            .deps
+            .catalog
+            .observe(tenant, condition, expired.keys().map(|id| (*id, false)).collect(), grace)
+            .await?;
+        expired.retain(|id, _| waits[id].elapsed() >= grace);
+        for key in expired.values() {
+            self.deps.bucket.delete(key).await?;
+            info!(%tenant, key, "an uploaded file past its retention was deleted");
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,66 @@
+//! Counts the active series, services and label values of several distributors, which have mostly seen the same ones.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::label_values::{LabelCount, ValueSample};
+
+/// What one distributor has seen of one tenant.
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Seen {
+    /// Services, series, series of threads and empty series, each with its exact number.
+    pub(crate) sets: [(ValueSample, usize); 4],
+    /// Those of services and of series.
+    pub(crate) limits: [usize; 2],
+    pub(crate) labels: Vec<(String, ValueSample)>,
+}
+
+/// What tenants push at present, as `/api/v1/cardinality` returns it.
+#[derive(Debug, Serialize)]
+pub(crate) struct Cardinality {
+    services: Usage,
+    series: Usage,
+    thread_series: usize,
+    empty_series: usize,
+    /// Sorted by the number of values, in descending order.
+    labels: Vec<LabelCount>,
+}
+
+#[derive(Debug, Serialize)]
+struct Usage {
+    active: usize,
+    limit: usize,
+}
+
+impl Cardinality {
+    /// The parts are listed by distributor, and then by tenant. Several tenants have no common limit.
+    pub(crate) fn join(parts: Vec<Vec<Seen>>) -> Self {
+        let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
+        let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
+            let of_tenant = |tenant: usize| {
+                count_union(&Vec::from_iter(parts.iter().filter_map(|own| Some(&own.get(tenant)?.sets[set]))))
+            };
+            (0..parts.first().map_or(0, Vec::len)).map(of_tenant).sum()
+        });
+        let mut values = BTreeMap::<String, ValueSample>::new();
+        parts
+            .into_iter()
+            .flatten()
+            .flat_map(|seen| seen.labels)
+            .for_each(|(name, own)| values.entry(name).or_default().unite(&own));
+        let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
+        labels.sort_by_key(|label| std::cmp::Reverse(label.values));
+        let (services, series) =
+            (Usage { active: services, limit: limits[0] }, Usage { active: series, limit: limits[1] });
+        Self { services, series, thread_series, empty_series, labels }
+    }
+}
+
+/// The largest set counts exactly, and the samples tell what the others add to it.
+fn count_union(sets: &[&(ValueSample, usize)]) -> usize {
+    let Some((largest, exact)) = sets.iter().max_by_key(|set| set.1) else { return 0 };
+    let mut all = ValueSample::default();
+    sets.iter().for_each(|set| all.unite(&set.0));
+    exact + all.count_without(largest) as usize
+}

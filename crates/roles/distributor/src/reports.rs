@@ -1,0 +1,112 @@
+//! `GET /api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality`. Each distributor has only its own part, so any process that serves them
+//! asks all distributors.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use axum::extract::State;
+use axum::response::{IntoResponse as _, Response};
+use axum::routing::get;
+use axum::{Json, Router};
+use flamelake_api::roles::inquiry::{Inquiries, Respondent, Topic, from_json, to_json};
+use flamelake_model::{StatusError, TenantId};
+use flamelake_rpc::large_answers::run_blocking;
+use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_runtime::clock::SharedClock;
+use http::HeaderMap;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::Distributor;
+use crate::cardinality::Cardinality;
+use crate::costs::add_up;
+use crate::limits::PushLimits;
+use crate::refusals::{KEPT_MAX, Refusal, summarise};
+
+#[derive(Clone, Copy, Serialize, Deserialize)]
+enum Report {
+    Discarded,
+    Costs,
+    Cardinality,
+}
+
+#[async_trait]
+impl Respondent for Distributor {
+    /// Has one entry for each tenant of the question.
+    async fn answer(&self, question: &[u8]) -> Result<Vec<u8>, StatusError> {
+        let (report, names): (Report, Vec<String>) = from_json(question)?;
+        let tenants = names.iter().flat_map(|name| TenantId::parse(name));
+        let sample =
+            |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);
+        Ok(match report {
+            Report::Discarded => {
+                to_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.refusals.for_tenant(&tenant))))
+            }
+            Report::Costs => to_json(&Vec::from_iter(tenants.map(|tenant| self.metrics.costs.for_tenant(&tenant)))),
+            Report::Cardinality => to_json(&Vec::from_iter(tenants.map(sample))),
+        })
+    }
+}
+
+#[derive(Clone)]
+struct Reports {
+    members: Arc<dyn Inquiries>,
+    tenancy: Tenancy,
+    clock: SharedClock,
+}
+
+/// The routes. The tools of `/mcp` call them too, to explain why they find no profiles.
+pub fn report_routes(members: Arc<dyn Inquiries>, tenancy: Tenancy, clock: SharedClock) -> Router {
+    Router::new()
+        .route("/api/v1/discarded", get(discarded))
+        .route("/api/v1/costs", get(costs))
+        .route("/api/v1/cardinality", get(cardinality))
+        .with_state(Reports { members, tenancy, clock })
+}
+
+impl Reports {
+    /// `join` gets the parts by distributor, and then by tenant.
+    async fn respond<T: DeserializeOwned>(
+        &self,
+        report: Report,
+        headers: &HeaderMap,
+        join: impl FnOnce(Vec<Vec<T>>) -> Value + Send + 'static,
+    ) -> Result<Response, HttpError> {
+        let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
+        let answers = self.members.ask_in_json(Topic::Pushes, to_json(&(report, names))).await;
+        let encode = move || {
+            let parts = Vec::from_iter(answers.iter().filter_map(|(_, answer)| from_json(answer.as_ref().ok()?).ok()));
+            let (missing, mut joined) = (answers.len() - parts.len(), join(parts));
+            if missing > 0 {
+                joined["distributors_missing"] = missing.into();
+            }
+            Json(joined).into_response()
+        };
+        Ok(run_blocking(encode).await?)
+    }
+}
+
+async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
+    let now_ms = reports.clock.unix_nanos() / 1_000_000;
+    let join = move |parts: Vec<Vec<Vec<Refusal>>>| {
+        let mut all = parts.concat().concat();
+        all.sort_by_key(|refusal| -refusal.time_ms);
+        json!({"discarded": all[..all.len().min(KEPT_MAX)], "recent": summarise(&all, now_ms)})
+    };
+    reports.respond(Report::Discarded, &headers, join).await
+}
+
+async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
+    reports
+        .respond(
+            Report::Costs,
+            &headers,
+            |parts: Vec<Vec<Vec<_>>>| json!({"services": add_up(parts.concat().concat())}),
+        )
+        .await
+}
+
+async fn cardinality(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
+    reports.respond(Report::Cardinality, &headers, |parts| json!(Cardinality::join(parts))).await
+}

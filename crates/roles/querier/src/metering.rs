@@ -1,0 +1,53 @@
+//! Counts the work of queries for each tenant's usage. What the server queries on its own is not counted.
+
+use std::sync::Arc;
+
+use flamelake_api::roles::meter::Meter;
+use flamelake_model::query::{PartialQuery, QueryStats};
+use flamelake_model::selector::MatchOp;
+use flamelake_model::{TenantId, label_name};
+use flamelake_runtime::clock::SharedClock;
+
+const OWN_METHODS: [&str; 2] = ["Findings", "RecordingRule"];
+
+tokio::task_local! {
+    /// The meter of the request that this task serves, and when the request began.
+    static CURRENT: (Arc<Meter>, i64);
+}
+
+/// Runs a call. Each of several tenants gets an equal part of its time.
+pub(crate) async fn run_metered<T>(
+    meter: &Arc<Meter>,
+    clock: &SharedClock,
+    (tenants, method): (&[TenantId], &str),
+    call: impl Future<Output = T>,
+) -> T {
+    if OWN_METHODS.contains(&method) {
+        return call.await;
+    }
+    let (now_ms, started) = (clock.unix_nanos() / 1_000_000, clock.monotonic());
+    let answer = CURRENT.scope((Arc::clone(meter), now_ms), call).await;
+    let part_ms =
+        (clock.monotonic().saturating_sub(started).as_secs_f64() * 1000.0 / tenants.len() as f64).round() as u64;
+    for tenant in tenants {
+        meter.count(now_ms, tenant, "", |work| {
+            (work.queries, work.query_ms) = (work.queries + 1, work.query_ms + part_ms)
+        });
+    }
+    answer
+}
+
+/// The rows belong to a service if the selector names one.
+pub(crate) fn count_rows(tenant: &TenantId, query: &PartialQuery, stats: &QueryStats) {
+    let named = query
+        .selection()
+        .selector
+        .matchers()
+        .iter()
+        .find(|it| (it.name(), it.op()) == (label_name::SERVICE_NAME, MatchOp::Equal));
+    let (service, rows) = (named.map_or("", |matcher| matcher.value()), stats.samples + stats.profiles);
+    if rows > 0 {
+        let _ =
+            CURRENT.try_with(|(meter, now_ms)| meter.count(*now_ms, tenant, service, |work| work.query_rows += rows));
+    }
+}

@@ -1,0 +1,97 @@
+//! Both ends of the gRPC service that carries [`Inquiries`].
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use async_trait::async_trait;
+use flamelake_api::flamelake::member::v1;
+use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryServiceClient;
+use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
+use flamelake_api::roles::inquiry::{Inquiries, Respondent, Topic};
+use flamelake_model::StatusError;
+use flamelake_ring::{Member, MemberId, RingHandle, Role};
+use flamelake_rpc::peer::{self, Peers};
+use futures::future::join_all;
+use parking_lot::Mutex;
+use tonic::{Request, Response, Status};
+
+const CALL_TIMEOUT: Duration = Duration::from_secs(5);
+const ANSWER_BYTES_MAX: usize = 128 << 20;
+
+/// Asks the members of the ring, and answers them.
+#[derive(Debug)]
+pub struct RingInquiries {
+    ring: RingHandle,
+    own_id: MemberId,
+    peers: Peers,
+    /// They ask questions too, so a strong reference would make a cycle.
+    respondents: Mutex<BTreeMap<u32, Weak<dyn Respondent>>>,
+}
+
+impl RingInquiries {
+    /// Has no respondents yet.
+    pub fn new(ring: RingHandle, own_id: MemberId, peers: Peers) -> Arc<Self> {
+        Arc::new(Self { ring, own_id, peers, respondents: Mutex::default() })
+    }
+
+    /// Makes a part of this process answer a topic.
+    pub fn register(&self, topic: Topic, respondent: &Arc<impl Respondent + 'static>) {
+        self.respondents.lock().insert(topic as u32, Arc::downgrade(respondent) as _);
+    }
+
+    /// The service for the internal port.
+    pub fn service(self: Arc<Self>) -> InquiryServiceServer<Self> {
+        InquiryServiceServer::from_arc(self)
+    }
+
+    async fn answer(&self, topic: u32, question: &[u8]) -> Option<Result<Vec<u8>, StatusError>> {
+        let respondent = self.respondents.lock().get(&topic)?.upgrade()?;
+        Some(respondent.answer(question).await)
+    }
+
+    async fn call(&self, member: &Member, topic: Topic, question: Vec<u8>) -> Result<Vec<u8>, StatusError> {
+        let mut client =
+            InquiryServiceClient::new(self.peers.channel(&member.address)?).max_decoding_message_size(ANSWER_BYTES_MAX);
+        let answer = client
+            .ask(peer::request(v1::AskRequest { topic: topic as u32, json: question.into() }, CALL_TIMEOUT))
+            .await;
+        Ok(answer.map_err(|status| peer::call_error(member.id.as_str(), &status))?.into_inner().json.into())
+    }
+}
+
+#[async_trait]
+impl Inquiries for RingInquiries {
+    async fn ask_in_json(&self, topic: Topic, question: Vec<u8>) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
+        let role = match topic {
+            Topic::Admin => None,
+            Topic::Pushes => Some(Role::Distributor),
+            Topic::StoredBytes => Some(Role::Compactor),
+        };
+        let snapshot = self.ring.snapshot();
+        let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
+        self.peers.keep_only(|address| others.iter().any(|member| member.address == address));
+        others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
+        let calls = join_all(others.iter().map(|member| self.call(member, topic, question.clone())));
+        let (own, answers) = futures::join!(self.answer(topic as u32, &question), calls);
+        others
+            .iter()
+            .map(|member| member.id.to_string())
+            .zip(answers)
+            .chain(own.map(|own| (self.own_id.to_string(), own)))
+            .collect()
+    }
+}
+
+#[async_trait]
+impl InquiryService for RingInquiries {
+    async fn ask(&self, request: Request<v1::AskRequest>) -> Result<Response<v1::AskResponse>, Status> {
+        let (v1::AskRequest { topic, json }, timeout) = peer::accept(request)?;
+        let answer = async {
+            self.answer(topic, &json)
+                .await
+                .ok_or_else(|| StatusError::unimplemented("this member does not know the topic"))?
+        };
+        Ok(Response::new(v1::AskResponse { json: peer::with_deadline(timeout, answer).await?.into() }))
+    }
+}

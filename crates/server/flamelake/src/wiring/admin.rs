@@ -1,0 +1,51 @@
+//! Builds the admin API with its pages. Every process has them.
+
+use std::sync::Arc;
+
+use flamelake_admin::{Admin, AdminDeps};
+use flamelake_api::roles::inquiry::Topic;
+use flamelake_api::roles::meter::Meter;
+use flamelake_auth::Tokens;
+use flamelake_ingester::Ingester;
+use flamelake_model::TenantId;
+use flamelake_ring::Role;
+use flamelake_rpc::App;
+
+use super::store::Store;
+use super::{Deps, LocalRoles};
+use crate::contribution::Contribution;
+
+pub(super) async fn build(
+    deps: &Deps<'_>,
+    store: &Store,
+    local: &LocalRoles,
+    ingester: Option<Arc<Ingester>>,
+    (token_file, meters): (Option<Arc<Tokens>>, Vec<Arc<Meter>>),
+) -> (Arc<Admin>, Contribution) {
+    let (members, ring, has_peers) = (deps.cluster.members(), deps.cluster.handle(), !deps.cluster.is_alone());
+    let owns = move |tenant: &TenantId| !has_peers || members.merges_blocks_of(tenant);
+    let admin = Admin::new(AdminDeps {
+        directory: Arc::clone(&store.directory),
+        token_file,
+        catalog: Arc::clone(&store.catalog),
+        ingesters: local.admin_targets(deps.cluster),
+        members: Arc::clone(&deps.inquiries) as _,
+        has_peers,
+        meters,
+        owns: deps.roles.has(Role::Compactor).then(|| Box::new(owns) as _),
+        forget_head: Box::new(move |tenant| ingester.as_ref().is_none_or(|ingester| ingester.forget_tenant(tenant))),
+        cleanup_interval: deps.settings.compactor.cleanup_interval,
+        registry: deps.registry.clone(),
+    });
+    deps.inquiries.register(Topic::Admin, &admin);
+    admin.start().await;
+    let contribution = Contribution {
+        public: App::new().plain(admin.tenant_routes(deps.settings.tenancy())),
+        guarded: admin
+            .operator_routes(Arc::new(move || flamelake_ring::report_as_json(&ring)))
+            .merge(flamelake_web::admin_routes()),
+        members: App::new().grpc(Arc::clone(&deps.inquiries).service()),
+        ..Contribution::default()
+    };
+    (Arc::clone(&admin), contribution.task("admin API", |stop| admin.run(stop)))
+}

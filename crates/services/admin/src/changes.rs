@@ -1,0 +1,98 @@
+//! Stores the directory as numbered changes. None is ever deleted, so no number is used twice, and they are the audit trail.
+
+use flamelake_api::roles::inquiry::to_json;
+use flamelake_block::meta::{check_checksum, with_checksum};
+use flamelake_model::{Coded, ErrorCode, StatusError};
+use flamelake_object_storage::{Bucket, StorageError};
+use futures::future::join_all;
+use tracing::warn;
+
+use crate::records::Change;
+
+const FORMAT: u32 = 1;
+const FOLDER: &str = "admin/changes/";
+/// Has a recent version. It is stored among the profiles, so it shows the loss of the whole folder to a process that has just started.
+const WITNESS: &str = "tenants/@directory";
+pub(crate) const REQUESTS_AT_ONCE: usize = 64;
+
+pub(crate) fn to_status(error: impl Coded + std::error::Error) -> StatusError {
+    StatusError::from_coded(&error)
+}
+
+fn key(version: u64) -> String {
+    format!("{FOLDER}{version:020}.json")
+}
+
+/// What follows a known version.
+#[derive(Debug, Default)]
+pub(crate) struct News {
+    /// The readable changes in their order, from the newest snapshot on.
+    pub(crate) changes: Vec<Change>,
+    pub(crate) last_version: u64,
+    /// Names a change that is needed, but missing or unreadable.
+    pub(crate) damage: Option<String>,
+}
+
+pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, StatusError> {
+    let damaged = |why: &str| StatusError::new(ErrorCode::DataLoss, format!("{} {why}", key(version)));
+    let bytes = match bucket.get(&key(version)).await {
+        Err(StorageError::NotFound { .. }) => return Err(damaged("is missing")),
+        read => read.map_err(to_status)?,
+    };
+    match serde_json::from_slice::<Change>(&bytes) {
+        _ if check_checksum(&bytes) != Some(true) => Err(damaged("is damaged")),
+        Ok(change) if (change.format, change.version) == (FORMAT, version) => Ok(change),
+        _ => Err(damaged("has a format that this release does not know")),
+    }
+}
+
+/// Takes one request if `known` is the newest version.
+pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<News, StatusError> {
+    let witnessed = match known {
+        Some(version) => version,
+        None => match bucket.get(WITNESS).await {
+            Err(StorageError::NotFound { .. }) => 0,
+            read => serde_json::from_slice::<u32>(&read.map_err(to_status)?).map_or(1, u64::from),
+        },
+    };
+    let listed = bucket.list_after(FOLDER, known.map(key).as_deref()).await.map_err(to_status)?;
+    let mut versions = Vec::from_iter(
+        listed.iter().filter_map(|entry| entry.key.strip_prefix(FOLDER)?.strip_suffix(".json")?.parse::<u64>().ok()),
+    );
+    versions.sort_unstable();
+    let mut news = News { last_version: versions.iter().copied().fold(witnessed, u64::max), ..News::default() };
+    let mut needed = news.last_version;
+    'reading: for some in versions.rchunks(REQUESTS_AT_ONCE) {
+        for found in join_all(some.iter().rev().map(|version| read(bucket, *version))).await {
+            match found {
+                Ok(change) => {
+                    let is_snapshot = change.is_snapshot;
+                    if change.version == needed {
+                        needed = if is_snapshot { 0 } else { needed.saturating_sub(1) };
+                    }
+                    news.changes.push(change);
+                    if is_snapshot {
+                        break 'reading;
+                    }
+                }
+                Err(error) if error.code == ErrorCode::DataLoss => news.damage = Some(error.message),
+                Err(error) => return Err(error),
+            }
+        }
+    }
+    news.damage = news.damage.or_else(|| (needed > known.unwrap_or(0)).then(|| format!("{} is missing", key(needed))));
+    news.changes.reverse();
+    Ok(news)
+}
+
+/// Returns `false` if another writer has taken the version.
+pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool, StatusError> {
+    change.format = FORMAT;
+    bucket.put_if_absent(&key(change.version), with_checksum(&to_json(change)).into()).await.map_err(to_status)?;
+    // After a lost response, a retry reports that the name is taken.
+    let is_own = read(bucket, change.version).await?.id == change.id;
+    if is_own && let Err(error) = bucket.put(WITNESS, to_json(&change.version).into()).await {
+        warn!(error = &error as &dyn std::error::Error, "the version of the directory is noted with its next change");
+    }
+    Ok(is_own)
+}

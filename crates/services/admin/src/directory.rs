@@ -1,0 +1,281 @@
+//! This process's copy of the tenants and tokens. It decides about requests from memory.
+
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_auth::{Gate, Right, Rights, TenantScope, TokenGrant, Visit};
+use flamelake_config::TenantLimits;
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_object_storage::Bucket;
+use flamelake_runtime::clock::SharedClock;
+use parking_lot::{Mutex, RwLock};
+use tracing::{error, info};
+
+use crate::changes::{self, News};
+use crate::records::{Change, Records, TenantRecord, TenantState};
+use crate::visits::Visits;
+
+/// A change fails after losing this many races in a row.
+const ATTEMPTS_MAX: u32 = 64;
+/// A snapshot follows after this many changes, or after one for each [`RECORDS_PER_CHANGE`] records if that is more.
+const SNAPSHOT_EVERY: usize = 64;
+const RECORDS_PER_CHANGE: usize = 16;
+
+/// The tenants and tokens that operators manage through the API.
+#[derive(Debug)]
+pub struct Directory {
+    pub(crate) bucket: Bucket,
+    pub(crate) clock: SharedClock,
+    pub(crate) limits: Arc<TenantLimits>,
+    requires_creation: bool,
+    pub(crate) state: RwLock<State>,
+    pub(crate) visits: Mutex<Visits>,
+    /// Held while this process writes, so that its own requests do not race.
+    writing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct State {
+    /// `None` until the directory has been read whole.
+    pub(crate) version: Option<u64>,
+    pub(crate) records: Records,
+    pub(crate) names_by_hash: HashMap<String, Arc<str>>,
+    since_snapshot: usize,
+    damage: Option<String>,
+    /// Whether the last attempt to read it failed.
+    pub(crate) is_unconfirmed: bool,
+}
+
+impl State {
+    /// An unknown change could be a revocation or a longer retention, so nothing may rely on the records then.
+    pub(crate) fn check(&self) -> Result<(), StatusError> {
+        let why =
+            self.damage.as_deref().or(self.version.is_none().then_some("the bucket has not answered since the start"));
+        why.map_or(Ok(()), |why| {
+            Err(StatusError::unavailable(format!(
+                "the tenants and tokens cannot be read, because {why}: see docs/runbooks/storage.md"
+            )))
+        })
+    }
+}
+
+pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<TokenGrant, StatusError> {
+    let parse = || {
+        Ok::<_, String>(TokenGrant {
+            tenants: TenantScope::parse(&tenants.join(","))?,
+            rights: Rights::parse(&rights.join(","))?,
+        })
+    };
+    parse().map_err(StatusError::invalid_argument)
+}
+
+impl Directory {
+    /// It refuses all tenants until it has been read. With `requires_creation`, it goes on refusing those that it does not have.
+    pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, requires_creation: bool) -> Arc<Self> {
+        let (state, visits, writing) = Default::default();
+        Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing })
+    }
+
+    /// Whether the server may query a tenant's profiles on its own, and send what it finds.
+    pub fn is_active(&self, tenant: &TenantId) -> bool {
+        self.state_of(tenant) == Ok(TenantState::Active)
+    }
+
+    /// Whether a compactor may change a tenant's blocks. Its retention must be known for that (promise P9).
+    pub fn may_compact(&self, tenant: &TenantId) -> bool {
+        self.state_of(tenant).is_ok_and(|state| state < TenantState::Erasing) && !self.state.read().is_unconfirmed
+    }
+
+    pub(crate) fn state_of(&self, tenant: &TenantId) -> Result<TenantState, StatusError> {
+        let state = self.state.read();
+        state
+            .check()
+            .map(|()| state.records.tenants.get(tenant.as_str()).map(|record| record.state).unwrap_or_default())
+    }
+
+    pub(crate) fn find_tenant(&self, tenant: &TenantId) -> Option<TenantRecord> {
+        self.state.read().records.tenants.get(tenant.as_str()).cloned()
+    }
+
+    pub(crate) fn version(&self) -> Option<u64> {
+        self.state.read().version
+    }
+
+    pub(crate) fn now_ms(&self) -> i64 {
+        self.clock.unix_nanos() / 1_000_000
+    }
+
+    /// Reads the changes of others. If the bucket fails, the known records stay in force (promise P6).
+    pub(crate) async fn refresh(&self) -> Result<(), StatusError> {
+        let news = changes::read_after(&self.bucket, self.version()).await;
+        let mut state = self.state.write();
+        state.is_unconfirmed = news.is_err();
+        let News { changes, last_version, damage } = news?;
+        match &damage {
+            Some(why) if state.damage.is_none() => {
+                error!(why, "the directory is damaged: pushes and queries are refused, and nothing is deleted")
+            }
+            Some(_) => {}
+            None => {
+                changes.into_iter().for_each(|change| self.apply(&mut state, change));
+                state.version = state.version.max(Some(last_version));
+            }
+        }
+        state.damage = damage;
+        state.check()
+    }
+
+    pub(crate) fn apply(&self, state: &mut State, Change { version, is_snapshot, mut records, .. }: Change) {
+        if state.version >= Some(version) {
+            return;
+        }
+        (state.version, state.since_snapshot) = (Some(version), if is_snapshot { 0 } else { state.since_snapshot + 1 });
+        let gone = state
+            .records
+            .tenants
+            .extract_if(.., |name, _| !records.tenants.contains_key(name))
+            .take(if is_snapshot { usize::MAX } else { 0 });
+        gone.for_each(|(name, _)| self.limits.set_stored(&name, &TenantRecord::default().limits));
+        for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
+            records.tokens.entry(name.clone()).or_default();
+        }
+        for (name, record) in records.tenants {
+            self.limits.set_stored(&name, &record.limits);
+            state.records.tenants.insert(name, record);
+        }
+        for (name, record) in records.tokens {
+            if let Some(before) = state.records.tokens.remove(&name).flatten() {
+                state.names_by_hash.remove(&before.sha256);
+            }
+            if let Some(record) = record {
+                state.names_by_hash.insert(record.sha256.clone(), name.as_str().into());
+                state.records.tokens.insert(name, Some(record));
+            }
+        }
+    }
+
+    pub(crate) fn snapshot(&self) -> Change {
+        let state = self.state.read();
+        Change {
+            version: state.version.unwrap_or(0),
+            is_snapshot: true,
+            records: state.records.clone(),
+            ..Change::default()
+        }
+    }
+
+    /// Stores the records that `decide` returns for the newest state. It writes nothing if they are there already.
+    pub(crate) async fn change(
+        &self,
+        by: &str,
+        action: &str,
+        decide: &(dyn Fn(&State) -> Result<Records, StatusError> + Sync),
+    ) -> Result<(), StatusError> {
+        let _writing = self.writing.lock().await;
+        for attempt in 1..=ATTEMPTS_MAX {
+            self.refresh().await?;
+            let Some(change) = draft(&self.state.read(), decide)? else { return Ok(()) };
+            if self.append(by, action, change).await? {
+                return Ok(());
+            }
+            self.clock.sleep(Duration::from_millis(self.clock.random() as u64 % 16) * attempt).await;
+        }
+        Err(StatusError::unavailable("other operators change the directory all the time: try again"))
+    }
+
+    async fn append(&self, by: &str, action: &str, change: Change) -> Result<bool, StatusError> {
+        let (id, at_ms) = (format!("{:032x}", self.clock.random()), self.now_ms());
+        let mut change = Change { id, at_ms, by: by.to_owned(), action: action.to_owned(), ..change };
+        let is_stored = changes::append(&self.bucket, &mut change).await?;
+        if is_stored {
+            info!(audit = "directory", by, action, version = change.version, "the directory was changed");
+            self.apply(&mut self.state.write(), change);
+        }
+        Ok(is_stored)
+    }
+
+    /// Stores a snapshot of what this process knows and can still read. Returns what was wrong.
+    pub(crate) async fn repair(&self, by: &str) -> Result<Option<String>, StatusError> {
+        let _writing = self.writing.lock().await;
+        let News { damage: Some(damage), last_version, .. } = changes::read_after(&self.bucket, None).await? else {
+            return Ok(None);
+        };
+        let (news, mut all) = (changes::read_after(&self.bucket, self.version()).await?, self.snapshot());
+        for Change { is_snapshot, records, .. } in news.changes {
+            all.records = overlay(if is_snapshot { Records::default() } else { all.records }, records);
+        }
+        all.version = last_version.max(news.last_version) + 1;
+        self.append(by, &format!("repair, because {damage}"), all).await?;
+        self.refresh().await.map(|()| Some(damage))
+    }
+}
+
+fn overlay(mut all: Records, changed: Records) -> Records {
+    all.tenants.extend(changed.tenants);
+    all.tokens.extend(changed.tokens);
+    all
+}
+
+fn draft(
+    state: &State,
+    decide: &dyn Fn(&State) -> Result<Records, StatusError>,
+) -> Result<Option<Change>, StatusError> {
+    let (mut records, Records { tenants, tokens }) = (decide(state)?, &state.records);
+    records.tenants.retain(|name, record| tenants.get(name) != Some(record));
+    records.tokens.retain(|name, record| tokens.get(name).unwrap_or(&None) != record);
+    if records.tenants.is_empty() && records.tokens.is_empty() {
+        return Ok(None);
+    }
+    let is_snapshot = state.since_snapshot >= SNAPSHOT_EVERY.max((tenants.len() + tokens.len()) / RECORDS_PER_CHANGE);
+    let records = if is_snapshot { overlay(state.records.clone(), records) } else { records };
+    Ok(Some(Change { version: state.version.unwrap_or(0) + 1, is_snapshot, records, ..Change::default() }))
+}
+
+impl Gate for Directory {
+    fn find_token(&self, sha256: &str) -> Option<(Arc<str>, Result<TokenGrant, StatusError>)> {
+        let state = self.state.read();
+        if let Err(error) = state.check() {
+            return Some((Arc::default(), Err(error)));
+        }
+        let name = state.names_by_hash.get(sha256)?;
+        let token = state.records.tokens.get(&**name)?.as_ref()?;
+        let refuse = |why: &str| {
+            Err(StatusError::new(
+                ErrorCode::Unauthenticated,
+                format!("the token {why}: ask the operator for a new one"),
+            ))
+        };
+        let grant = match token.expires_at_ms {
+            _ if token.revoked_at_ms.is_some() => refuse("was revoked"),
+            Some(at_ms) if at_ms <= self.now_ms() => refuse("has expired"),
+            _ => parse_grant(&token.tenants, &token.rights),
+        };
+        Some((Arc::clone(name), grant))
+    }
+
+    fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError> {
+        let state = self.state.read();
+        state.check()?;
+        let why = match state.records.tenants.get(tenant.as_str()).map(|record| record.state) {
+            None if self.requires_creation => "has not been created",
+            Some(TenantState::Suspended) if right != Right::Delete => "is suspended",
+            Some(TenantState::Removing | TenantState::Erasing | TenantState::Removed) => "was removed",
+            _ => return Ok(()),
+        };
+        Err(StatusError::new(ErrorCode::PermissionDenied, format!("the tenant {tenant} {why}: ask the operator")))
+    }
+
+    fn note(&self, visit: Visit<'_>) {
+        // Agents with a token for one tenant need not state it.
+        let state = self.state.read();
+        let own = state
+            .records
+            .tokens
+            .get(visit.token)
+            .and_then(Option::as_ref)
+            .filter(|it| it.tenants.len() == 1 && visit.tenant.is_empty());
+        let visit = Visit { tenant: own.map_or(visit.tenant, |token| &token.tenants[0]), ..visit };
+        self.visits.lock().note(visit, self.now_ms());
+    }
+}

@@ -1,0 +1,225 @@
+//! The routes. This module only parses requests.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use axum::body::Bytes;
+use axum::extract::{DefaultBodyLimit, Path, Query, State};
+use axum::routing::{get, post, put};
+use axum::{Extension, Json, Router};
+use flamelake_config::parse_duration;
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_rpc::{Actor, HttpError, Tenancy};
+use futures::future::join_all;
+use http::{HeaderMap, Method};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::changes;
+use crate::members::Question;
+use crate::records::TenantState;
+use crate::service::Admin;
+use crate::tenants::TenantRow;
+use crate::usage::{Grouping, Month, UsageRow};
+
+const GRACE_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
+const BODY_BYTES_MAX: usize = 256 << 10;
+const CHANGES_PER_PAGE: u64 = 50;
+
+type Service = State<Arc<Admin>>;
+type Answer<T = Value> = Result<Json<T>, HttpError>;
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct Params {
+    tenant: Option<String>,
+    month: String,
+    by: String,
+    grace: Option<String>,
+    before: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct TenantList {
+    tenants: Vec<TenantRow>,
+}
+
+#[derive(Debug, Serialize)]
+struct UsageReport {
+    month: String,
+    rows: Vec<UsageRow>,
+    /// Only if one tenant was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    limits: Option<Value>,
+}
+
+impl Admin {
+    /// The routes for operators. `ring` returns the ring's report of its members.
+    pub fn operator_routes(self: &Arc<Self>, ring: Arc<dyn Fn() -> Value + Send + Sync>) -> Router {
+        let members = async move |State(admin): Service| Json(admin.describe_members(ring()).await);
+        let refused = async |State(admin): Service| Json(json!({"senders": admin.list_refused_senders().await}));
+        Router::new()
+            .route("/api/v1/admin/tenants", get(list_tenants))
+            .route(
+                "/api/v1/admin/tenants/{tenant}",
+                get(show_tenant).put(put_tenant).patch(put_tenant).delete(remove_tenant),
+            )
+            .route("/api/v1/admin/tenants/{tenant}/suspend", post(set_suspended::<true>))
+            .route("/api/v1/admin/tenants/{tenant}/resume", post(set_suspended::<false>))
+            .route("/api/v1/admin/tenants/{tenant}/recount", post(recount))
+            .route("/api/v1/admin/tokens", get(list_tokens))
+            .route("/api/v1/admin/tokens/{name}", put(create_token).delete(revoke_token))
+            .route("/api/v1/admin/usage", get(usage))
+            .route("/api/v1/admin/refused", get(refused))
+            .route("/api/v1/admin/members", get(members))
+            .route("/api/v1/admin/changes", get(list_changes))
+            .route("/api/v1/admin/repair", post(repair))
+            .layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
+            .with_state(Arc::clone(self))
+    }
+
+    /// The route at which tenants read their own usage and limits.
+    pub fn tenant_routes(self: &Arc<Self>, tenancy: Tenancy) -> Router {
+        let own = async move |State(admin): Service,
+                              headers: HeaderMap,
+                              Query(params): Query<Params>|
+                    -> Answer<UsageReport> {
+            report(&admin, tenancy.tenants(&headers)?.iter().map(Some).collect(), &params).await
+        };
+        Router::new().route("/api/v1/usage", get(own)).with_state(Arc::clone(self))
+    }
+}
+
+fn parse_tenant(name: &str) -> Result<TenantId, StatusError> {
+    TenantId::parse(name).map_err(|error| StatusError::invalid_argument(error.to_string()))
+}
+
+/// Refuses a misspelt name, which would otherwise become a tenant.
+async fn find_tenant(admin: &Admin, name: &str) -> Result<TenantId, StatusError> {
+    let tenant = parse_tenant(name)?;
+    if admin.deps.directory.find_tenant(&tenant).is_none() {
+        admin.deps.directory.refresh().await?;
+        admin.show_tenant(&tenant).await?;
+    }
+    Ok(tenant)
+}
+
+fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, StatusError> {
+    let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii();
+    serde_json::from_slice(if body.is_empty() { b"{}" } else { body })
+        .map_err(|error| StatusError::invalid_argument(format!("the body is not valid: {error}")))
+}
+
+async fn list_tenants(State(admin): Service) -> Answer<TenantList> {
+    Ok(Json(TenantList { tenants: admin.list_tenants(None).await? }))
+}
+
+async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer {
+    Ok(Json(admin.show_tenant(&parse_tenant(&name)?).await?))
+}
+
+async fn put_tenant(
+    admin: Service,
+    name: Path<String>,
+    Extension(by): Extension<Actor>,
+    method: Method,
+    body: Bytes,
+) -> Answer {
+    let tenant = if method == Method::PUT { parse_tenant(&name)? } else { find_tenant(&admin, &name).await? };
+    admin.put_tenant(&by.0, &tenant, parse_body(&body)?, method == Method::PUT).await?;
+    show_tenant(admin, name).await
+}
+
+async fn set_suspended<const IS_SUSPENDED: bool>(
+    admin: Service,
+    name: Path<String>,
+    Extension(by): Extension<Actor>,
+) -> Answer {
+    admin.set_suspended(&by.0, &find_tenant(&admin, &name).await?, IS_SUSPENDED).await?;
+    show_tenant(admin, name).await
+}
+
+async fn remove_tenant(
+    admin: Service,
+    name: Path<String>,
+    Extension(by): Extension<Actor>,
+    Query(params): Query<Params>,
+) -> Answer {
+    let grace = params.grace.as_deref().map_or(Some(GRACE_DEFAULT), parse_duration);
+    let grace = grace.ok_or_else(|| StatusError::invalid_argument("grace is a duration, such as 7d or 0s"))?;
+    admin.remove_tenant(&by.0, &find_tenant(&admin, &name).await?, grace).await?;
+    show_tenant(admin, name).await
+}
+
+async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer {
+    let tenant = parse_tenant(&name)?;
+    if admin.deps.directory.state_of(&tenant)? < TenantState::Erasing {
+        admin.recount(&tenant).await?;
+    }
+    Ok(Json(json!({})))
+}
+
+async fn list_tokens(State(admin): Service, Query(params): Query<Params>) -> Answer {
+    Ok(Json(json!({"tokens": admin.list_tokens(params.tenant.as_deref()).await?})))
+}
+
+async fn create_token(
+    State(admin): Service,
+    Path(name): Path<String>,
+    Extension(by): Extension<Actor>,
+    body: Bytes,
+) -> Answer {
+    Ok(Json(admin.create_token(&by.0, &name, parse_body(&body)?).await?))
+}
+
+async fn revoke_token(State(admin): Service, Path(name): Path<String>, Extension(by): Extension<Actor>) -> Answer {
+    Ok(Json(admin.revoke_token(&by.0, &name).await?))
+}
+
+async fn usage(State(admin): Service, Query(params): Query<Params>) -> Answer<UsageReport> {
+    report(&admin, vec![params.tenant.as_deref().map(parse_tenant).transpose()?.as_ref()], &params).await
+}
+
+/// `None` stands for all tenants.
+async fn report(admin: &Admin, tenants: Vec<Option<&TenantId>>, params: &Params) -> Answer<UsageReport> {
+    let month = match &*params.month.to_ascii_lowercase() {
+        "" | "this" => Month::of(admin.today()),
+        "last" => Month::of(admin.today()).previous(),
+        text => Month::parse(text)
+            .ok_or_else(|| StatusError::invalid_argument("write the month as 2026-12, this or last"))?,
+    };
+    let by = params.by.to_ascii_lowercase();
+    if !by.split(',').all(|word| ["", "tenant", "day", "service"].contains(&word.trim())) {
+        return Err(StatusError::invalid_argument("usage can be listed by day, by service, or by both").into());
+    }
+    let (grouping, mut rows) =
+        (Grouping { by_day: by.contains("day"), by_service: by.contains("service") }, Vec::new());
+    for tenant in &tenants {
+        rows.extend(admin.report_usage(month, *tenant, grouping).await?);
+    }
+    let limits = if let [Some(tenant)] = tenants[..] { Some(admin.show_limits(tenant)) } else { None };
+    Ok(Json(UsageReport { month: month.to_string(), rows, limits }))
+}
+
+async fn list_changes(State(admin): Service, Query(params): Query<Params>) -> Answer {
+    let end = (admin.deps.directory.version().unwrap_or(0) + 1).min(params.before.unwrap_or(u64::MAX));
+    let (versions, mut listed) = ((end.saturating_sub(CHANGES_PER_PAGE).max(1)..end).rev(), Vec::new());
+    for (version, read) in
+        versions.clone().zip(join_all(versions.map(|version| changes::read(&admin.bucket, version))).await)
+    {
+        listed.push(match read {
+            Ok(change) => json!({"version": version, "at_ms": change.at_ms, "by": change.by, "action": change.action}),
+            Err(error) if error.code == ErrorCode::DataLoss => json!({"version": version, "action": error.message}),
+            Err(error) => return Err(error.into()),
+        });
+    }
+    Ok(Json(json!({"changes": listed})))
+}
+
+async fn repair(State(admin): Service, Extension(by): Extension<Actor>) -> Answer {
+    admin.copy_directory().await;
+    let damage = admin.deps.directory.repair(&by.0).await?;
+    admin.ask::<()>(Question::CatchUp(admin.deps.directory.version())).await;
+    Ok(Json(json!({"repaired": damage})))
+}

@@ -1,0 +1,176 @@
+//! What the processes ask each other, and how they answer.
+
+use std::collections::BTreeMap;
+
+use async_trait::async_trait;
+use flamelake_api::roles::inquiry::{Respondent, Topic, from_json, to_json};
+use flamelake_model::{ErrorCode, StatusError, TenantId};
+use flamelake_telemetry::BuildInfo;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::changes::to_status;
+use crate::directory::State;
+use crate::records::{Change, Records, TenantState};
+use crate::service::Admin;
+use crate::visits::{RefusedSender, Visits};
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) enum Question {
+    /// Fails unless the member reaches this version of the directory.
+    CatchUp(Option<u64>),
+    /// The whole directory, if it is newer than this.
+    Snapshot(Option<u64>),
+    /// The meters of one tenant, or of all.
+    Meters(Option<String>),
+    TokenUses,
+    RefusedSenders,
+    Health,
+    /// Drops what the member remembers of a tenant that is being erased.
+    Forget(String),
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Health {
+    version: String,
+    directory_version: Option<u64>,
+    problem: String,
+    runbook: String,
+}
+
+#[async_trait]
+impl Respondent for Admin {
+    async fn answer(&self, question: &[u8]) -> Result<Vec<u8>, StatusError> {
+        let directory = &self.deps.directory;
+        Ok(match from_json(question)? {
+            Question::CatchUp(version) => to_json(&self.catch_up(version).await?),
+            Question::Snapshot(known) => {
+                directory.state.read().check()?;
+                to_json(&(directory.version() > known).then(|| directory.snapshot()))
+            }
+            Question::Meters(tenant) => to_json(&(&self.run_id, self.read_own_meters(tenant.as_deref()))),
+            Question::TokenUses => to_json(&directory.visits.lock().uses),
+            Question::RefusedSenders => to_json(&directory.visits.lock().list_refused(self.now_ms())),
+            Question::Health => {
+                let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
+                let (version, runbook) = (BuildInfo::current().to_string(), DIRECTORY_RUNBOOK.to_owned());
+                to_json(&Health { version, directory_version: directory.version(), problem, runbook })
+            }
+            Question::Forget(tenant) => to_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?),
+        })
+    }
+}
+
+const DIRECTORY_RUNBOOK: &str = "storage.md#flamelakedirectoryunreadable";
+
+impl Admin {
+    /// Returns the answers of the members that give one.
+    pub(crate) async fn ask<A: DeserializeOwned>(&self, question: Question) -> Vec<A> {
+        self.deps.members.ask(Topic::Admin, &question).await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
+    }
+
+    /// Fails unless every healthy member agrees.
+    pub(crate) async fn require(&self, question: Question) -> Result<(), StatusError> {
+        self.deps.members.ask(Topic::Admin, &question).await.into_iter().try_for_each(|(_, answer)| answer)
+    }
+
+    /// Reads the directory from the bucket, or else from other members.
+    pub(crate) async fn refresh(&self) -> Result<(), StatusError> {
+        let read = self.deps.directory.refresh().await;
+        if read.is_err() {
+            self.copy_directory().await;
+        }
+        read
+    }
+
+    pub(crate) async fn copy_directory(&self) {
+        let directory = &self.deps.directory;
+        for snapshot in self.ask::<Option<Change>>(Question::Snapshot(directory.version())).await.into_iter().flatten()
+        {
+            directory.apply(&mut directory.state.write(), snapshot);
+        }
+    }
+
+    async fn catch_up(&self, version: Option<u64>) -> Result<(), StatusError> {
+        let is_behind = || self.deps.directory.version() < version;
+        if is_behind() && (self.deps.directory.refresh().await.is_err() || is_behind()) {
+            self.copy_directory().await;
+        }
+        if is_behind() { Err(StatusError::unavailable("this member cannot read the newest directory")) } else { Ok(()) }
+    }
+
+    /// Changes the directory, and has the members read it. One that does not answer finds the change by itself.
+    pub(crate) async fn change(
+        &self,
+        by: &str,
+        action: &str,
+        decide: &(dyn Fn(&State) -> Result<Records, StatusError> + Sync),
+    ) -> Result<(), StatusError> {
+        // Such a member would apply the default retention, and let suspended tenants in.
+        let answers = self.deps.members.ask::<()>(Topic::Admin, &Question::CatchUp(None)).await;
+        if let Some((member, _)) =
+            answers.iter().find(|(_, it)| it.as_ref().is_err_and(|it| it.code == ErrorCode::Unimplemented))
+        {
+            let why = format!(
+                "the member {member} runs an earlier release, which would ignore this change: finish the upgrade"
+            );
+            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
+        }
+        self.deps.directory.change(by, action, decide).await?;
+        self.ask::<()>(Question::CatchUp(self.deps.directory.version())).await;
+        Ok(())
+    }
+
+    fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
+            return Err(StatusError::unavailable(format!("this member still works for the tenant {tenant}")));
+        }
+        self.deps.catalog.forget(tenant);
+        self.deps.meters.iter().for_each(|meter| meter.note_stored_bytes([(tenant.to_string(), 0)].into()));
+        Ok(())
+    }
+
+    /// The size of the blocks of the tenants that compactors have read, or only of those with a limit on it.
+    pub(crate) async fn read_stored_bytes(&self, only_limited: bool) -> BTreeMap<String, u64> {
+        let answers = self.deps.members.ask::<BTreeMap<String, u64>>(Topic::StoredBytes, &only_limited).await;
+        answers.into_iter().flat_map(|(_, sizes)| sizes.unwrap_or_default()).collect()
+    }
+
+    pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedSender> {
+        let mut all = Visits::default();
+        self.ask::<Vec<RefusedSender>>(Question::RefusedSenders)
+            .await
+            .into_iter()
+            .flatten()
+            .for_each(|sender| all.add(sender));
+        all.list_refused(self.now_ms())
+    }
+
+    /// Adds to each member of the ring's report what it says about itself.
+    pub(crate) async fn describe_members(&self, mut ring: serde_json::Value) -> serde_json::Value {
+        let version = self.deps.directory.version();
+        let mut answers = BTreeMap::from_iter(self.deps.members.ask::<Health>(Topic::Admin, &Question::Health).await);
+        let unwell = |problem: String| Health {
+            problem,
+            runbook: "members.md#flamelakememberunhealthy".to_owned(),
+            ..Health::default()
+        };
+        for member in ring["members"].as_array_mut().into_iter().flatten() {
+            member["health"] = serde_json::json!(match answers.remove(member["id"].as_str().unwrap_or_default()) {
+                Some(Ok(own)) if own.problem.is_empty() && own.directory_version < version => {
+                    Health {
+                        problem: "its tenants and tokens are outdated: check that it uses the cluster's bucket"
+                            .to_owned(),
+                        ..own
+                    }
+                }
+                Some(Ok(own)) => own,
+                Some(Err(error)) if error.code == ErrorCode::Unimplemented =>
+                    Health { version: "an earlier release".to_owned(), ..Health::default() },
+                Some(Err(error)) => unwell(error.message),
+                None => unwell("it has stopped, or cannot reach etcd".to_owned()),
+            });
+        }
+        ring
+    }
+}

@@ -1,0 +1,73 @@
+//! The content of the directory, and its changes, as they are stored (docs/design/admin.md#format-version-1).
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+/// Ordered by how far a tenant is from working.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum TenantState {
+    #[default]
+    Active,
+    Suspended,
+    /// The removal can still be undone.
+    Removing,
+    Erasing,
+    Removed,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TenantRecord {
+    pub(crate) state: TenantState,
+    /// What people call the tenant.
+    pub(crate) title: String,
+    /// The texts of the limits that the API has set, by their short names.
+    pub(crate) limits: BTreeMap<String, String>,
+    /// Once the tenant is removed, this is the receipt.
+    pub(crate) removal: Option<Removal>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Removal {
+    pub(crate) requested_by: String,
+    pub(crate) requested_at_ms: i64,
+    pub(crate) erase_at_ms: i64,
+    /// Set when the logs are purged and the usage is final. Only then are objects deleted.
+    pub(crate) objects: Option<usize>,
+    pub(crate) bytes: u64,
+    pub(crate) done_at_ms: Option<i64>,
+    /// A note on what the object store itself still retains.
+    pub(crate) kept: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct TokenRecord {
+    pub(crate) sha256: String,
+    pub(crate) tenants: Vec<String>,
+    pub(crate) rights: Vec<String>,
+    pub(crate) created_at_ms: i64,
+    pub(crate) expires_at_ms: Option<i64>,
+    pub(crate) revoked_at_ms: Option<i64>,
+}
+
+/// The records that replace those of the same names. A token without a record is removed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Records {
+    pub(crate) tenants: BTreeMap<String, TenantRecord>,
+    pub(crate) tokens: BTreeMap<String, Option<TokenRecord>>,
+}
+
+/// One version of the directory. A snapshot has all records, and any other change only those that differ.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Change {
+    pub(crate) format: u32,
+    pub(crate) version: u64,
+    /// Random, so that a writer recognises its own change.
+    pub(crate) id: String,
+    pub(crate) at_ms: i64,
+    pub(crate) by: String,
+    pub(crate) action: String,
+    pub(crate) is_snapshot: bool,
+    pub(crate) records: Records,
+}

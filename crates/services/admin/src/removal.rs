@@ -1,0 +1,112 @@
+//! Erases a removed tenant after its grace period (docs/design/admin.md#removing-a-tenant). The directory records each step, and every step
+//! can be repeated, so any compactor can go on after a crash.
+
+use flamelake_model::{StatusError, TenantId};
+use flamelake_object_storage::ObjectEntry;
+use futures::future::try_join_all;
+
+use crate::changes::to_status;
+use crate::directory::State;
+use crate::members::Question;
+use crate::records::{Records, TenantRecord, TenantState, TokenRecord};
+use crate::service::Admin;
+
+const BY: &str = "the server";
+/// Each has a folder for each tenant.
+const FOLDERS: [&str; 3] = ["tenants", "async-queries", "pending-deletes"];
+/// Each has an object with the name of a tenant.
+const INDEXES: [&str; 4] = ["findings", "recording-rules", "shared-merges", "restoring"];
+
+impl Admin {
+    fn is_due(&self, record: &TenantRecord) -> bool {
+        let has_waited = record.removal.as_ref().is_some_and(|removal| removal.erase_at_ms <= self.now_ms());
+        record.state == TenantState::Erasing || (record.state == TenantState::Removing && has_waited)
+    }
+
+    pub(crate) fn list_due_removals(&self) -> Vec<TenantId> {
+        let state = self.deps.directory.state.read();
+        let due = state.records.tenants.iter().filter(|(_, record)| self.is_due(record));
+        due.flat_map(|(name, _)| TenantId::parse(name)).filter(|tenant| self.owns(tenant)).collect()
+    }
+
+    /// The receipt is written by a call that finds nothing left.
+    pub(crate) async fn erase_tenant(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        let begin = |record: &mut TenantRecord| {
+            record.state = if self.is_due(record) { TenantState::Erasing } else { record.state };
+            Ok(())
+        };
+        self.change_tenant(BY, "begin to erase", tenant, &begin).await?;
+        let Some(TenantRecord { state: TenantState::Erasing, removal: Some(removal), .. }) =
+            self.deps.directory.find_tenant(tenant)
+        else {
+            return Ok(());
+        };
+        self.require(Question::CatchUp(self.deps.directory.version())).await?;
+        if removal.objects.is_none() {
+            self.close_books(tenant).await?;
+        }
+        if self.delete_objects(tenant).await? == 0 {
+            self.count_removed(tenant).await?;
+            self.change(BY, &format!("tenant {tenant}: erased"), &|state| Ok(self.write_receipt(tenant, state)))
+                .await?;
+        }
+        Ok(())
+    }
+
+    /// Moves the last rows from the logs into blocks, and counts them.
+    async fn close_books(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        self.deps.ingesters.confirm().await.map_err(|(_, error)| error)?;
+        try_join_all(self.deps.ingesters.all_for_admin().iter().map(|member| member.api.purge_log())).await?;
+        self.recount(tenant).await?;
+        let objects = self.list_objects(tenant).await?;
+        let note = |record: &mut TenantRecord| {
+            if let Some(removal) = record.removal.as_mut().filter(|removal| removal.objects.is_none()) {
+                (removal.objects, removal.bytes) = (Some(objects.len()), objects.iter().map(|entry| entry.bytes).sum());
+            }
+            Ok(())
+        };
+        self.change_tenant(BY, "logs purged and usage counted", tenant, &note).await
+    }
+
+    async fn list_objects(&self, tenant: &TenantId) -> Result<Vec<ObjectEntry>, StatusError> {
+        let mut objects = Vec::new();
+        for folder in FOLDERS {
+            objects.extend(self.bucket.list(&format!("{folder}/{tenant}/")).await.map_err(to_status)?);
+        }
+        for index in INDEXES {
+            objects.extend(self.bucket.head(&format!("{index}/{tenant}")).await.map_err(to_status)?);
+        }
+        Ok(objects)
+    }
+
+    /// Returns how many there were.
+    pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
+        let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
+        // The state is confirmed after the listing, so no key belongs to a new tenant of the same name.
+        self.deps.directory.refresh().await?;
+        self.require(Question::Forget(tenant.to_string())).await?;
+        // Blocks without their catalog would look like a loss, and be repaired.
+        let (blocks, others): (Vec<_>, Vec<_>) =
+            keys.into_iter().partition(|key| key.split('/').nth(2) == Some("blocks"));
+        self.bucket.delete_all(&blocks).await.map_err(to_status)?;
+        self.bucket.delete_all(&others).await.map_err(to_status)?;
+        Ok(blocks.len() + others.len())
+    }
+
+    fn write_receipt(&self, tenant: &TenantId, State { records, .. }: &State) -> Records {
+        let erasing = records.tenants.get(tenant.as_str()).filter(|record| record.state == TenantState::Erasing);
+        let Some(mut receipt) = erasing.and_then(|record| record.removal.clone()) else { return Records::default() };
+        (receipt.done_at_ms, receipt.kept) = (Some(self.now_ms()), self.bucket.soft_delete_notice().map(str::to_owned));
+        let without_tenant = |(name, token): (&String, &Option<TokenRecord>)| {
+            let mut token =
+                token.as_ref().filter(|token| token.tenants.iter().any(|own| own == tenant.as_str()))?.clone();
+            token.tenants.retain(|own| own != tenant.as_str());
+            Some((name.clone(), Some(token).filter(|token| !token.tenants.is_empty())))
+        };
+        let record = TenantRecord { state: TenantState::Removed, removal: Some(receipt), ..TenantRecord::default() };
+        Records {
+            tenants: [(tenant.to_string(), record)].into(),
+            tokens: records.tokens.iter().filter_map(without_tenant).collect(),
+        }
+    }
+}

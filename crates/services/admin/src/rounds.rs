@@ -1,0 +1,186 @@
+//! The background work: follow the directory, save the meters, count each day's usage, and erase removed tenants.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_model::{StatusError, TenantId};
+use flamelake_runtime::boxed;
+use futures::future::{BoxFuture, join_all};
+use tokio_util::sync::CancellationToken;
+use tracing::warn;
+
+use crate::changes::to_status;
+use crate::records::TenantState;
+use crate::service::Admin;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// The interval while the directory cannot be read.
+const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+/// A start or a stop waits this long for the bucket.
+const PATIENCE: Duration = Duration::from_secs(3);
+/// A process that is killed loses the counts of this time.
+const SAVE_INTERVAL: Duration = Duration::from_secs(300);
+const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
+const TENANTS_AT_ONCE: usize = 4;
+
+impl Admin {
+    /// Reads the directory for the first time. If that takes long, [`run`](Self::run) goes on with it.
+    #[boxed]
+    pub async fn start(&self) {
+        if self.within_patience(self.deps.directory.refresh()).await.is_err()
+            || self.deps.directory.version() == Some(0)
+        {
+            self.within_patience(async {
+                self.copy_directory().await;
+                Ok(())
+            })
+            .await
+            .ok();
+        }
+        self.note_readable();
+    }
+
+    /// Works until `stop` is cancelled, and then saves the meters.
+    pub fn run(self: Arc<Self>, stop: CancellationToken) -> BoxFuture<'static, ()> {
+        Box::pin(async move {
+            let mut saved = BTreeMap::new();
+            let work = async {
+                futures::join!(
+                    self.keep_following(),
+                    self.keep_sizes(),
+                    self.keep_saving(&mut saved),
+                    self.keep_erasing(),
+                    self.keep_counting()
+                )
+            };
+            stop.run_until_cancelled(work).await;
+            self.report("meters", self.within_patience(self.save_meters(&mut saved)).await);
+        })
+    }
+
+    async fn sleep(&self, pause: Duration) {
+        self.deps.directory.clock.sleep(pause).await;
+    }
+
+    async fn within_patience(&self, work: impl Future<Output = Result<(), StatusError>>) -> Result<(), StatusError> {
+        tokio::select! {
+            done = work => done,
+            () = self.sleep(PATIENCE) => Err(StatusError::unavailable("the bucket did not answer in time")),
+        }
+    }
+
+    /// Returns whether the work succeeded.
+    pub(crate) fn report(&self, work: &str, outcome: Result<(), StatusError>) -> bool {
+        self.metrics.failures.with_label_values(&[work]).inc_by(u64::from(outcome.is_err()));
+        outcome
+            .inspect_err(|error| {
+                warn!(work, error = error.message, "work of the admin API failed; it is tried again later")
+            })
+            .is_ok()
+    }
+
+    /// Returns whether the directory is known to be in order.
+    fn note_readable(&self) -> bool {
+        let state = self.deps.directory.state.read();
+        self.metrics.readable.set(state.check().is_ok().into());
+        state.check().is_ok() && !state.is_unconfirmed
+    }
+
+    async fn keep_following(&self) {
+        let mut pause = RETRY_INTERVAL;
+        loop {
+            pause = if self.note_readable() { POLL_INTERVAL } else { pause };
+            self.sleep(pause).await;
+            if self.deps.has_peers || !self.note_readable() {
+                self.report("directory", self.refresh().await);
+                pause = (pause * 2).min(POLL_INTERVAL);
+            }
+        }
+    }
+
+    /// Tells the distributor how large the tenants are that have a limit on stored bytes.
+    async fn keep_sizes(&self) {
+        let limits = &self.deps.directory.limits;
+        while !self.deps.meters.is_empty() {
+            if limits.defaults().max_stored_bytes.0 > 0
+                || limits.overrides().values().any(|own| own.max_stored_bytes.0 > 0)
+            {
+                let sizes = self.read_stored_bytes(true).await;
+                self.deps.meters.iter().for_each(|meter| meter.note_stored_bytes(sizes.clone()));
+            }
+            self.sleep(POLL_INTERVAL.min(self.deps.cleanup_interval)).await;
+        }
+    }
+
+    async fn keep_saving(&self, saved: &mut BTreeMap<String, u64>) {
+        loop {
+            self.sleep(SAVE_INTERVAL).await;
+            self.report("meters", self.save_meters(saved).await);
+            self.meter_sums.lock().await.clear();
+        }
+    }
+
+    async fn keep_erasing(&self) {
+        while self.deps.owns.is_some() {
+            let mut pause = POLL_INTERVAL;
+            for tenant in self.list_due_removals() {
+                // Each attempt makes all ingesters write their rows.
+                if !self.report("removal", self.erase_tenant(&tenant).await) {
+                    pause = SAVE_INTERVAL;
+                }
+            }
+            self.sleep(pause.min(self.deps.cleanup_interval)).await;
+        }
+    }
+
+    async fn keep_counting(&self) {
+        let (mut day, mut counted) = (None, BTreeSet::new());
+        while self.deps.owns.is_some() {
+            self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
+            // After a long stop of all compactors, the others get a day to count the old meters too.
+            if let Some(before) = day.replace(self.first_open_day()).filter(|before| Some(*before) != day) {
+                counted.clear();
+                self.report("meters", self.delete_old_meters(before).await);
+                self.report("meters", self.join_old_uses().await);
+            }
+            self.report("usage", self.count_tenants(&mut counted).await);
+        }
+    }
+
+    /// Counts the owned tenants that have not been `counted` today.
+    pub(crate) async fn count_tenants(&self, counted: &mut BTreeSet<TenantId>) -> Result<(), StatusError> {
+        let (directory, end_day) = (&self.deps.directory, self.first_open_day());
+        let mut due = BTreeSet::from_iter(
+            self.deps.catalog.tenants().await.map_err(to_status)?.into_iter().filter(|tenant| self.owns(tenant)),
+        );
+        // A merge or a suspended process can write after the receipt.
+        for tenant in due.iter().filter(|tenant| directory.state_of(tenant) == Ok(TenantState::Removed)) {
+            self.report("removal", self.delete_objects(tenant).await.map(drop));
+        }
+        if !counted.is_empty() && due.is_subset(counted) {
+            return Ok(());
+        }
+        let meters = self.read_meters(0..=end_day - 1, None).await?;
+        due.extend(
+            meters
+                .values()
+                .flat_map(|day| day.0.keys())
+                .flat_map(|name| TenantId::parse(name))
+                .filter(|tenant| self.owns(tenant)),
+        );
+        due.retain(|tenant| {
+            !counted.contains(tenant) && directory.state_of(tenant).is_ok_and(|state| state != TenantState::Erasing)
+        });
+        for some in Vec::from_iter(due).chunks(TENANTS_AT_ONCE) {
+            let outcomes =
+                join_all(some.iter().map(|tenant| self.count_days(tenant, &meters, end_day, BTreeSet::new()))).await;
+            counted.extend(
+                some.iter()
+                    .zip(outcomes)
+                    .filter_map(|(tenant, outcome)| self.report("usage", outcome).then(|| tenant.clone())),
+            );
+        }
+        Ok(())
+    }
+}

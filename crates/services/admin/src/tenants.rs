@@ -1,0 +1,244 @@
+//! Lists, shows and changes tenants.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use flamelake_api::roles::meter::Work;
+use flamelake_config::{LimitsSource as _, format_duration};
+use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use crate::changes::to_status;
+use crate::directory::State;
+use crate::records::{Records, Removal, TenantRecord, TenantState};
+use crate::service::Admin;
+
+const TENANTS_MAX: usize = 100_000;
+const TITLE_BYTES_MAX: usize = 200;
+/// A tenant counts as refused now for this long after a failed push.
+const REFUSED_MS: i64 = 5 * MINUTE_MS;
+
+/// Only what is given changes, so two operators do not undo each other's work.
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub(crate) struct TenantPatch {
+    title: Option<String>,
+    /// `null` removes a limit.
+    limits: BTreeMap<String, Value>,
+}
+
+#[derive(Debug, Serialize)]
+pub(crate) struct TenantRow {
+    tenant: String,
+    title: String,
+    state: TenantState,
+    stored_bytes: Option<u64>,
+    max_stored_bytes: u64,
+    retention_seconds: u64,
+    profiles_today: u64,
+    bytes_today: u64,
+    refused_today: u64,
+    queries_today: u64,
+    /// The reason of a refusal in the last minutes, or empty.
+    refused_now: String,
+    removal: Option<Removal>,
+}
+
+fn refuse<T>(why: String) -> Result<T, StatusError> {
+    Err(StatusError::new(ErrorCode::FailedPrecondition, why))
+}
+
+impl Admin {
+    /// Lists all tenants, or one. The number of requests to the bucket does not depend on theirs, apart from the pages of one listing.
+    pub(crate) async fn list_tenants(&self, only: Option<&TenantId>) -> Result<Vec<TenantRow>, StatusError> {
+        let (directory, today) = (&self.deps.directory, self.today());
+        let stored = async {
+            let Some(tenant) = only else { return self.deps.catalog.tenants().await.map_err(to_status) };
+            let folders = self.bucket.list_folders(&format!("tenants/{tenant}/")).await.map_err(to_status)?;
+            Ok(Vec::from_iter(folders.first().map(|_| tenant.clone())))
+        };
+        let (stored, meters, sizes, senders) = futures::join!(
+            stored,
+            self.read_meters(today..=today, only),
+            self.read_stored_bytes(false),
+            self.list_refused_senders()
+        );
+        directory.state.read().check()?;
+        let mut meters = meters?.remove(&today).unwrap_or_default().0;
+        let mut names: BTreeSet<TenantId> = stored?.into_iter().collect();
+        // A query for a misspelt name makes no tenant.
+        let pushing =
+            meters.iter().filter(|(_, services)| services.values().any(|it| it.profiles > 0 || !it.refused.is_empty()));
+        names.extend(pushing.flat_map(|(name, _)| TenantId::parse(name)));
+        match only {
+            Some(tenant) => names.extend(
+                (directory.find_tenant(tenant).is_some() || directory.limits.overrides().contains_key(tenant))
+                    .then(|| tenant.clone()),
+            ),
+            None => names.extend(
+                directory
+                    .state
+                    .read()
+                    .records
+                    .tenants
+                    .keys()
+                    .flat_map(|name| TenantId::parse(name))
+                    .chain(directory.limits.named()),
+            ),
+        }
+        let mut at_the_door = BTreeMap::from_iter(
+            senders.into_iter().rev().map(|it| (it.sender.tenant, (it.last_at_ms, it.sender.reason))),
+        );
+        let row = |tenant: TenantId| {
+            let TenantRecord { state, title, removal, .. } = directory.find_tenant(&tenant).unwrap_or_default();
+            let (limits, mut work) = (directory.limits.for_tenant(&tenant), Work::default());
+            meters.remove(tenant.as_str()).unwrap_or_default().values().for_each(|own| work.add(own));
+            let refusal = work
+                .last_refusal
+                .max(at_the_door.remove(tenant.as_str()))
+                .filter(|it| it.0 >= self.now_ms() - REFUSED_MS);
+            TenantRow {
+                tenant: tenant.to_string(),
+                title,
+                state,
+                stored_bytes: sizes.get(tenant.as_str()).copied().filter(|_| state < TenantState::Erasing),
+                max_stored_bytes: limits.max_stored_bytes.0,
+                retention_seconds: limits.whole_retention().as_secs(),
+                profiles_today: work.profiles,
+                bytes_today: work.bytes,
+                refused_today: work.refused.values().sum(),
+                queries_today: work.queries,
+                refused_now: refusal.unwrap_or_default().1,
+                removal,
+            }
+        };
+        Ok(names.into_iter().map(row).collect())
+    }
+
+    pub(crate) async fn show_tenant(&self, tenant: &TenantId) -> Result<Value, StatusError> {
+        let unknown = || StatusError::new(ErrorCode::NotFound, format!("the tenant {tenant} does not exist"));
+        let mut shown = json!(self.list_tenants(Some(tenant)).await?.pop().ok_or_else(unknown)?);
+        shown["limits"] = self.show_limits(tenant);
+        Ok(shown)
+    }
+
+    pub(crate) fn show_limits(&self, tenant: &TenantId) -> Value {
+        let limits = self.deps.directory.limits.explain(tenant).into_iter();
+        limits.map(|(name, value, source)| json!({"name": name, "value": value, "source": source})).collect()
+    }
+
+    pub(crate) async fn change_tenant(
+        &self,
+        by: &str,
+        action: &str,
+        tenant: &TenantId,
+        edit: &(dyn Fn(&mut TenantRecord) -> Result<(), StatusError> + Sync),
+    ) -> Result<(), StatusError> {
+        let decide = |State { records, .. }: &State| {
+            let mut record = match records.tenants.get(tenant.as_str()) {
+                None if records.tenants.len() >= TENANTS_MAX => {
+                    return refuse(format!("the directory is full: it holds {TENANTS_MAX} tenants"));
+                }
+                known => known.cloned().unwrap_or_default(),
+            };
+            edit(&mut record)?;
+            Ok(Records { tenants: [(tenant.to_string(), record)].into(), ..Records::default() })
+        };
+        self.change(by, &format!("tenant {tenant}: {action}"), &decide).await
+    }
+
+    /// Sets the title and limits. With `creates`, the name of a removed tenant is used again.
+    pub(crate) async fn put_tenant(
+        &self,
+        by: &str,
+        tenant: &TenantId,
+        patch: TenantPatch,
+        creates: bool,
+    ) -> Result<(), StatusError> {
+        if patch.title.as_ref().is_some_and(|title| title.len() > TITLE_BYTES_MAX) {
+            return Err(StatusError::invalid_argument(format!("a title has at most {TITLE_BYTES_MAX} bytes")));
+        }
+        let mut limits = BTreeMap::new();
+        for (name, value) in &patch.limits {
+            let words = value.as_array().and_then(|list| list.iter().map(Value::as_str).collect::<Option<Vec<_>>>());
+            let text = value.as_str().map(str::to_owned).or(words.map(|words| words.join(",")));
+            let text = (!value.is_null()).then(|| text.unwrap_or_else(|| value.to_string()));
+            limits.insert(
+                self.deps
+                    .directory
+                    .limits
+                    .check_stored(name, text.as_deref())
+                    .map_err(StatusError::invalid_argument)?,
+                text,
+            );
+        }
+        let edit = |record: &mut TenantRecord| {
+            match record.state {
+                TenantState::Removed if creates => *record = TenantRecord::default(),
+                TenantState::Removing if creates => {
+                    return refuse(format!("the tenant {tenant} is being removed: resume it to keep its data"));
+                }
+                _ => check_not_erased(tenant, record)?,
+            }
+            patch.title.iter().for_each(|title| record.title.clone_from(title));
+            record.limits.retain(|name, _| !limits.contains_key(name.as_str()));
+            record.limits.extend(limits.iter().filter_map(|(name, text)| Some(((*name).to_owned(), text.clone()?))));
+            Ok(())
+        };
+        let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));
+        let words = [if creates { "create" } else { "set" }.to_owned()]
+            .into_iter()
+            .chain(patch.title.as_ref().map(|_| "title".to_owned()));
+        let action = Vec::from_iter(words.chain(set)).join(" ");
+        self.change_tenant(by, &action, tenant, &edit).await
+    }
+
+    /// Resuming also undoes a removal.
+    pub(crate) async fn set_suspended(
+        &self,
+        by: &str,
+        tenant: &TenantId,
+        is_suspended: bool,
+    ) -> Result<(), StatusError> {
+        let edit = |record: &mut TenantRecord| {
+            check_not_erased(tenant, record)?;
+            match is_suspended {
+                true => record.state = record.state.max(TenantState::Suspended),
+                false => (record.state, record.removal) = (TenantState::Active, None),
+            }
+            Ok(())
+        };
+        self.change_tenant(by, if is_suspended { "suspend" } else { "resume" }, tenant, &edit).await
+    }
+
+    /// The grace period counts from the first request, so a repetition changes nothing.
+    pub(crate) async fn remove_tenant(&self, by: &str, tenant: &TenantId, grace: Duration) -> Result<(), StatusError> {
+        let edit = |record: &mut TenantRecord| {
+            if record.state < TenantState::Erasing {
+                let removal = record.removal.get_or_insert_with(|| Removal {
+                    requested_by: by.to_owned(),
+                    requested_at_ms: self.now_ms(),
+                    ..Removal::default()
+                });
+                removal.erase_at_ms =
+                    removal.requested_at_ms.saturating_add(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
+                record.state = TenantState::Removing;
+            }
+            Ok(())
+        };
+        self.change_tenant(by, &format!("remove after {}", format_duration(grace)), tenant, &edit).await
+    }
+}
+
+fn check_not_erased(tenant: &TenantId, record: &TenantRecord) -> Result<(), StatusError> {
+    match record.state {
+        TenantState::Erasing => {
+            refuse(format!("the data of {tenant} is being erased, which cannot be undone: wait for the receipt"))
+        }
+        TenantState::Removed => {
+            refuse(format!("the tenant {tenant} was removed with all its data: create it to use the name again"))
+        }
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,110 @@
+//! The directory with several writers, and with every change lost in turn.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use flamelake_auth::{Gate as _, Right, Visit};
+use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
+use flamelake_model::{ErrorCode, TenantId};
+use flamelake_object_storage::Bucket;
+use flamelake_runtime::clock::SystemClock;
+
+use crate::directory::{Directory, State};
+use crate::records::Records;
+use crate::usage::Month;
+use crate::visits::Visits;
+
+fn open(bucket: &Bucket) -> Arc<Directory> {
+    Directory::new(
+        bucket.clone(),
+        SystemClock::shared(),
+        Arc::new(TenantLimits::open(Limits::default(), None).unwrap()),
+        false,
+    )
+}
+
+/// Each call makes the retention a day longer, so a lost change shows.
+async fn add_a_day(directory: &Directory) {
+    let decide = |state: &State| {
+        let mut record = state.records.tenants.get("anonymous").cloned().unwrap_or_default();
+        record.title.push('x');
+        record.limits.insert("retention_period".to_owned(), format!("{}d", record.title.len()));
+        Ok(Records { tenants: [("anonymous".to_owned(), record)].into(), ..Records::default() })
+    };
+    directory.change("test", "add a day", &decide).await.unwrap();
+}
+
+fn days(directory: &Directory) -> u64 {
+    directory.limits.for_tenant(&TenantId::anonymous()).retention_period.as_secs() / Duration::from_hours(24).as_secs()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn racing_operators_lose_no_change() {
+    let bucket = Bucket::in_memory();
+    let operator = async |directory: Arc<Directory>| {
+        for _ in 0..50 {
+            add_a_day(&directory).await;
+        }
+    };
+    futures::future::try_join_all((0..4).map(|_| tokio::spawn(operator(open(&bucket))))).await.unwrap();
+    let fresh = open(&bucket);
+    fresh.refresh().await.unwrap();
+    assert_eq!((fresh.version(), days(&fresh)), (Some(200), 200));
+}
+
+#[tokio::test]
+async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
+    let (bucket, tenant) = (Bucket::in_memory(), TenantId::anonymous());
+    let running = open(&bucket);
+    for _ in 0..70 {
+        add_a_day(&running).await;
+    }
+    let keys = Vec::from_iter(bucket.list("admin/").await.unwrap().into_iter().map(|entry| entry.key));
+    let is_closed = async || {
+        let fresh = open(&bucket);
+        let is_closed = fresh.refresh().await.is_err();
+        assert_eq!(fresh.may_compact(&tenant), !is_closed);
+        assert_eq!(
+            fresh.check_tenant(&tenant, Right::Push).err().map(|it| it.code),
+            is_closed.then_some(ErrorCode::Unavailable)
+        );
+        assert!(is_closed || days(&fresh) == 70);
+        is_closed
+    };
+    for (version, key) in (1..).zip(&keys) {
+        let bytes = bucket.get(key).await.unwrap();
+        bucket.put(key, String::from_utf8_lossy(&bytes).replace("d\"", "h\"").into()).await.unwrap();
+        assert_eq!(is_closed().await, version >= 65, "version 65 is a snapshot");
+        bucket.delete(key).await.unwrap();
+        assert_eq!(is_closed().await, version >= 65);
+        bucket.put(key, bytes).await.unwrap();
+    }
+    assert_eq!(running.repair("test").await, Ok(None));
+    bucket.delete_all(&keys).await.unwrap();
+    assert!(is_closed().await);
+    assert!(running.repair("test").await.unwrap().is_some() && !is_closed().await);
+}
+
+#[test]
+fn strangers_do_not_displace_a_known_token() {
+    let mut visits = Visits::default();
+    for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
+        visits.note(
+            Visit { token, address: at_ms.to_string(), tenant: &"ü".repeat(500), refusal: Some("revoked") },
+            at_ms,
+        );
+    }
+    let refused = visits.list_refused(10_000);
+    assert!(
+        refused.len() <= 1000
+            && refused[0].sender.tenant.len() == 200
+            && refused.last().unwrap().sender.token == "agent"
+    );
+}
+
+#[test]
+fn months_follow_the_calendar() {
+    assert_eq!(Month::parse("2028/3").unwrap().previous().to_string(), "2028-02");
+    assert_eq!(Month::parse("2027-01").unwrap().previous(), Month::of(20_814));
+    assert_eq!([Month::parse("2026-13"), Month::parse("12-2026")], [None; 2]);
+}

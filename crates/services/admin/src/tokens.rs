@@ -1,0 +1,186 @@
+//! Creates, lists and revokes tokens, and keeps when they were last used.
+
+use flamelake_api::roles::inquiry::{from_json, to_json};
+use flamelake_auth::{generate_token, hash_token};
+use flamelake_model::{DAY_MS, ErrorCode, StatusError};
+use flamelake_object_storage::{ObjectEntry, StorageError};
+use futures::future::join_all;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use crate::changes::{REQUESTS_AT_ONCE, to_status};
+use crate::directory::{State, parse_grant};
+use crate::members::Question;
+use crate::records::{Records, TenantState, TokenRecord};
+use crate::service::Admin;
+use crate::visits::{Uses, merge_uses};
+
+pub(crate) const USES_FOLDER: &str = "admin/token-uses/";
+const TOKENS_MAX: usize = 200_000;
+const NAME_BYTES_MAX: usize = 200;
+
+#[derive(Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TokenRequest {
+    tenants: Vec<String>,
+    rights: Vec<String>,
+    expires_at_ms: Option<i64>,
+    /// Given if the caller has generated the token itself.
+    sha256: Option<String>,
+}
+
+fn one_token(name: &str, record: TokenRecord) -> Records {
+    Records { tokens: [(name.to_owned(), Some(record))].into(), ..Records::default() }
+}
+
+fn to_list(joined: &impl ToString) -> Vec<String> {
+    let mut list = Vec::from_iter(joined.to_string().split(',').map(str::to_owned));
+    list.sort_unstable();
+    list
+}
+
+impl Admin {
+    /// The answer has the token itself only if this call has generated it.
+    pub(crate) async fn create_token(&self, by: &str, name: &str, request: TokenRequest) -> Result<Value, StatusError> {
+        let refuse = |code, why: &str| StatusError::new(code, format!("the token {name:?} cannot be created: {why}"));
+        let no_file =
+            || refuse(ErrorCode::FailedPrecondition, "this server requires no tokens, so set auth.tokens-file first");
+        let (file, grant) = (
+            self.deps.token_file.as_ref().ok_or_else(no_file)?.list(),
+            parse_grant(&request.tenants, &request.rights)?,
+        );
+        let secret = generate_token(&grant, name).map_err(StatusError::invalid_argument)?.token;
+        let sha256 = request
+            .sha256
+            .as_ref()
+            .map_or_else(|| hash_token(secret.expose().as_bytes()), |given| given.to_ascii_lowercase());
+        if name.len() > NAME_BYTES_MAX || sha256.len() != 64 || !sha256.bytes().all(|digit| digit.is_ascii_hexdigit()) {
+            return Err(refuse(
+                ErrorCode::InvalidArgument,
+                &format!("a name has at most {NAME_BYTES_MAX} bytes, and sha256 has 64 hexadecimal digits"),
+            ));
+        }
+        let (tenants, rights, expires_at_ms) = (to_list(&grant.tenants), to_list(&grant.rights), request.expires_at_ms);
+        let new =
+            TokenRecord { sha256, tenants, rights, created_at_ms: self.now_ms(), expires_at_ms, revoked_at_ms: None };
+        let decide = |State { records, names_by_hash, .. }: &State| {
+            let is_removed =
+                |tenant: &String| records.tenants.get(tenant).is_some_and(|it| it.state >= TenantState::Removing);
+            let (code, why) = match records.tokens.get(name).and_then(Option::as_ref) {
+                Some(known) if self.state_of(known) != "valid" => {
+                    (ErrorCode::AlreadyExists, "a revoked or expired token has this name, so choose another")
+                }
+                Some(known)
+                    if (&known.tenants, &known.rights) == (&new.tenants, &new.rights)
+                        && (request.sha256.is_none() || known.sha256 == new.sha256) =>
+                {
+                    return Ok(Records::default());
+                }
+                Some(_) => (ErrorCode::AlreadyExists, "a different token has this name"),
+                None if names_by_hash.contains_key(&new.sha256) => {
+                    (ErrorCode::AlreadyExists, "another token has this hash")
+                }
+                None if file.iter().any(|(known, _)| **known == *name) => {
+                    (ErrorCode::AlreadyExists, "a token in auth.tokens-file has this name")
+                }
+                None if self.state_of(&new) != "valid" => (ErrorCode::InvalidArgument, "it would expire in the past"),
+                None if new.tenants.iter().any(is_removed) => {
+                    (ErrorCode::FailedPrecondition, "one of its tenants was removed")
+                }
+                None if records.tokens.len() >= TOKENS_MAX => (ErrorCode::ResourceExhausted, "the directory is full"),
+                None => return Ok(one_token(name, new.clone())),
+            };
+            Err(refuse(code, why))
+        };
+        self.change(by, &format!("token {name}: create with {} for {}", grant.rights, grant.tenants), &decide).await?;
+        let stored = find_token(&self.deps.directory.state.read(), name)?;
+        let mut shown = self.show_token(name, &stored);
+        shown["token"] = json!((request.sha256.is_none() && stored.sha256 == new.sha256).then(|| secret.expose()));
+        Ok(shown)
+    }
+
+    /// The record stays, so that requests with the token can be traced.
+    pub(crate) async fn revoke_token(&self, by: &str, name: &str) -> Result<Value, StatusError> {
+        let decide = |state: &State| {
+            let known = find_token(state, name)?;
+            Ok(one_token(name, TokenRecord { revoked_at_ms: known.revoked_at_ms.or(Some(self.now_ms())), ..known }))
+        };
+        self.change(by, &format!("token {name}: revoke"), &decide).await?;
+        Ok(self.show_token(name, &find_token(&self.deps.directory.state.read(), name)?))
+    }
+
+    fn state_of(&self, token: &TokenRecord) -> &'static str {
+        match token.expires_at_ms {
+            _ if token.revoked_at_ms.is_some() => "revoked",
+            Some(at_ms) if at_ms <= self.now_ms() => "expired",
+            _ => "valid",
+        }
+    }
+
+    fn show_token(&self, name: &str, token: &TokenRecord) -> Value {
+        json!({
+            "name": name, "source": "api", "state": self.state_of(token), "tenants": token.tenants, "rights": token.rights,
+            "created_at_ms": token.created_at_ms, "expires_at_ms": token.expires_at_ms, "revoked_at_ms": token.revoked_at_ms,
+        })
+    }
+
+    /// Lists the tokens of the API and of the file, or those that may act for one tenant.
+    pub(crate) async fn list_tokens(&self, tenant: Option<&str>) -> Result<Vec<Value>, StatusError> {
+        let mut uses = self.read_uses(&self.bucket.list(USES_FOLDER).await.map_err(to_status)?).await?;
+        self.ask(Question::TokenUses).await.into_iter().for_each(|own| merge_uses(&mut uses, own));
+        let state = self.deps.directory.state.read();
+        state.check()?;
+        let is_wanted =
+            |tenants: &[String]| tenant.is_none_or(|wanted| tenants.iter().any(|own| own == wanted || own == "*"));
+        let stored = state
+            .records
+            .tokens
+            .iter()
+            .filter_map(|(name, it)| Some(self.show_token(name, it.as_ref().filter(|it| is_wanted(&it.tenants))?)));
+        let of_file = self
+            .deps
+            .token_file
+            .iter()
+            .flat_map(|file| file.list())
+            .filter(|(_, grant)| is_wanted(&to_list(&grant.tenants)));
+        let of_file = of_file.map(|(name, it)| json!({"name": &*name, "source": "file", "state": "valid", "tenants": to_list(&it.tenants), "rights": to_list(&it.rights)}));
+        let with_use = |mut token: Value| {
+            let last = uses
+                .get(token["name"].as_str().unwrap_or_default())
+                .filter(|last| Some(last.0) >= token["created_at_ms"].as_i64());
+            (token["last_used_at_ms"], token["last_used_from"]) =
+                (json!(last.map(|it| it.0)), json!(last.map(|it| &it.1)));
+            token
+        };
+        Ok(stored.chain(of_file).map(with_use).collect())
+    }
+
+    async fn read_uses(&self, entries: &[ObjectEntry]) -> Result<Uses, StatusError> {
+        let mut uses = Uses::new();
+        for some in entries.chunks(REQUESTS_AT_ONCE) {
+            let read = join_all(some.iter().map(|entry| self.bucket.get(&entry.key))).await;
+            for bytes in read.into_iter().filter(|read| !matches!(read, Err(StorageError::NotFound { .. }))) {
+                merge_uses(&mut uses, from_json(&bytes.map_err(to_status)?).unwrap_or_default());
+            }
+        }
+        Ok(uses)
+    }
+
+    /// Replaces the objects of processes that have ended by one.
+    pub(crate) async fn join_old_uses(&self) -> Result<(), StatusError> {
+        let mut old = self.bucket.list(USES_FOLDER).await.map_err(to_status)?;
+        old.retain(|entry| entry.last_modified_ms < self.now_ms() - DAY_MS);
+        if old.len() > 1 {
+            let key = format!("{USES_FOLDER}{:032x}.json", self.deps.directory.clock.random());
+            self.bucket.put(&key, to_json(&self.read_uses(&old).await?).into()).await.map_err(to_status)?;
+            self.bucket.delete_all(&Vec::from_iter(old.into_iter().map(|entry| entry.key))).await.map_err(to_status)?;
+        }
+        Ok(())
+    }
+}
+
+fn find_token(state: &State, name: &str) -> Result<TokenRecord, StatusError> {
+    let unknown =
+        || format!("the API has not created a token {name:?}; to revoke one of auth.tokens-file, delete its line");
+    state.records.tokens.get(name).cloned().flatten().ok_or_else(|| StatusError::new(ErrorCode::NotFound, unknown()))
+}

@@ -1,0 +1,13 @@
+//! What each tenant has used, by day and service (docs/design/admin.md#usage).
+//!
+//! Profiles and stored bytes are counted in the blocks, so crashes and repeated pushes cannot change them. The rest comes from the meters
+//! of the processes.
+
+mod statement;
+mod meters;
+mod blocks;
+mod recount;
+mod report;
+
+pub(crate) use self::report::{Grouping, UsageRow};
+pub(crate) use self::statement::Month;

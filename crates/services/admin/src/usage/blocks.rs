@@ -1,0 +1,117 @@
+//! Counts the profiles and bytes of each service in a tenant's blocks. It reads no samples.
+
+use std::collections::{BTreeMap, HashSet};
+use std::ops::RangeInclusive;
+
+use flamelake_block::meta::BlockMeta;
+use flamelake_block::reader::{BlockReader, Needs, ReadError};
+use flamelake_catalog::CatalogState;
+use flamelake_model::rows::ProfileRow;
+use flamelake_model::{DAY_MS, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs};
+use flamelake_runtime::{pause, with_causes};
+
+use crate::changes::to_status;
+use crate::service::Admin;
+
+/// About this many ids are in memory. A day with more is counted in several parts, which the copies of a profile share.
+const ROWS_MAX: u64 = 2_000_000;
+
+type Ids = HashSet<ProfileId>;
+
+pub(super) fn days_of(block: &BlockMeta) -> RangeInclusive<i64> {
+    let [first, last] = [block.min_time_ns, block.max_time_ns].map(|it| TimestampNs(it).to_ms().0.div_euclid(DAY_MS));
+    first..=last
+}
+
+impl Admin {
+    /// Counts the distinct profiles of a day, so a repetition that no merge has dropped yet counts once.
+    pub(super) async fn count_profiles(
+        &self,
+        tenant: &TenantId,
+        blocks: &[&BlockMeta],
+        day: i64,
+    ) -> Result<BTreeMap<String, u64>, StatusError> {
+        let (mut counts, mut shards) = (BTreeMap::<String, u64>::new(), BTreeMap::<_, Vec<&BlockMeta>>::new());
+        for block in blocks {
+            let largest =
+                blocks.iter().map(|other| other.shard).filter(|it| it.contains(block.shard)).min_by_key(|it| it.bits());
+            shards.entry(largest).or_default().push(block);
+        }
+        for blocks in shards.into_values() {
+            let parts = blocks.iter().map(|block| block.profiles()).sum::<u64>().div_ceil(ROWS_MAX).max(1) as i64;
+            for part in 0..parts {
+                let [from, until] =
+                    [part, part + 1].map(|part| TimestampMs(day * DAY_MS + DAY_MS * part / parts).to_ns().0);
+                let mut ids = BTreeMap::new();
+                for block in blocks.iter().filter(|block| block.min_time_ns < until && from <= block.max_time_ns) {
+                    let read = self.read_ids(tenant, block, [from, until - 1].map(TimestampNs), &mut ids).await;
+                    read.map_err(|error| {
+                        StatusError::unavailable(format!("count the profiles of {tenant}: {}", with_causes(&error)))
+                    })?;
+                }
+                ids.into_iter().for_each(|(service, ids)| *counts.entry(service).or_default() += ids.len() as u64);
+            }
+        }
+        counts.retain(|_, count| *count > 0);
+        Ok(counts)
+    }
+
+    async fn read_ids(
+        &self,
+        tenant: &TenantId,
+        block: &BlockMeta,
+        [from, to]: [TimestampNs; 2],
+        ids: &mut BTreeMap<String, Ids>,
+    ) -> Result<(), ReadError> {
+        let mut reader = BlockReader::open(self.bucket.clone(), tenant, block.ulid).await?;
+        let parts = reader.meta().partitions.iter().filter(|it| it.min_time_ns <= to.0 && from.0 <= it.max_time_ns);
+        let (parts, needs) = (Vec::from_iter(parts.map(|it| it.part)), Needs { profiles: true, ..Needs::default() });
+        for run in reader.runs_to_read_ahead(&parts, needs)? {
+            let _ahead = reader.read_ahead(run, needs).await?;
+            for &part in run {
+                let partition = &reader.meta().partitions[usize::from(part)];
+                let (own, series) = (
+                    ids.entry(partition.service_name.clone()).or_default(),
+                    Vec::from_iter(0..partition.series as u32),
+                );
+                reader
+                    .profiles(part, &series, from, to, &mut |_, rows: &[ProfileRow]| {
+                        own.extend(rows.iter().map(|row| row.id))
+                    })
+                    .await?;
+                reader.forget(part);
+                pause().await;
+            }
+        }
+        Ok(())
+    }
+
+    /// Services share the files of a block, so its bytes are divided by their rows. The parts add up exactly.
+    pub(super) async fn divide_bytes(
+        &self,
+        tenant: &TenantId,
+        state: &CatalogState,
+    ) -> Result<BTreeMap<String, u64>, StatusError> {
+        let mut sizes = BTreeMap::<String, u64>::new();
+        for block in state.blocks.values() {
+            let listed = match block.summary {
+                Some(_) => self.deps.catalog.partition_list(tenant, block.ulid).await.map_err(to_status)?,
+                None => None,
+            };
+            let (mut bytes, mut rows) = (block.bytes, block.samples() + block.profiles());
+            let listed =
+                listed.as_deref().unwrap_or_default().iter().map(|it| (&it.service.name, it.samples + it.profiles));
+            for (service, own_rows) in
+                block.partitions.iter().map(|it| (&it.service_name, it.samples + it.profiles)).chain(listed)
+            {
+                let own_rows = rows.min(own_rows);
+                let own = (u128::from(bytes) * u128::from(own_rows) / u128::from(rows.max(1))) as u64;
+                *sizes.entry(service.clone()).or_default() += own;
+                (bytes, rows) = (bytes - own, rows - own_rows);
+            }
+            *sizes.entry(String::new()).or_default() += bytes;
+        }
+        sizes.retain(|_, bytes| *bytes > 0);
+        Ok(sizes)
+    }
+}

@@ -1,0 +1,109 @@
+//! Saves the meters of this process, and adds up those of all. Each process overwrites its own running totals, so nothing counts twice.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use flamelake_api::roles::inquiry::{from_json, to_json};
+use flamelake_api::roles::meter::MeteredDay;
+use flamelake_model::{StatusError, TenantId};
+use futures::future::try_join_all;
+use tracing::warn;
+
+use crate::changes::to_status;
+use crate::members::Question;
+use crate::service::Admin;
+use crate::tokens::USES_FOLDER;
+
+const FOLDER: &str = "admin/meters/";
+/// Meters stay for this many days, in which all compactors must have copied them to the statements.
+const KEPT_DAYS: i64 = 7;
+const READS_AT_ONCE: usize = 8;
+
+pub(crate) type Meters = BTreeMap<i64, MeteredDay>;
+
+fn key(day: i64, run_id: &str) -> String {
+    format!("{FOLDER}{day}-{run_id}.json")
+}
+
+fn day_of(key: &str) -> Option<i64> {
+    key.strip_prefix(FOLDER)?.split_once('-')?.0.parse().ok()
+}
+
+impl Admin {
+    pub(crate) fn read_own_meters(&self, tenant: Option<&str>) -> Meters {
+        let mut days = Meters::new();
+        self.deps.meters.iter().for_each(|meter| meter.add_to(&mut days, tenant));
+        days
+    }
+
+    /// Writes what has changed. `saved` has the hash of each object.
+    pub(crate) async fn save_meters(&self, saved: &mut BTreeMap<String, u64>) -> Result<(), StatusError> {
+        let mut objects = BTreeMap::from_iter(
+            self.read_own_meters(None).iter().map(|(day, own)| (key(*day, &self.run_id), to_json(own))),
+        );
+        objects.insert(format!("{USES_FOLDER}{}.json", self.run_id), to_json(&self.deps.directory.visits.lock().uses));
+        saved.retain(|key, _| objects.contains_key(key));
+        for (key, json) in objects {
+            let hash = BuildHasherDefault::<DefaultHasher>::default().hash_one(&json);
+            if json != b"{}" && saved.get(&key) != Some(&hash) {
+                self.bucket.put(&key, json.into()).await.map_err(to_status)?;
+                saved.insert(key, hash);
+            }
+        }
+        Ok(())
+    }
+
+    /// Asks the running processes, and reads what the others have saved.
+    pub(crate) async fn read_meters(
+        &self,
+        days: RangeInclusive<i64>,
+        tenant: Option<&TenantId>,
+    ) -> Result<Meters, StatusError> {
+        let (tenant, mut all, mut answered) = (tenant.map(TenantId::as_str), Meters::new(), BTreeSet::new());
+        for (run_id, own) in self.ask::<(String, Meters)>(Question::Meters(tenant.map(str::to_owned))).await {
+            for (day, own) in own.iter().filter(|(day, _)| days.contains(day) && answered.insert(key(**day, &run_id))) {
+                all.entry(*day).or_default().add(own, None);
+            }
+        }
+        let mut stored = BTreeMap::<i64, Vec<_>>::new();
+        for entry in self.bucket.list(FOLDER).await.map_err(to_status)? {
+            if let Some(day) = day_of(&entry.key).filter(|day| days.contains(day) && !answered.contains(&entry.key)) {
+                stored.entry(day).or_default().push((entry.key, entry.last_modified_ms));
+            }
+        }
+        for (day, objects) in stored {
+            all.entry(day).or_default().add(&*self.add_up_saved(day, objects).await?, tenant);
+        }
+        Ok(all)
+    }
+
+    async fn add_up_saved(&self, day: i64, objects: Vec<(String, i64)>) -> Result<Arc<MeteredDay>, StatusError> {
+        let (mut sums, mut sum) = (self.meter_sums.lock().await, MeteredDay::default());
+        if sums.get(&day).is_none_or(|known| known.0 != objects) {
+            for some in objects.chunks(READS_AT_ONCE) {
+                for (bytes, (key, _)) in try_join_all(some.iter().map(|it| self.bucket.get(&it.0)))
+                    .await
+                    .map_err(to_status)?
+                    .iter()
+                    .zip(some)
+                {
+                    match from_json(bytes) {
+                        Ok(own) => sum.add(&own, None),
+                        Err(_) => warn!(key, "a saved meter is damaged, and is left out of the usage"),
+                    }
+                }
+            }
+            sums.insert(day, (objects, Arc::new(sum)));
+        }
+        Ok(Arc::clone(&sums[&day].1))
+    }
+
+    /// Deletes the meters that were old on `day`.
+    pub(crate) async fn delete_old_meters(&self, day: i64) -> Result<(), StatusError> {
+        let keys = self.bucket.list(FOLDER).await.map_err(to_status)?.into_iter().map(|entry| entry.key);
+        let old = Vec::from_iter(keys.filter(|key| day_of(key).is_some_and(|own| own < day - KEPT_DAYS)));
+        self.bucket.delete_all(&old).await.map_err(to_status)
+    }
+}

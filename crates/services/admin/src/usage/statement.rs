@@ -1,0 +1,90 @@
+//! The stored usage of one tenant in one month. Days are numbered from 1970, in UTC.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use chrono::{DateTime, Datelike as _, NaiveDate};
+use flamelake_api::roles::meter::{Meter, OTHER_SERVICES, SERVICES_MAX, Work};
+use flamelake_model::DAY_MS;
+use flamelake_object_storage::NumberedDocument;
+use serde::{Deserialize, Serialize};
+
+use crate::service::Admin;
+
+pub(super) const FOLDER: &str = "admin/usage/";
+
+pub(super) fn to_date(day: i64) -> NaiveDate {
+    DateTime::from_timestamp_millis(day * DAY_MS).unwrap_or_default().date_naive()
+}
+
+/// Has its first day, and displays as `2026-12`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Month(i64);
+
+impl Month {
+    pub(crate) fn of(day: i64) -> Self {
+        Self(day - i64::from(to_date(day).day0()))
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let (year, month) = text.trim().split_once(['-', '/', '.'])?;
+        let year = year.parse().ok().filter(|year| (1970..=9999).contains(year))?;
+        Some(Self((NaiveDate::from_ymd_opt(year, month.parse().ok()?, 1)? - to_date(0)).num_days()))
+    }
+
+    pub(crate) fn previous(self) -> Self {
+        Self::of(self.0 - 1)
+    }
+
+    pub(super) fn days(self) -> RangeInclusive<i64> {
+        self.0..=Self::of(self.0 + 31).0 - 1
+    }
+}
+
+impl std::fmt::Display for Month {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        to_date(self.0).format("%Y-%m").fmt(f)
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct Statement {
+    /// The meters of all days before this one have been copied here.
+    pub(super) metered_before: i64,
+    /// By date.
+    pub(super) days: BTreeMap<String, DayUsage>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct DayUsage {
+    /// Differs between sets of blocks, so an unchanged day is not counted again.
+    pub(super) digest: u64,
+    pub(super) has_stored_bytes: bool,
+    pub(super) services: BTreeMap<String, ServiceUsage>,
+}
+
+impl DayUsage {
+    pub(super) fn service(&mut self, name: &str) -> &mut ServiceUsage {
+        let name = Some(Meter::shorten(name))
+            .filter(|name| self.services.len() < SERVICES_MAX || self.services.contains_key(*name));
+        self.services.entry(name.unwrap_or(OTHER_SERVICES).to_owned()).or_default()
+    }
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub(super) struct ServiceUsage {
+    /// The profiles that were in blocks at the last count.
+    pub(super) stored_profiles: u64,
+    /// Those that a delete or the retention had removed by then.
+    pub(super) removed_profiles: u64,
+    pub(super) stored_bytes: u64,
+    /// What the meters had at the last count.
+    pub(super) metered: Work,
+}
+
+impl Admin {
+    pub(super) fn statements(&self, month: Month) -> NumberedDocument<Statement> {
+        NumberedDocument::new(self.bucket.clone(), self.deps.directory.clock.clone(), "", "figures of usage")
+            .below(format!("{FOLDER}{month}/"))
+    }
+}

@@ -1,0 +1,85 @@
+//! When each token was last used, and who was refused lately. Both are bounded, because anybody can send requests.
+
+use std::collections::BTreeMap;
+
+use flamelake_auth::Visit;
+use flamelake_model::HOUR_MS;
+use serde::{Deserialize, Serialize};
+
+const SENDERS_MAX: usize = 1000;
+const USES_MAX: usize = 200_000;
+const TEXT_BYTES_MAX: usize = 200;
+
+/// The time and the address of the last request, by the name of its token.
+pub(crate) type Uses = BTreeMap<String, (i64, String)>;
+
+pub(crate) fn merge_uses(uses: &mut Uses, more: Uses) {
+    for (name, last) in more {
+        let known = uses.entry(name).or_default();
+        *known = std::mem::take(known).max(last);
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Sender {
+    pub(crate) token: String,
+    pub(crate) address: String,
+    pub(crate) tenant: String,
+    pub(crate) reason: String,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) struct RefusedSender {
+    #[serde(flatten)]
+    pub(crate) sender: Sender,
+    pub(crate) last_at_ms: i64,
+    pub(crate) requests: u64,
+}
+
+#[derive(Debug, Default)]
+pub(crate) struct Visits {
+    pub(crate) uses: Uses,
+    /// The time of the last request, and the number of requests.
+    refused: BTreeMap<Sender, (i64, u64)>,
+}
+
+impl Visits {
+    pub(crate) fn note(&mut self, visit: Visit<'_>, now_ms: i64) {
+        let shorten = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
+        if let Some(reason) = visit.refusal {
+            let [token, address, tenant, reason] = [visit.token, &visit.address, visit.tenant, reason].map(shorten);
+            self.add(RefusedSender {
+                sender: Sender { token, address, tenant, reason },
+                last_at_ms: now_ms,
+                requests: 1,
+            });
+        } else if let Some(last) = self.uses.get_mut(visit.token) {
+            *last = (now_ms, visit.address);
+        } else if self.uses.len() < USES_MAX {
+            self.uses.insert(visit.token.to_owned(), (now_ms, visit.address));
+        }
+    }
+
+    pub(crate) fn add(&mut self, RefusedSender { sender, last_at_ms, requests }: RefusedSender) {
+        let known = self.refused.entry(sender).or_default();
+        *known = (known.0.max(last_at_ms), known.1 + requests);
+        if self.refused.len() > SENDERS_MAX {
+            // A flood of strangers must not displace the agents whose tokens are known.
+            let mut all = Vec::from_iter(std::mem::take(&mut self.refused));
+            all.sort_by_key(|(sender, (at_ms, _))| (*at_ms < last_at_ms - HOUR_MS, sender.token.is_empty(), -at_ms));
+            self.refused = all.into_iter().take(SENDERS_MAX * 3 / 4).collect();
+        }
+    }
+
+    /// Those of the last hour, the newest first.
+    pub(crate) fn list_refused(&self, now_ms: i64) -> Vec<RefusedSender> {
+        let recent = self.refused.iter().filter(|(_, (at_ms, _))| *at_ms >= now_ms - HOUR_MS);
+        let mut all = Vec::from_iter(recent.map(|(sender, &(last_at_ms, requests))| RefusedSender {
+            sender: sender.clone(),
+            last_at_ms,
+            requests,
+        }));
+        all.sort_by_key(|it| -it.last_at_ms);
+        all
+    }
+}

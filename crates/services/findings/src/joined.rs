@@ -1,0 +1,51 @@
+//! The lists of several tenants as one.
+
+use flamelake_analysis::finding::{Checked, FindingList, ReleaseList};
+use flamelake_model::TenantId;
+
+use crate::answers::sort_by_cost;
+
+pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, limit: usize) -> FindingList {
+    for (tenant, list) in tenants.iter().zip(&mut lists).filter(|_| tenants.len() > 1) {
+        list.findings.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
+    }
+    let mut all = lists.remove(0);
+    for FindingList { findings, total, checked, price_note, .. } in lists {
+        let sum = |of: fn(&Checked) -> usize| of(&all.checked) + of(&checked);
+        all.checked = Checked {
+            enabled: all.checked.enabled || checked.enabled,
+            until_ms: all.checked.until_ms.into_iter().chain(checked.until_ms).min(),
+            services: sum(|it| it.services),
+            services_with_versions: sum(|it| it.services_with_versions),
+            services_with_memory: sum(|it| it.services_with_memory),
+            releases_judged: sum(|it| it.releases_judged),
+            releases_not_judged: sum(|it| it.releases_not_judged),
+            summary: String::new(),
+        };
+        (all.checked.summary, all.total) = (all.checked.summarise(), all.total + total);
+        all.findings.extend(findings);
+        if all.price_note != price_note {
+            "Each cost assumes the prices of its tenant.".clone_into(&mut all.price_note);
+        }
+    }
+    sort_by_cost(&mut all.findings);
+    all.findings.truncate(limit);
+    all
+}
+
+pub(crate) fn join_releases(tenants: &[TenantId], mut lists: Vec<ReleaseList>, limit: usize) -> ReleaseList {
+    if lists.len() == 1 {
+        return lists.remove(0);
+    }
+    let mut all = ReleaseList { total: lists.iter().map(|list| list.total).sum(), releases: Vec::new() };
+    for (tenant, list) in tenants.iter().zip(lists) {
+        for mut release in list.releases {
+            release.tenant = tenant.to_string();
+            release.finding.iter_mut().for_each(|finding| finding.tenant = tenant.to_string());
+            all.releases.push(release);
+        }
+    }
+    all.releases.sort_by_key(|release| -release.since_ms);
+    all.releases.truncate(limit);
+    all
+}
