@@ -18,6 +18,7 @@ export default defineConfig({
   preview: { proxy, headers: { 'Content-Security-Policy': POLICY } },
   build: {
     target: 'es2022',
+    rollupOptions: { input: ['index.html', 'admin.html'] },
     modulePreload: { polyfill: false },
     // The policy of the page allows no data: in scripts and styles.
     assetsInlineLimit: 0,

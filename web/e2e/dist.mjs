@@ -16,7 +16,7 @@ export async function front(server) {
   const target = new URL(server);
   const front_ = createServer((asked, answer) => {
     const path = normalize(decodeURIComponent(new URL(asked.url, server).pathname));
-    const file = join(DIST, path === '/' ? 'index.html' : path);
+    const file = join(DIST, { '/': 'index.html', '/admin': 'admin.html' }[path] ?? path);
     if (asked.method === 'GET' && TYPES[extname(file)] && existsSync(file)) {
       const zipped = existsSync(`${file}.gz`);
       answer.writeHead(200, { 'content-type': TYPES[extname(file)], 'content-security-policy': POLICY, ...(zipped ? { 'content-encoding': 'gzip' } : {}) });

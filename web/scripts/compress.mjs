@@ -1,7 +1,7 @@
 // Gzips the built files once, so that the server sends bytes as they are.
 
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { basename, join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 
 /** The first view's scripts may weigh this much, zipped. */
@@ -14,12 +14,13 @@ function files(folder) {
   });
 }
 
+const page = readFileSync('dist/index.html', 'utf8');
 let scripts = 0;
 for (const path of files('dist')) {
   if (path.endsWith('.gz')) continue;
   const zipped = gzipSync(readFileSync(path), { level: 9 });
   writeFileSync(`${path}.gz`, zipped);
-  if (path.endsWith('.js')) scripts += zipped.length;
+  if (path.endsWith('.js') && page.includes(basename(path))) scripts += zipped.length;
 }
 console.log(`scripts: ${scripts} bytes of ${BUDGET}`);
 if (scripts > BUDGET) {

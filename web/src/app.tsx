@@ -1,6 +1,6 @@
 // The frame of the page: what is looked at (service, type, labels, time), and the view of it.
 
-import { useCallback, useEffect, useMemo, useRef, useState } from 'react';
+import { lazy, Suspense, useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { cancelAll, useActivities } from './data/activity';
 import { longestRange, services, stats } from './data/api';
 import { useToken } from './data/auth';
@@ -30,7 +30,6 @@ import { RefusalsContext, RefusalsDialog, RefusalsMark, RefusedHint, useRefusals
 import { useTheme } from './ui/theme';
 import { TimePicker } from './ui/time-picker';
 import { useShortcuts } from './ui/shortcuts';
-import { Cardinality } from './views/cardinality';
 import { Compare } from './views/compare';
 import { FindingBanner, FindingView } from './views/evidence';
 import { Explore, lastDay } from './views/explore';
@@ -44,6 +43,10 @@ import { Spans } from './views/spans';
 import { Upload } from './views/upload';
 import { Welcome } from './views/welcome';
 
+// Few visits open these views, so the first view does not load them.
+const Cardinality = lazy(async () => ({ default: (await import('./views/cardinality')).Cardinality }));
+const Usage = lazy(() => import('./views/usage'));
+
 export const VIEWS: { value: View; text: string }[] = [
   { value: 'services', text: 'Services' },
   { value: 'explore', text: 'Explore' },
@@ -53,6 +56,7 @@ export const VIEWS: { value: View; text: string }[] = [
   { value: 'functions', text: 'Functions' },
   { value: 'files', text: 'Files' },
   { value: 'cardinality', text: 'Cardinality' },
+  { value: 'usage', text: 'Usage' },
 ];
 const TOAST_MS = 2500;
 const LETTER_MS = 25;
@@ -101,7 +105,7 @@ export function App() {
   const span = `${state.tenant}|${range.start}|${range.end}`;
   const isFiles = state.view === 'files';
   // These views have no bar to choose a service and a time range.
-  const isStandalone = isFiles || state.view === 'cardinality' || state.view === 'finding';
+  const isStandalone = isFiles || state.view === 'cardinality' || state.view === 'usage' || state.view === 'finding';
   const obstacle = findObstacle(state, now);
   const isUnread = obstacle !== null;
   // Without a service the other views have nothing to show: all are listed, and the chosen one opens in the view.
@@ -197,11 +201,18 @@ export function App() {
         <main id="content" className="evidence" aria-busy={busy} tabIndex={-1}>
           <FindingView theme={theme} />
         </main>
+      ) : state.view === 'usage' ? (
+        <main id="content" aria-busy={busy} tabIndex={-1}>
+          <h1 className="sr-only">Usage and limits</h1>
+          <Suspense><Usage tenant={state.tenant} month={state.month} chooseMonth={(month) => update({ month })} barred={barred} /></Suspense>
+        </main>
       ) : isStandalone ? (
         <main id="content" aria-busy={busy} tabIndex={-1}>
-          <Cardinality>
-            <Refresh now={now} refresh={refresh} isLive />
-          </Cardinality>
+          <Suspense>
+            <Cardinality>
+              <Refresh now={now} refresh={refresh} isLive />
+            </Cardinality>
+          </Suspense>
         </main>
       ) : (
         <>

@@ -1,15 +1,6 @@
 import { createRoot } from 'react-dom/client';
 import { App } from './app';
-import './styles/base.css';
-import './styles/parts.css';
-import './styles/views.css';
-import './styles/readings.css';
-import './styles/charts.css';
-import './styles/compare.css';
-import './styles/cardinality.css';
-import './styles/refusals.css';
-import './styles/findings.css';
-import './styles/stacks.css';
+import './styles/all.css';
 import { applyStoredTheme } from './ui/theme';
 
 applyStoredTheme();

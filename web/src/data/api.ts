@@ -163,7 +163,7 @@ export async function labelValues(name: string, matchers: string[], range: Insta
 /** Names that a person may filter by. */
 export async function labelNames(matchers: string[], range: Instants, call: Call): Promise<string[]> {
   const answer = await querier<{ names?: string[] }>('LabelNames', { matchers, ...range }, call);
-  return (answer.names ?? []).filter((name) => !name.startsWith('__'));
+  return (answer.names ?? []).filter((name) => name === '__tenant_id__' || !name.startsWith('__'));
 }
 
 /** Ids of the types that a service has. */
@@ -352,7 +352,7 @@ export async function file(id: string, type: string, stacks: string, maxNodes: n
 
 /** What was uploaded, byte for byte. */
 export async function fileAsSent(id: string, call: Call): Promise<ReadableStream<Uint8Array<ArrayBuffer>>> {
-  const response = await fetch(`/api/v1/files/${encodeURIComponent(id)}`, { headers: headers(call.tenant), signal: call.signal });
+  const response = await fetch(`api/v1/files/${encodeURIComponent(id)}`, { headers: headers(call.tenant), signal: call.signal });
   if (!response.ok || !response.body) throw await failure(response);
   return response.body;
 }
@@ -442,7 +442,8 @@ const MILLISECONDS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 3.6e6, 
 
 /** The longest range that the server takes, in milliseconds. */
 export async function longestRange(call: Call): Promise<number> {
-  const { max_query_length: text = '0s' } = await get<{ max_query_length?: string }>('/api/v1/tenant_limits', {}, call);
+  if (call.tenant.includes('|')) return Math.min(...(await Promise.all(call.tenant.split('|').map((tenant) => longestRange({ ...call, tenant })))));
+  const { max_query_length: text = '0s' } = await get<{ max_query_length?: string }>('api/v1/tenant_limits', {}, call);
   const length = [...String(text).matchAll(/(\d+)(ms|[smhdwy])/g)].reduce((sum, [, count, unit]) => sum + Number(count) * MILLISECONDS[unit], 0);
   return length || Number.POSITIVE_INFINITY;
 }

@@ -25,6 +25,8 @@ export interface Evidence {
 
 export interface Finding {
   id: string;
+  /** Only in the list of several tenants. */
+  tenant?: string;
   kind: 'regression' | 'leak' | 'outlier' | 'advice';
   state: 'open' | 'resolved' | 'dismissed';
   service: string;
@@ -52,6 +54,7 @@ export interface FindingList {
 export type Verdict = 'pending' | 'pass' | 'fail' | 'not_judged';
 
 export interface JudgedRelease {
+  tenant?: string;
   service: string;
   version: string;
   since_ms: number;
@@ -100,8 +103,8 @@ export function comparisonState(tenant: string, service: string, type: string, {
 export const isGrowth = ({ kind, evidence }: Finding): boolean => kind === 'leak' && evidence.baseline !== null;
 
 /** The address of a finding's evidence, in which its function is marked. */
-export function evidenceState(tenant: string, finding: Finding): State {
-  const { id, service, profile_type: type, evidence } = finding;
+export function evidenceState(listed: string, finding: Finding): State {
+  const { id, tenant = listed, service, profile_type: type, evidence } = finding;
   const own = { finding: id, func: finding.function };
   if (isGrowth(finding)) return { ...DEFAULTS, tenant, service, view: 'finding', ...own };
   if (evidence.baseline) return { ...comparisonState(tenant, service, type, evidence), ...own };

@@ -22,7 +22,7 @@ const quote = (name: string, value: string): string => `“${clip(name)}=${clip(
 
 /** The first time or label filter that cannot be read. No view is shown then, because any substitute would show other profiles. */
 export function findObstacle(state: State, now: number): Obstacle | null {
-  if (state.view === 'files' || state.view === 'cardinality' || state.view === 'finding') return null;
+  if (state.view === 'files' || state.view === 'cardinality' || state.view === 'usage' || state.view === 'finding') return null;
   const whole = checkRange('', state, now, { text: 'Last hour', patch: { from: 'now-1h', until: 'now' } });
   const usesFilter = state.service !== '' && state.view !== 'services' && state.view !== 'functions';
   const common = whole ?? (usesFilter ? checkFilter('filter', state.filter, { filter: '' }) : null);

@@ -5,7 +5,7 @@ import type { Orientation } from '../flame/layout';
 import { formatTerms, termsOfOldLink, withGranularity } from './stacks';
 import type { Range } from './time';
 
-export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'finding';
+export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'usage' | 'finding';
 export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'lines' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
@@ -20,6 +20,8 @@ export interface Side {
 export interface State {
   view: View;
   tenant: string;
+  /** The month whose usage is shown; empty for this one. */
+  month: string;
   service: string;
   type: string;
   filter: string;
@@ -96,6 +98,7 @@ const FIELDS = Object.keys(SIDE) as (keyof Side)[];
 export const DEFAULTS: State = {
   view: 'explore',
   tenant: '',
+  month: '',
   service: '',
   type: '',
   filter: '',
@@ -146,7 +149,7 @@ export const DEFAULTS: State = {
 };
 
 const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
-  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'finding'],
+  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'usage', 'finding'],
   findings: ['open', 'all', 'releases'],
   pane: ['both', 'flame', 'table', 'sandwich', 'lines', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],

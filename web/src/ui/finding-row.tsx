@@ -47,7 +47,7 @@ export function FindingRow({ finding, isEvidence = false }: { finding: Finding; 
   const { id, kind, title, summary, remedy, other_functions: others } = finding;
   const isDismissed = finding.state === 'dismissed';
   const toggle = () =>
-    setDismissed(id, !isDismissed, { tenant: state.tenant }).then(
+    setDismissed(id, !isDismissed, { tenant: finding.tenant ?? state.tenant }).then(
       () => {
         notify(isDismissed ? 'Restored' : 'Dismissed. To restore it, open the history');
         refresh();
@@ -57,7 +57,7 @@ export function FindingRow({ finding, isEvidence = false }: { finding: Finding; 
   const end = finding.state === 'resolved' && finding.resolved_ms ? `, resolved ${momentText(finding.resolved_ms, now)}` : isDismissed ? ', dismissed' : '';
   const text = (
     <>
-      <b>{title}</b> <Sentence text={summary} name={finding.function} />
+      {finding.tenant && `${finding.tenant}: `}<b>{title}</b> <Sentence text={summary} name={finding.function} />
     </>
   );
   return (

@@ -36,6 +36,7 @@ export function useShortcuts(actions: Actions): void {
       '5': () => latest.current.update({ view: 'functions', focus: '' }),
       '6': () => latest.current.update({ view: 'files', focus: '' }),
       '7': () => latest.current.update({ view: 'cardinality', focus: '' }),
+      '8': () => latest.current.update({ view: 'usage', focus: '' }),
       y: () => latest.current.share(),
       u: () => latest.current.upload(),
       d: () => latest.current.toggleTheme(),

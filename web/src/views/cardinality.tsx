@@ -29,11 +29,10 @@ const isFull = ({ active, limit }: Usage): boolean => limit > 0 && active >= lim
 /** `children` are the controls in the head of the card. */
 export function Cardinality({ children }: { children: ReactNode }) {
   const { tenant } = usePage().state;
-  const query = useQuery('the labels of the tenant', `cardinality|${tenant}`, (signal) => get<Report>('/api/v1/cardinality', {}, { tenant, signal }));
+  const query = useQuery('the labels of the tenant', `cardinality|${tenant}`, (signal) => get<Report>('api/v1/cardinality', {}, { tenant, signal }));
   const report = query.data;
   const refused = query.error && barred(query.code, query.error);
   if (refused) return refused;
-  if (query.code === '404') return <Notice title="This address does not serve the numbers of series">They come from the distributors. Open the web UI at an address that also accepts pushes.</Notice>;
   return (
     <section className={query.stale ? 'card cardinality stale' : 'card cardinality'} aria-label="Cardinality">
       <div className="card-head ranking-head">

@@ -27,8 +27,8 @@ export function Findings({ answer }: { answer: QueryState<FindingList> }) {
   };
   const findings = matching(list?.findings);
   const rows = showsReleases
-    ? matching(releases.data?.releases).map((release) => <ReleaseRow key={JSON.stringify([release.service, release.version, release.since_ms])} release={release} />)
-    : findings.map((finding) => <FindingRow key={finding.id} finding={finding} />);
+    ? matching(releases.data?.releases).map((release) => <ReleaseRow key={JSON.stringify([release.tenant, release.service, release.version, release.since_ms])} release={release} />)
+    : findings.map((finding) => <FindingRow key={`${finding.tenant} ${finding.id}`} finding={finding} />);
   const shown = showsReleases ? releases : answer;
   const what = { open: 'open findings', all: 'findings', releases: 'releases' }[state.findings];
   const found = search ? rows.length : (shown.data?.total ?? 0);
@@ -77,12 +77,12 @@ function Rows({ rows, label }: { rows: ReactNode[]; label: string }) {
   );
 }
 
-function ReleaseRow({ release: { service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding } }: { release: JudgedRelease }) {
+function ReleaseRow({ release: { tenant, service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding } }: { release: JudgedRelease }) {
   const { state, now } = usePage();
-  const to = finding ? evidenceState(state.tenant, finding) : evidence && comparisonState(state.tenant, service, types[0] ?? '', evidence);
+  const to = finding ? evidenceState(state.tenant, finding) : evidence && comparisonState(tenant ?? state.tenant, service, types[0] ?? '', evidence);
   const text = (
     <>
-      <b>{service} {version}</b> <Sentence text={reason} name={finding?.function ?? ''} />
+      <b>{tenant && `${tenant}: `}{service} {version}</b> <Sentence text={reason} name={finding?.function ?? ''} />
     </>
   );
   return (

@@ -12,7 +12,7 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
       ['l', 'Filter by labels'],
       ['v', 'Values of labels'],
       ['r', 'Choose a time range'],
-      ['0 … 7', 'Views'],
+      ['0 … 8', 'Views'],
       ['g', 'Go to the flame graph'],
       ['y', 'Copy the link'],
       ['u', 'Upload files'],
