@@ -51,6 +51,13 @@ groups:
         annotations:
           summary: "Part of a tenant's catalog is damaged or missing."
           runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/runbooks/storage.md#flamelakecatalogdamaged
+      - alert: FlamelakeDirectoryUnreadable
+        expr: min by (namespace) (flamelake_directory_readable) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: 'Tenants and tokens cannot be read, so pushes and queries are refused.'
+          runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/runbooks/storage.md#flamelakedirectoryunreadable
       - alert: FlamelakeDiskFilling
         expr: |-
           flamelake_disk_available_bytes{use=~"blocks|log"} / flamelake_disk_size_bytes < 0.1

@@ -82,8 +82,7 @@ def measure(server: measuring.Server, name: str, start: int, end: int) -> float:
 
 
 def measure_cold(program: pathlib.Path, data: pathlib.Path, name: str, start: int, end: int) -> list[str | float]:
-    delays = ";".join(f"{request} * delay:30ms" for request in ["get", "list", "head"])
-    with measuring.started(data, *FLAGS, measuring.NO_MERGING, f"--testing.storage-faults={delays}", program=program) as server:
+    with measuring.started(data, *FLAGS, measuring.NO_MERGING, "--testing.storage-faults=any * delay:30ms", program=program) as server:
         began, before = time.monotonic(), measuring.metric(server, REQUESTS)
         measure(server, name, start, end)
         return [name, time.monotonic() - began, measuring.metric(server, REQUESTS) - before]

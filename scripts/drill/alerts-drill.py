@@ -521,6 +521,15 @@ def commit_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
     return lambda: (path.write_bytes(good), all_again(cluster, [*COMPACTORS, *FRONTS, *INGESTERS, *GATEWAYS]))
 
 
+@Cause({"FlamelakeDirectoryUnreadable": "directory_readable 0"}, where="compactor-0")
+def directory_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
+    """The runbook repairs it."""
+    folder = files(cluster, "tenants/anonymous/catalog/*.json")[0].parents[3] / "admin/changes"
+    folder.mkdir(parents=True, exist_ok=True)
+    (folder / f"{len(list(folder.iterdir())) + 1:020}.json").write_text("{")
+    return lambda: None
+
+
 @Cause({"FlamelakeLogDamaged": "damage"}, where="all ingesters")
 def log_is_damaged(cluster: Cluster, users: drills.Users) -> Undo:
     """The rows of a service of its own are lost by it: what the users pushed became blocks before."""

@@ -290,6 +290,11 @@ FlamelakeCatalogDamaged:
   fires: {'flamelake_catalog_damaged_objects_total{namespace="p", instance="a"}': '1x30'}
   labels: {namespace: p}
   silent: [{'flamelake_catalog_damaged_objects_total{namespace="p", instance="a"}': '0x30'}]
+FlamelakeDirectoryUnreadable:
+  at: 5m
+  fires: {'flamelake_directory_readable{namespace="p", instance="a"}': '0x30'}
+  labels: {namespace: p}
+  silent: [{'flamelake_directory_readable{namespace="p", instance="a"}': '0 1x30'}]
 FlamelakeCompactorNotRunning:
   at: 8h
   fires: {'flamelake_ingester_flushes_total{namespace="p", instance="a"}': '0+1x600', 'flamelake_compactor_cleanups_total{namespace="p", instance="b"}': '0+1x240 240x360'}

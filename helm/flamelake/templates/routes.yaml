@@ -8,7 +8,7 @@
 {{- /* All that users call. The rest is for those who run the server: /metrics, /healthz. */}}
 {{- $queryPaths := list "/querier.v1.QuerierService/" "/pyroscope/" "/prometheus/" "/api/v1/" "/mcp" "/settings.v1.SettingsService/" "/settings.v1.RecordingRulesService/"
   "/adhocprofiles.v1.AdHocProfileService/" "/vcs.v1.VCSService/" "/capabilities.v1.FeatureFlagsService/" "/status.v1.StatusService/" "/version.v1.Version/"
-  "/auth/" "/assets/" "/icon.svg" "/explore" "/comparison" "/comparison-diff" "/ui" "/ready" }}
+  "/auth/" "/assets/" "/icon.svg" "/explore" "/comparison" "/comparison-diff" "/ui" "/admin" "/ready" }}
 {{- $grpcPaths := list "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/" "/grpc.health.v1.Health/" "/grpc.reflection.v1.ServerReflection/" "/grpc.reflection.v1alpha.ServerReflection/" }}
 {{- $port := .Values.flamelake.service.port }}
 {{- $isTls := eq (include "flamelake.scheme" (dict "root" . "port" "http")) "HTTPS" }}
@@ -169,7 +169,7 @@ data:
         location = /auth-proxy-health { auth_basic off; return 200; }
         auth_basic "flamelake";
         auth_basic_user_file /etc/nginx/users/htpasswd;
-        location ~ ^/((config|metrics|ring|ingester|debug)(/|$)|api/v1/status/(?!buildinfo$)) { return 404; }
+        location ~ ^/((config|metrics|ring|ingester|debug|admin|api/v1/admin)(/|$)|api/v1/status/(?!buildinfo$)) { return 404; }
         location ^~ /debuginfo.v1alpha1.DebuginfoService/Upload/ {
           client_max_body_size 0; proxy_request_buffering off;
           proxy_set_header X-Scope-OrgID $remote_user; proxy_set_header Authorization "";
