@@ -49,7 +49,10 @@ impl Cluster {
         let faults = Faults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-        Self { bucket, faults, clock: FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos()) }
+        // Small heads are flushed early when a day ends, so the clock starts in the next morning.
+        let hour_ns = 3_600_000_000_000;
+        let morning_ns = (SystemClock::shared().unix_nanos() / (24 * hour_ns) * 24 + 25) * hour_ns;
+        Self { bucket, faults, clock: FakeClock::at_unix_nanos(morning_ns) }
     }
 
     /// A process that reads catalogs, without anything in its cache.
