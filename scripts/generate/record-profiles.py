@@ -205,7 +205,7 @@ def python(folder: pathlib.Path) -> Iterator[Recording]:
 
     name = "py-spy.folded"
     text = record(name, "venv/bin/py-spy", "record", "--format", "raw", "--output", name, "--", "venv/bin/python")
-    lines = [line.rsplit(" ", 1) for line in text.splitlines()]
+    lines = [re.sub(r" \([^;]*\)", "", line).rsplit(" ", 1) for line in text.splitlines()]
     yield name, py_spy, text.encode(), {CPU: count((stack.split(";") if stack else [], int(samples) * SAMPLE_NS) for stack, samples in lines)}
 
     name = "py-spy.speedscope.json"

@@ -29,7 +29,7 @@ const ROUTES: &[(&str, &str)] = &[
     ("GET /prometheus/api/v1/labels", "query"),
     ("GET /api/v1/discarded", "query"),
     ("GET /api/v1/cardinality", "query"),
-    ("GET /api/v1/tenant_limits", "query"),
+    ("GET /api/v1/tenant_limits", "query or admin"),
     ("GET /api/v1/readings", "query"),
     ("POST /api/v1/readings", "query"),
     ("GET /api/v1/readings/types", "query"),
@@ -110,7 +110,7 @@ async fn each_token_opens_its_routes() -> anyhow::Result<()> {
         ensure!(is_authorised(nobody) == (*right == "open"), "{route} without a token: {nobody}");
         for (token, rights) in &tokens {
             let status = status_of(&server.url(), route, &[("authorization", &format!("Bearer {token}"))]).await?;
-            let expected = ["open", "any"].contains(right) || rights.contains(right);
+            let expected = ["open", "any"].contains(right) || right.split(" or ").any(|it| rights.contains(&it));
             ensure!(is_authorised(status) == expected, "{route} by a token for {rights:?}: {status}");
         }
     }

@@ -45,8 +45,7 @@ async fn bad_profiles_are_the_callers_fault() -> anyhow::Result<()> {
         let labels = [&LABELS[..], &more].concat();
         let error = refused(&server, &labels, pprof).await.with_context(|| what.to_owned())?;
         ensure!(error.code == "invalid_argument", "{what}: {error}");
-        let prefix = "push series with index 0 and id the-id failed: ";
-        ensure!(error.message.starts_with(prefix), "{what}: {error}");
+        ensure!(!error.message.contains("the-id"), "{what}: {error}");
         let metrics = server.client().get_text("/metrics").await?;
         let counted = metrics.lines().any(|line| {
             line.starts_with("flamelake_discarded_profiles_total{") && line.contains(&format!("reason=\"{reason}\""))
@@ -69,7 +68,7 @@ async fn good_profiles_beside_bad_ones_are_stored() -> anyhow::Result<()> {
     let request =
         push_request(&LABELS, vec![good("main;a 1"), (b"\xff".to_vec(), "x"), good("main;b 2"), (vec![0xff], "y")]);
     let error = push(&server.client(), &request).await?.err().context("the push was taken")?;
-    ensure!(error.code == "invalid_argument" && error.message.starts_with("2 errors: push series with"), "{error}");
+    ensure!(error.code == "invalid_argument" && error.message.starts_with("2 errors: series "), "{error}");
     let tree = flame(&server.client(), "{}", Range::around_now()).await?;
     ensure!(tree["main"].0 == 3, "{tree:?}");
     Ok(())

@@ -21,6 +21,7 @@ mod connections;
 mod damage;
 mod debuginfo;
 mod debuginfod;
+mod datadog;
 mod dedup;
 mod delete;
 mod disk_full;

@@ -124,7 +124,7 @@ async fn what_can_never_be_stored_is_counted_and_the_rest_is_stored() -> anyhow:
     let answer: Value = serde_json::from_slice(&body)?;
     ensure!((status, &answer["partialSuccess"]["rejectedProfiles"]) == (200, &json!("1")), "{status} {answer}");
     let why = answer["partialSuccess"]["errorMessage"].as_str().unwrap_or_default();
-    ensure!(why.contains("push series with index 1"), "{answer}");
+    ensure!(why.contains("series 1"), "{answer}");
     let tree = flame(&client, "{service_name=\"good\"}", Range::around_now()).await?;
     ensure!(tree.get("main;work") == Some(&(20, 20)), "{tree:?}");
     request["resourceProfiles"] = json!([bad]);

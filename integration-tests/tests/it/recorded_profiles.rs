@@ -37,9 +37,11 @@ fn path(file: &str) -> PathBuf {
 fn function_costs(tree: &Tree) -> FunctionCosts {
     let mut costs = FunctionCosts::new();
     for (stack, (_, own)) in tree.iter().filter(|(_, (_, own))| *own != 0) {
-        let leaf = stack.rsplit(';').next().unwrap_or_default();
+        // The expected figures are by name, so the file that tells namesakes apart is left out.
+        let names = || stack.split(';').map(|name| name.split_once(" (").map_or(name, |(name, _)| name));
+        let leaf = names().next_back().unwrap_or_default();
         costs.entry(leaf.to_owned()).or_default().0 += own;
-        for function in stack.split(';').collect::<BTreeSet<_>>() {
+        for function in names().collect::<BTreeSet<_>>() {
             costs.entry(function.to_owned()).or_default().1 += own;
         }
     }

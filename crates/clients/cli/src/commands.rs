@@ -6,6 +6,7 @@ mod canary;
 mod complete;
 mod completions;
 mod debuginfo;
+mod demo;
 mod diff;
 mod findings;
 mod flamegraph;
@@ -43,6 +44,8 @@ pub struct Commands {
 
 #[derive(Debug, Subcommand)]
 enum Command {
+    /// Open the web UI on example data, with a temporary server that ends with Ctrl-C.
+    Demo(demo::Demo),
     /// Send profiles in any supported format.
     Push(push::Push),
     /// Profile running Go programs continuously: flamelake scrape http://localhost:6060
@@ -122,6 +125,7 @@ impl Commands {
 impl Command {
     async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
         match self {
+            Self::Demo(demo) => Box::pin(demo.run(server)).await,
             Self::Push(push) => push.run().await,
             Self::Scrape(scrape) => Box::pin(scrape.run()).await,
             Self::Import(import) => import.run().await,

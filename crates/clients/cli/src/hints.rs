@@ -1,15 +1,17 @@
 //! Tells the user why a query covers less than requested or finds nothing, and what to try instead.
 
+use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::report::Report;
 use flamelake_client::Client;
 use flamelake_client::query::{QueryClient, fetch_limits};
+use flamelake_client::readings::ReadingsRequest;
 use flamelake_config::nearest;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
 use flamelake_runtime::clock::SystemClock;
 
 use crate::arguments::selector::{misplaced_services, services};
 use crate::output::terminal::{escape_line_breaks, remark};
-use crate::time::show_range;
+use crate::time::{show, show_range};
 
 /// Formats the server's notes about a report. The note about missing rows is included only `with_rows_left_out`.
 pub(crate) fn note_lines(report: &Report, with_rows_left_out: bool) -> Vec<String> {
@@ -78,6 +80,9 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
             text += &format!("; did you mean {near}?");
         }
     }
+    if let Some(last) = tell_last_run(queries).await {
+        text += &format!("; {last}");
+    }
     for service in misplaced_services(&queries.selector) {
         if then.contains(&service) || lately.contains(&service) {
             text += &format!("; {service} is a service: write service_name={service:?}");
@@ -92,6 +97,30 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
         text += &format!("\n{refused}");
     }
     text
+}
+
+/// Says when a selection last had profiles in the 30 days before its range.
+pub(crate) async fn tell_last_run(queries: &QueryClient) -> Option<String> {
+    let [from, _] = queries.range;
+    let length = fetch_limits(queries.client()).await.length_ms().min(30 * 24 * HOUR_MS);
+    let request = ReadingsRequest::new(
+        queries.wanted_type.as_deref().unwrap_or_default(),
+        &queries.selector,
+        [from - length, from],
+    );
+    let total = queries.client().readings(&request).await.ok()?.total;
+    (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, show(total.last_ms)))
+}
+
+/// Says for each side of a comparison that has no profiles when it last ran.
+pub(crate) async fn show_last_runs(found: &Comparison, base: &QueryClient, candidate: &QueryClient) {
+    for (side, queries) in [(&found.baseline, base), (&found.candidate, candidate)] {
+        if side.profiles == 0
+            && let Some(last) = tell_last_run(queries).await
+        {
+            remark(&format!("note: {last}: choose an earlier --from"));
+        }
+    }
 }
 
 /// Finds the name that a misspelt word probably means, ignoring case and a few wrong letters.

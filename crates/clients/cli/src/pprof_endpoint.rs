@@ -38,6 +38,12 @@ pub(crate) struct Credentials {
     /// PEM file with the CA certificates that signed the program's certificate. Default: the CA certificates of this machine.
     #[arg(long, value_name = "FILE")]
     pub(crate) target_tls_ca: Option<PathBuf>,
+    /// PEM file with a client certificate for the program. It may also contain the private key.
+    #[arg(long, value_name = "FILE")]
+    pub(crate) target_tls_cert: Option<PathBuf>,
+    /// PEM file with that private key.
+    #[arg(long, value_name = "FILE", requires = "target_tls_cert")]
+    pub(crate) target_tls_key: Option<PathBuf>,
 }
 
 /// Why a program did not return a profile. The messages continue a sentence that begins with its address.
@@ -55,7 +61,7 @@ pub(crate) enum FetchError {
     #[error("is already being profiled by another tool")]
     Busy,
     /// Before Go 1.23, a CPU profile must be shorter than the server's `WriteTimeout`.
-    #[error("refuses a CPU profile of this length, because of its WriteTimeout")]
+    #[error("refuses a CPU profile of this length, because of its WriteTimeout or the timeout of a proxy")]
     TooLong,
     #[error("{0}")]
     Failed(String),
@@ -84,6 +90,8 @@ impl Endpoint {
         let options = ClientOptions {
             url: url[..Position::BeforePath].to_owned(),
             tls_ca: credentials.target_tls_ca.clone(),
+            tls_cert: credentials.target_tls_cert.clone(),
+            tls_key: credentials.target_tls_key.clone(),
             ..ClientOptions::default()
         };
         let client = Client::new(&options)
@@ -189,7 +197,9 @@ fn root_cause(mut error: &dyn std::error::Error) -> String {
         error = deeper;
     }
     let cause = error.to_string();
-    if cause.contains("UnknownIssuer") {
+    if cause.contains("CertificateRequired") || cause.contains("BadCertificate") {
+        format!("{cause}; specify a client certificate with --target-tls-cert")
+    } else if cause.contains("UnknownIssuer") || cause.contains("CaUsedAsEndEntity") {
         format!("{cause}; specify its CA certificate with --target-tls-ca")
     } else {
         cause
@@ -204,7 +214,7 @@ fn refusal(status: StatusCode, body: &[u8]) -> FetchError {
         404 | 405 | 501 => FetchError::Missing(status.to_string()),
         401 | 403 => FetchError::Denied(status),
         // A proxy answers for a program that is down.
-        502..=504 => FetchError::Down(status.to_string()),
+        408 | 502..=504 | 524 => FetchError::Down(status.to_string()),
         _ => FetchError::Failed(format!("answered {status}: {}", escape_line_breaks(text.trim()))),
     }
 }

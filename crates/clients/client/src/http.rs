@@ -219,6 +219,13 @@ impl Client {
         while let Some(deeper) = cause.source() {
             cause = deeper;
         }
+        if !error.is_connect() && ["Broken pipe", "reset by peer"].iter().any(|words| cause.to_string().contains(words))
+        {
+            return anyhow!(
+                "{} closed the connection: it has stopped, or the request is larger than its limit or that of a proxy",
+                self.base
+            );
+        }
         anyhow!("cannot reach {}: {cause}; specify another server with --url", self.base)
     }
 }

@@ -2,6 +2,7 @@
 //!
 //! [`Client`] sends single requests. [`push`] and [`query`] build on it. The crate prints nothing, and knows neither the roles nor the storage.
 
+mod trust;
 mod options;
 mod error;
 mod http;

@@ -37,19 +37,26 @@ pub(crate) fn builder(options: &ClientOptions) -> anyhow::Result<reqwest::Client
         headers.insert(header::AUTHORIZATION, value);
     }
     let mut http = reqwest::Client::builder().timeout(TIMEOUT).default_headers(headers);
+    let identity = options.tls_cert.as_ref().map(|file| identity(file, options.tls_key.as_deref())).transpose()?;
     if let Some(file) = &options.tls_ca {
-        let pem = std::fs::read(file).with_context(|| format!("--tls-ca {}", file.display()))?;
-        let authorities = reqwest::Certificate::from_pem_bundle(&pem);
-        http = http.tls_certs_only(authorities.with_context(|| format!("--tls-ca {}", file.display()))?);
+        let configure = || crate::trust::configure(&std::fs::read(file)?, identity.as_deref());
+        http = http.tls_backend_preconfigured(configure().with_context(|| format!("--tls-ca {}", file.display()))?);
+    } else if let Some(pem) = &identity {
+        http = http.identity(reqwest::Identity::from_pem(pem)?);
     }
-    if let Some(file) = &options.tls_cert {
-        http = http.identity(identity(file, options.tls_key.as_deref())?);
-    }
-    Ok(http)
+    Ok(if is_this_machine(&options.url) { http.no_proxy() } else { http })
+}
+
+/// A proxy would take such an address for its own, and must not get the user's files.
+fn is_this_machine(address: &str) -> bool {
+    let url = url::Url::parse(&format!("http://{}", address.split_once("://").map_or(address, |(_, rest)| rest)));
+    let host = url.as_ref().ok().and_then(url::Url::host_str).unwrap_or_default().trim_matches(['[', ']', '.']);
+    host.rsplit('.').next() == Some("localhost")
+        || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
 }
 
 /// Reads a client certificate and its private key, from one file or from two.
-fn identity(cert: &Path, key: Option<&Path>) -> anyhow::Result<reqwest::Identity> {
+fn identity(cert: &Path, key: Option<&Path>) -> anyhow::Result<Vec<u8>> {
     let mut pem = std::fs::read(cert).with_context(|| format!("--tls-cert {}", cert.display()))?;
     if let Some(key) = key {
         pem.push(b'\n');
@@ -62,5 +69,6 @@ fn identity(cert: &Path, key: Option<&Path>) -> anyhow::Result<reqwest::Identity
         "--tls-cert {}: the private key is missing: append it to this file, or specify its file with --tls-key",
         cert.display()
     );
-    reqwest::Identity::from_pem(&pem).with_context(|| format!("--tls-cert {}", cert.display()))
+    reqwest::Identity::from_pem(&pem).with_context(|| format!("--tls-cert {}", cert.display()))?;
+    Ok(pem)
 }

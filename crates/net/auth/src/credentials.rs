@@ -29,6 +29,13 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
     })
 }
 
+/// Returns the user of basic authentication, unless it is empty. Without a password, the user could be a misplaced token, and is left out.
+pub fn find_basic_user(headers: &HeaderMap) -> Option<HeaderValue> {
+    let pair = STANDARD.decode(headers.get(header::AUTHORIZATION)?.as_bytes().strip_prefix(b"Basic ")?).ok()?;
+    let colon = pair.iter().position(|byte| *byte == b':').filter(|at| *at > 0 && at + 1 < pair.len())?;
+    HeaderValue::from_bytes(&pair[..colon]).ok()
+}
+
 /// Returns the value of the session cookie.
 pub(crate) fn session(headers: &HeaderMap) -> Option<&str> {
     find_cookie(headers, SESSION_COOKIE)

@@ -18,7 +18,7 @@ mod sign_on;
 
 pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
-pub use credentials::find_cookie;
+pub use credentials::{find_basic_user, find_cookie};
 pub use gate::{Gate, Visit};
 pub use guard::{Access, Admission, Guard, Operators, PortChecks};
 pub use pkce::{pkce_challenge, random_text};

@@ -11,7 +11,7 @@ use axum::body::Body;
 use axum::extract::MatchedPath;
 use axum::middleware::Next;
 use axum::response::IntoResponse as _;
-use flamelake_auth::{Access, Admission, Guard, PortChecks, TENANT_HEADER, Tenancy};
+use flamelake_auth::{Access, Admission, Guard, PortChecks, TENANT_HEADER, Tenancy, find_basic_user};
 use flamelake_model::{ErrorCode, StatusError};
 use http::{HeaderMap, HeaderValue, Method, Request, Response, StatusCode, header};
 
@@ -49,6 +49,13 @@ pub struct Actor(pub String);
 
 /// Refuses the request, or passes it to `next` with the tenant header that the guard chose.
 pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<Body>, next: Next) -> Response<Body> {
+    // Datadog's profilers cannot set a header, but they send the user of their URL.
+    if request.uri().path() == "/profiling/v1/input"
+        && tenancy == Tenancy::Multi
+        && let Some(user) = find_basic_user(request.headers())
+    {
+        request.headers_mut().entry(TENANT_HEADER).or_insert(user);
+    }
     let admission = guard.admit(tenancy, &request, &RoutedRequest(&request));
     let Admission { access, tenants, caller_name, visible_tenants } = match admission {
         Ok(admission) => admission,

@@ -21,6 +21,9 @@ const ERROR_BYTES_MAX: usize = 1 << 20;
 /// OTLP clients read at most 64 KiB of an error, and cannot decode a `Status` that is cut short.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
+/// Connect has no code for a body that is too large, so only these words of the message tell it.
+const TOO_LARGE: [&str; 3] = ["exceeds limit", "the body is larger", "(ingestion_body_limit_mb)"];
+
 /// The content type of an OTLP request over HTTP, which its errors must have too.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct OtlpContentType(&'static str);
@@ -54,6 +57,9 @@ impl OtlpContentType {
         };
         let code = code.unwrap_or_else(|| code::from_http_status(parts.status));
         parts.status = http_status(parts.status, code, parts.headers.contains_key(header::RETRY_AFTER));
+        if parts.status == StatusCode::BAD_REQUEST && TOO_LARGE.iter().any(|words| message.contains(words)) {
+            parts.status = StatusCode::PAYLOAD_TOO_LARGE;
+        }
         parts.headers.remove(header::CONTENT_LENGTH);
         parts.headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(self.0));
         Response::from_parts(parts, self.encode(code, code::shorten(message, MESSAGE_BYTES_MAX)))

@@ -2,6 +2,7 @@
 //! `Push`.
 
 pub(crate) mod query;
+mod datadog;
 
 use std::sync::Arc;
 
@@ -39,7 +40,10 @@ pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
             }
         }
     });
-    Router::new().route("/ingest", handler.clone()).route("/pyroscope/ingest", handler)
+    Router::new()
+        .route("/ingest", handler.clone())
+        .route("/pyroscope/ingest", handler.clone())
+        .merge(datadog::routes(handler))
 }
 
 /// How much of an oversized body is read and discarded, so that the client receives the error response.

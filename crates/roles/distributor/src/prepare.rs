@@ -20,7 +20,7 @@ use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 
 use crate::active_series::{ActiveSeries, Admission, ProfileSeries, THREAD_ROOM_PERCENT};
-use crate::declarations::declared_states;
+use crate::declarations::{ALL_TYPES, declared_states};
 use crate::error::{PushError, Reason};
 use crate::labels;
 use crate::metrics::Metrics;
@@ -100,7 +100,7 @@ impl Passage<'_> {
         let decision = self.sample(hash)?;
         let language = self.validate()?;
         self.check_retention(time_ns)?;
-        self.repair(language);
+        self.decoder.repair(language, &self.job.labels);
         self.drop_types()?;
         let samples = self.normalise(&decision)?;
         // An empty profile only records that a process was idle. If a rule or a limit is against it, nothing is lost.
@@ -160,7 +160,8 @@ impl Passage<'_> {
             return Ok(());
         }
         let (limit, size) = (binary_units(rate.bytes_per_second), binary_units(bytes as f64));
-        let message = format!("push rate limit ({limit}) exceeded while adding {size}");
+        let message =
+            format!("push rate limit ({limit}) exceeded while adding {size}: send less, or raise ingestion_rate_mb");
         Err(PushError::Rejected { reason: Reason::RateLimited, message }.into())
     }
 
@@ -202,12 +203,6 @@ impl Passage<'_> {
             format_duration(retention)
         );
         Err(PushError::Rejected { reason: Reason::NotInIngestionWindow, message }.into())
-    }
-
-    fn repair(&mut self, language: Language) {
-        if language == Language::Go {
-            self.decoder.fix_go();
-        }
     }
 
     /// Removes the sample types that relabelling rules drop.
@@ -293,7 +288,8 @@ impl Passage<'_> {
     /// The sample types of the profile that are states because the client says so.
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
-        let declared = Some(label(label_name::STATES)).filter(|declared| !declared.is_empty())?;
+        let declared = Some(label(label_name::STATES)).filter(|declared| !declared.is_empty());
+        let declared = declared.or_else(|| self.decoder.is_go_snapshot().then_some(ALL_TYPES))?;
         let types = self.decoder.sample_types().map(|(kind, _)| sanitise_type_part(&kind).into_owned());
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }

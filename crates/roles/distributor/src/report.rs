@@ -97,8 +97,12 @@ impl PushReport {
                 break;
             }
             let separator = if at > 0 { "; " } else { "" };
-            write!(text, "{separator}push series with index {} and id {} failed: {error}", name.series, name.id)
-                .expect("writing to a String");
+            let place = match &*name.id {
+                _ if failed.len() == 1 && !self.has_stored => String::new(),
+                "" => format!("series {}: ", name.series),
+                id => format!("series {}, profile {id}: ", name.series),
+            };
+            write!(text, "{separator}{place}{error}").expect("writing to a String");
         }
         text
     }

@@ -1,5 +1,5 @@
 //! `GET /api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality`. Each distributor has only its own part, so any process that serves them
-//! asks all distributors.
+//! calls all distributors.
 
 use std::sync::Arc;
 

@@ -20,9 +20,18 @@ const PATHS: &[(&str, Access)] = &[
     ("/admin", Access::Open),
     ("/icon.svg", Access::Open),
     ("/assets/", Access::Open),
+    // Datadog's libraries send no token to these. Their bodies are dropped.
+    ("/info", Access::Open),
+    ("/v0.4/traces", Access::Open),
+    ("/v0.5/traces", Access::Open),
+    ("/v0.6/stats", Access::Open),
+    ("/v0.7/config", Access::Open),
+    ("/v1.0/traces", Access::Open),
+    ("/telemetry/proxy/api/v2/apmtelemetry", Access::Open),
     // Users come here to get a session.
     ("/auth/", Access::Open),
     // These describe the program and return no tenant data.
+    ("/api/v1/openapi.json", Access::AnyToken),
     ("/api/v1/status/buildinfo", Access::AnyToken),
     ("/capabilities.v1.FeatureFlagsService/", Access::AnyToken),
     ("/grpc.reflection.v1.ServerReflection/", Access::AnyToken),
@@ -51,6 +60,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/ingest", PUSH),
     ("/opentelemetry.proto.collector.profiles.v1development.ProfilesService/", PUSH),
     ("/otlp/v1development/profiles", PUSH),
+    ("/profiling/v1/input", PUSH),
     ("/push.v1.PusherService/", PUSH),
     ("/pyroscope/ingest", PUSH),
     ("/v1development/profiles", PUSH),
@@ -175,8 +185,7 @@ mod tests {
         }
     }
 
-    #[test]
-    fn every_route_states_its_right() {
+    fn list_routes() -> Vec<String> {
         let crates = flamelake_testkit::package_dir().join("../..");
         let mut files = Vec::new();
         let layers = std::fs::read_dir(crates).unwrap();
@@ -190,7 +199,24 @@ mod tests {
             files.iter().flat_map(|file| routes_of(&std::fs::read_to_string(file).unwrap())).collect();
         assert!(routes.len() > 50 && routes.iter().any(|path| path == "/ingester/flush"), "{routes:?}");
         routes.extend(METHODS.iter().map(|method| method.path.to_owned()));
-        for route in routes {
+        routes
+    }
+
+    #[test]
+    fn the_openapi_document_has_exactly_the_routes() {
+        let mut routes =
+            std::collections::BTreeSet::from_iter(list_routes().iter().map(|route| route.replace('*', "")));
+        // Reflection is a stream in both directions, which OpenAPI cannot describe.
+        routes.retain(|route| !route.starts_with("/grpc.reflection."));
+        // The distributor registers the paths of OTLP from a list.
+        routes.extend(["/v1development/profiles", "/otlp/v1development/profiles"].map(str::to_owned));
+        let described = crate::admin::OPENAPI["paths"].as_object().unwrap().keys().cloned().collect();
+        assert_eq!(Vec::from_iter(routes.symmetric_difference(&described)), Vec::<&String>::new());
+    }
+
+    #[test]
+    fn every_route_states_its_right() {
+        for route in list_routes() {
             // Turn path parameters in braces into ordinary segments.
             let path = route.replace(['{', '}', '*'], "x");
             assert!(find_access(&path).is_some(), "{route} needs a line in PATHS: which right opens it?");

@@ -57,7 +57,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     }
     let format = format?;
     if format == Format::Pprof {
-        return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain }]);
+        return Ok(vec![AdHocPprof { name: "adhoc".to_owned(), pprof: plain, is_estimated: false }]);
     }
     let source = RequestParams {
         app: AppName::parse("adhoc")?,
@@ -77,8 +77,13 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         _ => take_the_rest().and_then(|()| read(LIMITS.bytes_max).map_err(|refused| refused.to_string()))?,
     };
     let series_pprofs = |series: PushSeries| {
-        let name = series.label("__name__").to_owned();
-        series.profiles.into_iter().map(move |one| AdHocPprof { name: name.clone(), pprof: one.content.into_pprof() })
+        let (name, is_estimated) =
+            (series.label("__name__").to_owned(), series.label(flamelake_model::label_name::ESTIMATED) == "true");
+        series.profiles.into_iter().map(move |one| AdHocPprof {
+            name: name.clone(),
+            pprof: one.content.into_pprof(),
+            is_estimated,
+        })
     };
     Ok(decoded.series.into_iter().flat_map(series_pprofs).collect())
 }

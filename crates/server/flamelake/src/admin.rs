@@ -1,6 +1,6 @@
 //! The routes for readiness, metrics, build information, the configuration and flushing (docs/http-api.md).
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 
 use axum::extract::{Query, State};
 use axum::http::{HeaderMap, StatusCode, header};
@@ -64,8 +64,18 @@ pub(crate) fn starting_routes(admin: Admin) -> Router {
 
 /// The routes that both the public port and the admin port serve.
 pub(crate) fn routes(admin: Admin) -> Router {
-    starting_routes(admin).route("/api/v1/status/buildinfo", get(build_info))
+    starting_routes(admin)
+        .route("/api/v1/status/buildinfo", get(build_info))
+        .route("/api/v1/openapi.json", get(async || Json(&*OPENAPI)))
 }
+
+/// The description of all routes.
+pub(crate) static OPENAPI: LazyLock<serde_json::Value> = LazyLock::new(|| {
+    let mut document: serde_json::Value =
+        serde_yaml_ng::from_str(include_str!("../openapi.yaml")).expect("a test reads this file");
+    document["info"]["version"] = BuildInfo::current().version.into();
+    document
+});
 
 /// Serves the configuration through `status.v1.StatusService`, for gRPC and Connect clients.
 fn config_rpc(config: &ConfigTexts) -> RpcRouter {

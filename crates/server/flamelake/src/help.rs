@@ -16,13 +16,13 @@ Explore profiles
   top, flamegraph, callers    Find expensive code: flamelake top shop
   diff                        Compare: flamelake diff shop --against yesterday
   list, query                 Show a function's lines; list labels; export pprof
-  watch, ui, sql, mcp         Refresh top; open files; run SQL; for assistants
+  demo, ui, watch, sql, mcp   See an example; open files; live top; SQL; MCP
 Send profiles
   push                        flamelake push cpu.pb.gz --label service_name=shop
   scrape                      Profile a Go program: flamelake scrape URL
   import, debuginfo           Copy from another server; upload symbols
 Operate
-  admin                       Delete profiles; check blocks, catalogs and logs
+  admin                       Tenants, tokens, usage, deletes, backups, checks
   ring, canary                List the cluster's members; test a server
   login, token, completions   Sign in; generate a token; set up your shell
 

@@ -134,7 +134,7 @@ impl Reloader {
                 Ok(changed) => {
                     good.set(1);
                     if changed || !last_error.is_empty() {
-                        info!(file = *name, "a file was read again and holds");
+                        info!(file = *name, "a changed file was loaded");
                         last_error.clear();
                     }
                 }

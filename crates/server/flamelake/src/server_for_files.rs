@@ -1,4 +1,4 @@
-//! The server behind `flamelake ui` and `flamelake mcp FILE`. It is this program in a child process, and serves one developer's files.
+//! The server behind `flamelake ui`, `flamelake demo` and `flamelake mcp FILE`. It is this program in a child process, and serves one developer's files.
 
 use std::path::Path;
 use std::process::Command;
@@ -6,7 +6,7 @@ use std::process::Command;
 use anyhow::Context as _;
 
 /// The server listens only on loopback, and has no limits on profiles because it has a single local user.
-const FLAGS: [&str; 9] = [
+const FLAGS: [&str; 10] = [
     "--server.http-listen-address=127.0.0.1",
     "--server.grpc-listen-address=127.0.0.1",
     "--server.grpc-listen-port=0",
@@ -14,6 +14,7 @@ const FLAGS: [&str; 9] = [
     "--validation.max-profile-size-bytes=0",
     "--validation.max-profile-stacktrace-samples=0",
     "--validation.max-profile-stacktrace-depth=0",
+    "--validation.reject-older-than=0",
     "--querier.max-query-length=0",
     "--log.level=warn",
 ];

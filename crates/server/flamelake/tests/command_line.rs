@@ -19,6 +19,10 @@ fn stderr(arguments: &[&str]) -> String {
     String::from_utf8(output.stderr).unwrap()
 }
 
+const FIRST_KEYS: &str = "storage.filesystem.dir retention-period memory.limit server.http-listen-address server.http-listen-port \
+    server.admin-listen-port storage.backend storage.s3.bucket-name storage.s3.endpoint storage.s3.region target ring.etcd.endpoints \
+    auth.multitenancy-enabled auth.tokens-file distributor.ingestion-rate-limit-mb validation.reject-older-than findings.webhook-url \
+    findings.link-url pricing.core-hour log.level";
 const PAGE_HEAD: &str = "\
 # Configuration
 
@@ -52,7 +56,13 @@ fn package_dir() -> PathBuf {
 #[test]
 fn the_page_of_keys_is_up_to_date() {
     let page = package_dir().join("../../../docs/configuration.md");
-    let expected = format!("{PAGE_HEAD}{}\n", stdout(&["--config.docs"]).trim_end());
+    let all = stdout(&["--config.docs"]);
+    let row = |key: &str| all.lines().find(|line| line.starts_with(&format!("| `{key}` |"))).expect(key);
+    let first = Vec::from_iter(FIRST_KEYS.split_whitespace().map(row)).join("\n");
+    let expected = format!(
+        "{PAGE_HEAD}## The first twenty keys\n\n| Key | Type | Default | Meaning |\n|---|---|---|---|\n{first}\n\n{}\n",
+        all.trim_end()
+    );
     if std::env::var_os("UPDATE_GOLDEN").is_some() {
         std::fs::create_dir_all(page.parent().unwrap()).unwrap();
         std::fs::write(&page, &expected).unwrap();

@@ -1,4 +1,4 @@
-//! What the processes ask each other, and how they answer.
+//! The requests between processes, and their answers.
 
 use std::collections::BTreeMap;
 

@@ -105,6 +105,7 @@ async fn findings(
     let request = Request::new(tenancy, &headers, query)?;
     let mut lists = Vec::new();
     for tenant in &request.tenants {
+        findings.advise_newcomers(tenant, request.filter()?.service).await;
         lists.push(findings.list_findings(tenant, request.filter()?).await?);
     }
     Ok(Json(join_findings(request.tenants.as_slice(), lists, request.limit()?)))

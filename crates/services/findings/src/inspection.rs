@@ -19,7 +19,7 @@ use crate::reader::{Inventory, ProfiledFleet, Reader, select_service};
 /// How often the watch runs each rule.
 const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
 const LEAKS_EVERY_MS: i64 = 3 * HOUR_MS;
-const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
+pub(crate) const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
 
 /// Why a service is checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -16,6 +16,7 @@ mod webhook;
 mod service;
 mod delivery;
 mod round;
+mod newcomers;
 mod watch;
 mod answers;
 mod joined;

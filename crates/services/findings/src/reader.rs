@@ -110,6 +110,14 @@ impl Reader {
             .collect())
     }
 
+    /// Lists only the names of the services, which needs no series to be read.
+    pub(crate) async fn list_names(&self, span: Span) -> Result<BTreeSet<String>, StatusError> {
+        let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
+        let query = PartialQuery::Series { selection, label_names: vec![label_name::SERVICE_NAME.to_owned()] };
+        let PartialResult::LabelSets(sets) = self.read(query).await? else { return Err(mismatch()) };
+        Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
+    }
+
     /// Reads the processes that have a subject. Of several types, it takes the one with the newest profiles, because agents get replaced.
     pub(crate) async fn read_subject(
         &self,

@@ -12,6 +12,9 @@ use std::sync::Arc;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
+use flamelake_analysis::kind::{is_same_family, usual_type};
+use flamelake_analysis::reading::Note;
+use flamelake_analysis::waste::advise;
 use flamelake_api::adhocprofiles::v1;
 use flamelake_api::flamebearer::Document;
 use flamelake_config::{LimitsSource, MaxNodes};
@@ -40,6 +43,8 @@ pub struct AdHocPprof {
     pub name: String,
     /// The pprof message, optionally compressed with gzip.
     pub pprof: Bytes,
+    /// Whether its stacks were estimated from the costs of calls.
+    pub is_estimated: bool,
 }
 
 /// Converts a file of any supported format to pprof messages. The error text is returned to the user.
@@ -204,7 +209,12 @@ fn build_response(
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
     let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
     let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
+    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| Note::of_estimated_stacks().text));
+    if is_same_family(usual_type("cpu"), &chosen.profile_type.to_string()) {
+        notes.extend(advise(&chosen.tree));
+    }
     Ok(v1::AdHocProfilesGetResponse {
+        notes,
         id: stored.id,
         stacks: String::new(),
         name: stored.name,

@@ -36,7 +36,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "findings" => &["analysis", "api", "config", "model", "object-storage", "rpc", "runtime"],
         "promql" => &["model", "runtime"],
         "recording-rules" => &["api", "config", "model", "object-storage", "rpc", "runtime"],
-        "tenant-documents" => &["api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
+        "tenant-documents" => &["analysis", "api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
         "vcs" => &["api", "auth", "config", "model", "rpc", "runtime"],
         "web" => &[],
         // roles: no role depends on another.

@@ -152,8 +152,8 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
     let gainer = all.iter().max_by(|left, right| gain(&left.1).total_cmp(&gain(&right.1)));
     if let Some((function, estimate)) = gainer.filter(|_| moved >= MIX_NOTED) {
         let text = format!(
-            "The mix of work changed: {} of the cost moved between groups of functions that also rise and fall together over time. \
-             That counts as work. It explains {} in {:?}.",
+            "Some kinds of requests or jobs became more frequent than others, which moved {} of the cost. \
+             That does not count as slower code. It explains {} in {:?}.",
             format_percent(moved),
             format_change(estimate.growth / mean - 1.0),
             function.replace('"', "'")
@@ -236,10 +236,12 @@ impl RowWriter<'_> {
                 .is_some_and(|left| left < SHOWN * it.same_work.change)
         };
         let explained = grown().filter(is_explained).map(|it| it.function.clone()).collect();
-        let lead =
-            lead.and_then(|lead| self.work.table.functions.iter().position(|(name, _)| stable_name(name) == lead));
+        let functions = self.work.table.functions.iter().enumerate();
+        let namesakes = functions.filter(|(_, (name, _))| lead.is_some_and(|lead| stable_name(name) == lead));
         // Under the same load, a function whose neighbours became faster has not grown.
-        let lead = lead.map(|at| (self.name(at), self.work.estimate(at, TOTAL)));
+        let lead = namesakes
+            .map(|(at, _)| (self.name(at), self.work.estimate(at, TOTAL)))
+            .max_by(|a, b| a.1.change().total_cmp(&b.1.change()));
         let Some((function, estimate)) = lead.filter(|(_, it)| it.change() > WORK_NOTED * it.before) else {
             return release.map(|_| ReleaseJudgement {
                 verdict: finding::Verdict::Pass,

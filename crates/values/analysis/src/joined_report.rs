@@ -93,6 +93,7 @@ fn join_readings(
         weighing.add(&mut tally, part.sum, part.value, if whole.is_some() { piece } else { part });
         joined.profiles += part.profiles;
         joined.seconds += part.seconds;
+        joined.profiled_seconds += part.profiled_seconds;
         joined.processes = joined.processes.max(part.processes);
         process_seconds += part.processes * part.seconds;
         together += part.together * part.seconds;

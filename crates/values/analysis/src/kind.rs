@@ -27,14 +27,14 @@ const KNOWN: [Known; 9] = [
     Known {
         names: &["cpu"],
         usual: "process_cpu:cpu:nanoseconds:cpu:nanoseconds",
-        sample_types: &["cpu"],
+        sample_types: &["cpu", "cpu_time"],
         is_named: false,
         family: &[":cpu", "process_cpu:sample", "cpu:sample"],
     },
     Known {
         names: &["wall"],
         usual: "wall:wall:nanoseconds:wall:nanoseconds",
-        sample_types: &["wall", "wall_time"],
+        sample_types: &["wall", "wall_time", "wallclock", "wall_clock"],
         is_named: false,
         family: &[":wall", "wall:sample"],
     },
@@ -100,7 +100,12 @@ const KNOWN: [Known; 9] = [
 /// The profile name, the sample type and the unit of a type ID.
 fn parts(id: &str) -> [&str; 3] {
     let mut parts = id.split(':');
-    [(); 3].map(|()| parts.next().unwrap_or_default())
+    match [(); 4].map(|()| parts.next().unwrap_or_default()) {
+        // fgprof names its clock only in the period.
+        [_, "time", unit, "wallclock"] => ["wall", "wallclock", unit],
+        [_, "samples", unit, "wallclock"] => ["wall", "samples", unit],
+        [name, sample_type, unit, _] => [name, sample_type, unit],
+    }
 }
 
 impl Known {
@@ -115,7 +120,7 @@ impl Known {
     /// Returns the place of the type's sample type in the list of this kind, or `None` if the type is of another kind.
     fn rank(&self, id: &str) -> Option<usize> {
         let [name, sample_type, unit] = parts(id);
-        let sample_type = sample_type.replace('-', "_");
+        let sample_type = sample_type.replace(['-', '.', ' '], "_").to_ascii_lowercase();
         let fits = unit == parts(self.usual)[2] && (!self.is_named || name == self.names[0]);
         // tcmalloc gives its allocations the same sample type as its heap.
         self.sample_types
@@ -172,7 +177,7 @@ pub fn list_kinds(types: &[String]) -> Vec<Kind> {
 
 /// Returns the stored types that a name refers to. They all hold the same measurement, and the list is empty if nothing matches.
 ///
-/// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU time. If the name fits
+/// The name is a type ID, the name of a kind, or a part of an ID. An empty name means the only kind, or else CPU or wall time. If the name fits
 /// several kinds, the error lists them.
 pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kind>> {
     if is_full_id(name) {
@@ -183,8 +188,8 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
     let (lower, start) = (name.to_ascii_lowercase(), format!("{name}:"));
     let candidates = match Known::named(name) {
         _ if name.is_empty() => {
-            let cpu = resolve_kind("cpu", types).unwrap_or_default();
-            vec![cpu, types.to_vec()]
+            let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_kind(name, types).unwrap_or_default());
+            vec![cpu, wall, types.to_vec()]
         }
         // The name of a kind never matches just any part of an ID, or `cpu` would find wall time that has a period of CPU time.
         Some(known) => {

@@ -29,9 +29,12 @@ pub use self::weight_groups::WeightGroup;
 use self::weight_groups::weigh_snapshots;
 use crate::amount::{format_reading, format_value};
 use crate::money::YearlyCost;
+use crate::percent::format_percent;
 
 /// If profiles cover less than this part of the range, a note says so.
 const COVERED_PART_MIN: f64 = 0.8;
+/// Likewise, if they last less than this part of the time that they stand for. A scrape of 30 s in five minutes is above it.
+const PROFILED_PART_MIN: f64 = 0.09;
 
 /// What the value of a [`Reading`] is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -55,6 +58,9 @@ pub struct Reading {
     pub profiles: u64,
     /// The time that these profiles cover.
     pub seconds: f64,
+    /// The sum of their own durations. It is not sent to clients.
+    #[serde(skip)]
+    pub profiled_seconds: f64,
     /// How many processes ran at once during that time, on average.
     pub processes: f64,
     /// What `value` is.
@@ -92,6 +98,14 @@ impl Note {
     pub fn new(kind: &str, text: impl Into<String>) -> Self {
         Self { kind: kind.to_owned(), text: text.into() }
     }
+
+    /// The note for formats that have calls instead of stacks.
+    pub fn of_estimated_stacks() -> Self {
+        Self::new(
+            "estimated_stacks",
+            "The profiler recorded calls, so stacks are estimates and can show paths that never ran. Own costs are exact.",
+        )
+    }
 }
 
 /// The pushes of one process for one profile type.
@@ -117,6 +131,7 @@ struct Cohort {
     pushes: u64,
     weighted_pushes: f64,
     process_ms: f64,
+    profiled_seconds: f64,
     spans: Vec<(i64, i64)>,
     /// Whether a sample label splits the cohort into several groups.
     is_split: bool,
@@ -259,6 +274,8 @@ impl Readings {
             let pushes: u64 = process.periods.iter().map(|period| period.pushes).sum();
             cohort.processes.push(at);
             cohort.pushes += pushes;
+            cohort.profiled_seconds +=
+                process.periods.iter().map(|period| period.duration_ns as f64 / 1e9).sum::<f64>();
             cohort.weighted_pushes += pushes as f64 * process.snapshot_weight;
             cohort.process_ms += process.periods.iter().map(ActivePeriod::process_ms).sum::<f64>();
             cohort.spans.extend(unite(process.periods.iter().map(|period| (period.from_ms, period.until_ms))));
@@ -326,10 +343,24 @@ impl Readings {
             }
         }
         if self.measure == Measure::Rate {
-            notes.extend(sampling_note(&self.processes));
+            notes.extend(sampling_note(&self.processes).or_else(|| self.note_short_profiles()));
             notes.extend((self.rate_unit == "cores").then(|| twins_note(&self.processes)).flatten());
         }
         notes
+    }
+
+    /// A profiler that runs for one request looks like one that samples a busy process now and then.
+    fn note_short_profiles(&self) -> Option<Note> {
+        let periods = self.processes.iter().flat_map(|process| &process.periods);
+        let (sum, weighted) =
+            periods.fold((0.0, 0.0), |(sum, weighted), it| (sum + it.sum as f64, weighted + it.sum as f64 * it.weight));
+        let text = || {
+            let (part, least) = (format_percent(sum / weighted), format_reading(sum * self.scale(), &self.rate_unit));
+            format!(
+                "The profiles last {part} of the time, and the rate assumes the same load between them. If they hold all the work, it is {least}."
+            )
+        };
+        (sum < weighted * PROFILED_PART_MIN).then(|| Note::new("short_profiles", text()))
     }
 
     /// Iterates over what each process contributed to a group in each of its active periods.
@@ -401,6 +432,7 @@ impl Readings {
             sum,
             profiles: cohorts().map(|cohort| cohort.pushes).sum(),
             seconds: own_ms / 1000.0,
+            profiled_seconds: cohorts().map(|cohort| cohort.profiled_seconds).sum(),
             processes: if own_ms > 0.0 {
                 process_ms / own_ms
             } else {
@@ -444,7 +476,8 @@ pub fn rate_unit(profile_type: &ProfileType) -> (String, f64) {
     };
     let is_cpu = |name: &str| name.contains("cpu") && !name.contains("off");
     // The name of the profile decides only if the sample type does not say what was measured.
-    let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time");
+    let is_unnamed = matches!(profile_type.sample_type.as_str(), "samples" | "time")
+        && !profile_type.period_type.starts_with("wall");
     let is_cpu = is_cpu(&profile_type.sample_type) || (is_unnamed && is_cpu(&profile_type.name));
     (if is_cpu { "cores" } else { "seconds/s" }.to_owned(), seconds)
 }

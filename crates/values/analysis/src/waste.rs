@@ -84,6 +84,14 @@ pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Was
     found
 }
 
+/// Returns advice for a single file, which has no size of a fleet. So every share above the usual one counts.
+pub fn advise(cpu: &Tree) -> Vec<String> {
+    find_waste(cpu, f64::MAX, None)
+        .iter()
+        .map(|waste| format!("The program {}. {}", waste.describe(""), waste.remedy))
+        .collect()
+}
+
 impl Waste {
     /// The function to look at first: the costliest caller, or else the function that the rule matched.
     pub fn leading_function(&self) -> &str {
@@ -92,14 +100,17 @@ impl Waste {
 
     /// The rest of a sentence that starts with the service. It contains [`leading_function`](Self::leading_function).
     pub fn summary(&self) -> String {
+        self.describe(&format!(" ({})", format_reading(self.cores, "cores")))
+    }
+
+    fn describe(&self, cores: &str) -> String {
         let is_garbage = RULES.iter().any(|rule| rule.name == self.rule && rule.blame == Blame::Allocations);
         let place = match self.callers.first() {
             Some(Caller { function, .. }) if is_garbage => format!("and {function} allocates most"),
             Some(Caller { function, share }) if *share < 0.95 => format!("most of all in {function}"),
             _ => format!("in {}", self.leading_function()),
         };
-        let cores = format_reading(self.cores, "cores");
-        format!("{} with {:.0} % of its CPU time ({cores}), {place}", self.title, self.share * 100.0)
+        format!("{} with {:.0} % of its CPU time{cores}, {place}", self.title, self.share * 100.0)
     }
 }
 

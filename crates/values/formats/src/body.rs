@@ -15,8 +15,8 @@ use crate::text_type::TextType;
 use crate::unpack::{is_zstd_or_lz4, unpacked};
 use crate::window::move_into_window;
 use crate::{
-    DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, callgrind, cpuprofile, firefox, flamebearer,
-    folded, go_text, jemalloc, jfr, multipart, perf_script, pprof, pstats, speedscope, stackprof, tree,
+    DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, callgrind, cpuprofile, datadog, firefox,
+    flamebearer, folded, go_text, jemalloc, jfr, multipart, perf_script, pprof, pstats, speedscope, stackprof, tree,
 };
 
 const FORM: &str = "multipart/form-data";
@@ -79,6 +79,11 @@ fn decode_form(
     limits: DecodeLimits,
 ) -> Result<DecodedBody, FormatError> {
     let parts = multipart::parts(content_type, body).map_err(FormatError::Malformed)?;
+    if datadog::is_recognised(&parts) {
+        return datadog::series(&parts, source, limits, |format, body, source| {
+            read(format, body, Attachments::default(), source, limits)
+        });
+    }
     let file = |name: &str| parts.iter().find(|part| part.is_file && part.name == name).map(|part| &part.content);
     if file("prev_profile").is_some_and(|previous| !previous.is_empty()) {
         let text =

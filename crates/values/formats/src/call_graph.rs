@@ -5,10 +5,13 @@
 //!
 //! Invariants:
 //! - The own cost of each function is exact, and so is the total.
-//! - A stack has each function at most once: calls that close a circle are left out.
+//! - Direct recursion is one frame. Other circles of calls are [unrolled](circles) once.
 //! - There are at most [`PLACES_MAX`] more places than functions and calls. Places that would be too small are merged into the larger
 //!   ones below the same caller.
 
+mod circles;
+
+use flamelake_model::label_name;
 use flamelake_pprof::DecodeError;
 
 use crate::DecodeLimits;
@@ -16,6 +19,9 @@ use crate::stacks::{ROOT, Stacks};
 
 /// The number of paths through a graph grows exponentially, so only about this many are kept.
 const PLACES_MAX: usize = 20_000;
+
+/// The label of all series whose stacks are estimated.
+pub(crate) const ESTIMATED: (&str, &str) = (label_name::ESTIMATED, "true");
 
 /// A function. `name` and `file` are positions in a list of texts.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -31,7 +37,7 @@ pub(crate) struct Function {
 pub(crate) struct Call {
     pub(crate) caller: usize,
     pub(crate) callee: usize,
-    /// The cost of the callee and of all that it called. Only its ratio to the other calls of the callee matters.
+    /// The cost of the callee and of all that it called.
     pub(crate) weight: f64,
 }
 
@@ -65,15 +71,15 @@ impl CallGraph {
         let usable = |weight: f64| if weight.is_finite() { weight.clamp(0.0, 1e30) } else { 0.0 };
         self.calls.iter_mut().for_each(|call| call.weight = usable(call.weight));
         self.outside.iter_mut().for_each(|weight| *weight = usable(*weight));
-        self.calls.sort_by(|a, b| a.caller.cmp(&b.caller).then(b.weight.total_cmp(&a.weight)));
-        let order = self.callers_first();
+        let originals = self.unroll_circles();
+        let (order, _) = self.callers_first();
         let callers = self.callers(&order);
         let totals = self.totals(&order, &callers);
         let smallest = totals.iter().sum::<f64>() / PLACES_MAX.min(limits.samples_max / 2).max(1) as f64;
         let mut stacks = Stacks::new(limits, 0);
         let mut places: Vec<Vec<Place>> = vec![Vec::new(); order.len()];
         for at in order.into_iter().filter(|at| totals[*at] > 0.0) {
-            let Function { name, file, line } = functions[at];
+            let Function { name, file, line } = functions[originals[at]];
             let name = stacks.frames.listed_text(name, texts[name].as_ref())?;
             let file = stacks.frames.listed_text(file, texts[file].as_ref())?;
             let frame = stacks.frames.of_texts(name, file, line, line)?;
@@ -97,8 +103,10 @@ impl CallGraph {
     }
 
     /// Orders the functions so that only calls that close a circle lead backwards. The search starts at the entries of the program and
-    /// follows the heaviest calls first, so that these are kept.
-    fn callers_first(&self) -> Vec<usize> {
+    /// follows the heaviest calls first, so that these are kept. Also returns the caller from which the search reached each function.
+    fn callers_first(&mut self) -> (Vec<usize>, Vec<Option<usize>>) {
+        self.calls.sort_by(|a, b| a.caller.cmp(&b.caller).then(b.weight.total_cmp(&a.weight)));
+        let mut parents = vec![None; self.own.len()];
         let mut incoming = vec![None; self.own.len()];
         for call in self.calls.iter().filter(|call| call.caller != call.callee) {
             *incoming[call.callee].get_or_insert(0.0) += call.weight;
@@ -120,12 +128,13 @@ impl CallGraph {
                 };
                 path.push((at, next + 1));
                 if !std::mem::replace(&mut is_seen[call.callee], true) {
+                    parents[call.callee] = Some(at);
                     path.push((call.callee, first_call(call.callee)));
                 }
             }
         }
         order.reverse();
-        order
+        (order, parents)
     }
 
     fn callers(&self, order: &[usize]) -> Vec<Callers> {

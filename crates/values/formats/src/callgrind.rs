@@ -7,7 +7,7 @@ mod events;
 mod parser;
 
 use self::parser::Costs;
-use crate::call_graph::{Call, CallGraph};
+use crate::call_graph::{Call, CallGraph, ESTIMATED};
 use crate::series::SeriesList;
 use crate::text::lines;
 use crate::text_type::TextType;
@@ -41,7 +41,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
         let stacks = graph.into_stacks(&costs.functions, &costs.texts, limits)?;
         if let Some(tables) = stacks.into_tables(&measure.head, measure.factor)? {
-            series.push(source.series_of_app(service, measure.name, &[], tables))?;
+            series.push(source.series_of_app(service, measure.name, &[ESTIMATED], tables))?;
         }
     }
     Ok(DecodedBody { skipped: skipped.messages(), ..series.into() })

@@ -6,7 +6,7 @@
 mod dump;
 mod labels;
 
-use flamelake_model::label_name;
+use flamelake_model::{is_state, label_name};
 use flamelake_pprof::{DecodeError, ProfileHead};
 
 use crate::frame_table::SourcePosition;
@@ -98,10 +98,17 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     let is_cumulative = !matches!(kind, Kind::Count(_));
     let duration_nanos = if is_cumulative { 0 } else { source.duration_ns() };
     let tables = rows.finish(&ProfileHead { time_nanos: source.from_ns, duration_nanos, ..head })?;
-    let labels: &[_] = if is_cumulative { &[(label_name::DELTA, "true")] } else { &[] };
+    let labels: &[_] = if is_cumulative {
+        &[(label_name::DELTA, "true")]
+    } else if is_state(&format!(":{name}")) {
+        &[]
+    } else {
+        &[(label_name::STATES, "*")]
+    };
     let (service, _) = TextType::split_suffix(&source.app.app);
     let is_empty = tables.samples() == 0;
-    let series = vec![source.series_of_app(service, &name, if is_empty { &[] } else { labels }, tables)];
+    let series =
+        vec![source.series_of_app(service, &name, if is_empty && is_cumulative { &[] } else { labels }, tables)];
     let (series, idle) = if is_empty { (Vec::new(), series) } else { (series, Vec::new()) };
     Ok(DecodedBody { series, idle, skipped: skipped.messages(), ..DecodedBody::default() })
 }
@@ -162,7 +169,7 @@ fn frame(line: &str, rows: &mut Rows) -> Result<Option<u32>, DecodeError> {
         None => rest.split_once(char::is_whitespace).unwrap_or((rest, "")),
     };
     let (file, line) = place.trim().rsplit_once(':').unwrap_or_default();
-    let function = if function.is_empty() { address } else { function };
+    let function = &if function.is_empty() { address } else { function }.replace(dump::TYPE_ARGUMENTS, "");
     rows.frames.at(SourcePosition { function, file, start_line: 0, line: line.parse().unwrap_or(0) }).map(Some)
 }
 

@@ -23,6 +23,7 @@ mod text_type;
 mod austin;
 mod callgrind;
 mod cpuprofile;
+mod datadog;
 mod firefox;
 mod flamebearer;
 mod folded;

@@ -53,6 +53,13 @@ pub fn pprof_name(message: &[u8]) -> Result<String, DecodeError> {
     Ok(parts(message)?.name(None))
 }
 
+/// Corrects a profile whose time is its end.
+pub(crate) fn move_to_start(message: &mut Vec<u8>) -> Result<(), DecodeError> {
+    let ProfileFields { time_ns, duration_ns, .. } = parts(message)?;
+    append_field(message, 9, FieldValue::Int(time_ns.saturating_sub(duration_ns) as u64));
+    Ok(())
+}
+
 fn parts(message: &[u8]) -> Result<ProfileFields<'_>, DecodeError> {
     ProfileFields::read(message).map_err(|what| DecodeError::Wire { what, at: 0 }.or_foreign(message))
 }
@@ -103,6 +110,7 @@ struct ProfileFields<'a> {
     sample_types: Vec<u64>,
     functions: Vec<Function>,
     location_ids: Vec<u64>,
+    period_type: u64,
     time_ns: i64,
     duration_ns: i64,
 }
@@ -139,6 +147,7 @@ impl<'a> ProfileFields<'a> {
                     parts.functions.push(Function { id, name, filename });
                 }
                 (6, BYTES) => parts.texts.push(reader.bytes()?),
+                (11, BYTES) => parts.period_type = numbers(reader.message(BYTES)?)?[1],
                 (9, VARINT) => parts.time_ns = reader.varint()? as i64,
                 (10, VARINT) => parts.duration_ns = reader.varint()? as i64,
                 (field, wire) => reader.skip(field, wire)?,
@@ -154,7 +163,7 @@ impl<'a> ProfileFields<'a> {
     /// Derives `__name__` from the display names of the sample types.
     fn name(&self, types: Option<&SampleTypes>) -> String {
         let texts: Vec<_> = self.sample_types.iter().map(|at| String::from_utf8_lossy(self.text(*at))).collect();
-        if texts.iter().any(|text| text == "wall") {
+        if texts.iter().any(|text| text == "wall") || self.text(self.period_type) == b"wallclock" {
             return "wall".to_owned();
         }
         let shown: Vec<&str> = texts.iter().map(|text| display_name(text, types)).collect();

@@ -10,7 +10,7 @@ use std::collections::HashMap;
 use flamelake_model::SECOND_NS;
 
 use self::marshal::{Document, Value};
-use crate::call_graph::{Call, CallGraph, Function};
+use crate::call_graph::{Call, CallGraph, ESTIMATED, Function};
 use crate::text_type::TextType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
@@ -32,7 +32,7 @@ pub(crate) fn series(
     let kind = stated.filter(|kind| kind.scaled.is_some()).map_or_else(|| TextType::of_suffix("wall"), Ok)?;
     let stacks = reader.graph.into_stacks(&reader.functions, &document.texts, limits)?;
     let tables = stacks.into_tables(&kind.exact_head(source), 1)?;
-    Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)).into_iter().collect())
+    Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[ESTIMATED], tables)).into_iter().collect())
 }
 
 fn not_pstats(what: impl std::fmt::Display) -> FormatError {
@@ -70,13 +70,13 @@ impl<'a> Reader<'a> {
     fn read_function(&mut self, key: Value, value: Value) -> Option<()> {
         let callee = self.function(key)?;
         let [_, calls, own, total, callers] = self.document.items(value)? else { return None };
-        let (calls, total) = (calls.number()?, total.number()?);
+        let (calls, total) = (calls.number()?, total.number()? * SECOND_NS as f64);
         self.graph.own[callee] = (own.number()? * SECOND_NS as f64).round() as i64;
         let (mut known_calls, mut known_total) = (0.0, 0.0);
         for [caller, costs] in self.document.entries(*callers)? {
             let caller = self.function(*caller)?;
             let (count, weight) = match self.document.items(*costs) {
-                Some([count, _, _, weight]) => (count.number()?, weight.number()?),
+                Some([count, _, _, weight]) => (count.number()?, weight.number()? * SECOND_NS as f64),
                 Some(_) => return None,
                 // The module `profile` records only how often a function was called.
                 None => costs.number().map(|count| (count, total * count / calls.max(1.0)))?,

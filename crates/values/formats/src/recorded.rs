@@ -15,7 +15,7 @@ const IN_USE: &str = "memory:inuse_space:bytes";
 /// A file, a type, its total, and a function with its own cost.
 const EXPECTED: [(&str, &str, i64, &str, i64); 19] = [
     ("callgrind.out.gz", "callgrind:instructions:count", 18_259_998, "small", 700_011),
-    ("callgrind.out.gz", "callgrind:data_writes:count", 2_012_115, "fib'2", 7886),
+    ("callgrind.out.gz", "callgrind:data_writes:count", 2_012_115, "fib", 5 + 7886),
     ("massif.kcg", IN_USE, 51_543_040, "load", 40 << 20),
     ("xdebug.out", WALL, 4_340_110, "render", 31_660),
     ("xdebug.out", "memory:growth:bytes", 204_800, "php::str_repeat", 204_800),

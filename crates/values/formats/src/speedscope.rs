@@ -97,10 +97,11 @@ impl Profile<'_> {
         if is_count && is_memory { ALLOCATIONS } else { unit }
     }
 
-    /// Samplers such as py-spy count from 0 to the sum of a thread's samples. The recording then lasted at least as long as its busiest
-    /// thread, or as the request says.
+    /// Samplers such as py-spy count from 0 to the sum of a thread's samples. That end is not a time, so it gives no duration.
     fn omits_idle_time(&self) -> bool {
-        self.start() == 0.0 && self.kind.0.trim().eq_ignore_ascii_case("sampled")
+        self.start() == 0.0
+            && self.kind.0.trim().eq_ignore_ascii_case("sampled")
+            && self.end.unwrap_or_default().0 <= self.weights.iter().map(|weight| weight.0).sum::<f64>() * 1.000_001
     }
 }
 
@@ -212,7 +213,7 @@ pub(crate) fn series(
     let mut longest_ns = if source.has_time { source.duration_ns() } else { 0 };
     for profile in &file.profiles {
         let measure = Measure::of(profile.unit(&file.exporter.0), stated, source)?;
-        if measure.timed && profile.omits_idle_time() {
+        if measure.timed && profile.start() == 0.0 && !profile.omits_idle_time() {
             longest_ns = longest_ns.max((profile.end.unwrap_or_default().0 * measure.factor) as i64);
         }
         let group = *known.entry((&*profile.name.0, measure.kind)).or_insert(groups.len());
@@ -239,7 +240,7 @@ pub(crate) fn series(
         let mut head = measure.head(source);
         timing.apply_to(&mut head, source);
         if measure.timed && first.omits_idle_time() {
-            head.duration_nanos = head.duration_nanos.max(longest_ns);
+            head.duration_nanos = longest_ns;
         }
         if let Some(tables) = stacks.into_tables(&head, 1)? {
             let labels = [("profile_name", &*first.name.0)];

@@ -3,7 +3,7 @@
 //! People upload files long after they were recorded, and a refusal would lose them. All parts of a recording move together, so rates stay
 //! true. Only its last part has to be within the window, because the push path judges a recording as a whole.
 
-use flamelake_model::SECOND_NS;
+use flamelake_model::describe_length;
 use flamelake_pprof::Tables;
 
 use crate::{Content, DecodeLimits, DecodedBody};
@@ -35,13 +35,13 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let why = if last < oldest {
         format!(
             "the recording began {} ago, which is older than the server accepts ({}; reject_older_than, retention_period)",
-            length(now_ns.saturating_sub(first)),
-            length(limits.age_max_ns)
+            describe_length(now_ns.saturating_sub(first)),
+            describe_length(limits.age_max_ns)
         )
     } else {
         format!(
             "the time of the recording is {} in the future (reject_newer_than)",
-            length(last.saturating_sub(now_ns))
+            describe_length(last.saturating_sub(now_ns))
         )
     };
     // If a long recording has just ended, its end may be recent enough although its start is not.
@@ -51,20 +51,17 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     decoded.warnings.push(match (is_end_taken, first == last) {
         (true, _) => format!("{why}: it was stored with the time of its end"),
         (false, true) => format!("{why}: it was stored with the time of now"),
-        (false, false) => format!("{why}: it was stored in the {} before now", length(last.saturating_sub(first))),
+        (false, false) => {
+            format!("{why}: it was stored in the {} before now", describe_length(last.saturating_sub(first)))
+        }
     });
-}
-
-/// Formats a length of time in the largest unit of which it has at least two.
-fn length(ns: i64) -> String {
-    let units = [("days", 86_400 * SECOND_NS), ("hours", 3600 * SECOND_NS), ("minutes", 60 * SECOND_NS)];
-    let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", SECOND_NS));
-    format!("{:.0} {name}", ns as f64 / unit as f64)
 }
 
 #[cfg(test)]
 mod tests {
     use flamelake_pprof::ProfileHead;
+
+    use flamelake_model::SECOND_NS;
 
     use super::*;
     use crate::tests::{limits, source};

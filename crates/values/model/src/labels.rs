@@ -37,6 +37,8 @@ pub mod label_name {
     pub const EMPTY: &str = "__empty__";
     /// The sample types that a client declares to be states, separated by colons, or `*` for all. Hidden from clients.
     pub const STATES: &str = "__states__";
+    /// `true` if the stacks of a series were estimated from the costs of calls.
+    pub const ESTIMATED: &str = "__estimated__";
     /// Marks a series of [hourly sums](crate::hourly), and has their weight in percent. Hidden from clients.
     pub const HOURLY: &str = "__hourly__";
     /// The tenant of a series in the answer to a query. Never stored.

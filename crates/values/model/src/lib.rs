@@ -25,6 +25,7 @@ pub mod flamegraph_diff;
 pub mod top_k;
 pub mod process;
 pub mod package;
+pub mod frame_name;
 pub mod stack_filter;
 mod selection;
 pub mod query;
@@ -47,4 +48,7 @@ pub use labels::{Label, LabelTexts, Labels, LabelsBuilder, label_name};
 pub use profile_id::ProfileId;
 pub use profile_type::{ProfileType, ProfileTypeError, is_state, is_state_series};
 pub use tenant::{TenantId, TenantIdError};
-pub use time::{DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, SECOND_NS, TimeRange, TimeRangeError, TimestampMs, TimestampNs};
+pub use time::{
+    DAY_MS, HOUR_MS, MINUTE_MS, SECOND_MS, SECOND_NS, TimeRange, TimeRangeError, TimestampMs, TimestampNs,
+    describe_length,
+};

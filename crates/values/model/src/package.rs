@@ -39,7 +39,10 @@ impl<'a> Symbol<'a> {
                 .or_else(|| is_script(&path).then(|| folder_package(&path)))
                 .map(str::to_owned)
         };
-        let of_name = script_package(self.name.trim()).map(Cow::Borrowed);
+        // A file in brackets is only the end of the path.
+        let of_name = script_package(self.name.trim())
+            .filter(|_| !(self.name.ends_with(')') && is_script(self.file)))
+            .map(Cow::Borrowed);
         of_name.or_else(|| of_file().map(Cow::Owned)).unwrap_or_else(|| package_of(self.plain_name()).into())
     }
 
@@ -72,7 +75,8 @@ fn node_module(name: &str) -> Option<&str> {
     Some(&name[.."node:".len() + module.find([':', '/', ' ']).unwrap_or(module.len())])
 }
 
-fn is_script(file: &str) -> bool {
+/// Whether a path is a source file of Python, JavaScript, Ruby or PHP.
+pub fn is_script(file: &str) -> bool {
     file.rsplit_once('.').is_some_and(|(_, end)| SCRIPT_EXTENSIONS.contains(&end))
 }
 

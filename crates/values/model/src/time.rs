@@ -115,3 +115,10 @@ impl Coded for TimeRangeError {
         ErrorCode::InvalidArgument
     }
 }
+
+/// Formats a length of time in the largest unit of which it has at least two.
+pub fn describe_length(ns: i64) -> String {
+    let units = [("days", 86_400 * SECOND_NS), ("hours", 3600 * SECOND_NS), ("minutes", 60 * SECOND_NS)];
+    let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", SECOND_NS));
+    format!("{:.0} {name}", ns as f64 / unit as f64)
+}

@@ -6,7 +6,6 @@ use flamelake_model::{ProfileId, label_name};
 
 use crate::error::DecodeError;
 use crate::frame::Frame;
-use crate::go_fixes;
 use crate::inflate::Inflater;
 use crate::language::Language;
 use crate::normalise::NormalisedSamples;
@@ -18,6 +17,7 @@ use crate::split::{Split, split};
 use crate::tables::Tables;
 use crate::texts::Texts;
 use crate::validate::{ProfileLimits, validate};
+use crate::{function_names, go_fixes, numeric_ids};
 
 /// A decompression buffer that has grown above this size is shrunk before the next profile.
 const KEPT_BYTES_MAX: usize = 16 << 20;
@@ -111,8 +111,7 @@ impl Decoder {
 
     /// Detects the language from the series label `pyroscope_spy`, or else from the profile's strings.
     pub fn language(&self, series_labels: &[(String, String)]) -> Language {
-        let spy = series_labels.iter().find(|(name, _)| name == label_name::PYROSCOPE_SPY);
-        spy.and_then(|(_, spy)| Language::from_spy(spy)).unwrap_or_else(|| {
+        language_of_sdk(series_labels).unwrap_or_else(|| {
             let texts = self.texts();
             Language::from_texts(self.profile.strings.iter().map(|span| texts.get(*span)))
         })
@@ -137,6 +136,38 @@ impl Decoder {
         go_fixes::remove_type_parameters(&mut self.profile, message, &mut self.rewritten);
         let texts = Texts { message, rewritten: &self.rewritten };
         go_fixes::truncated::repair(&mut self.profile, texts);
+    }
+
+    /// Applies all repairs to a validated profile. The names that Pyroscope's SDKs send stay, because dashboards depend on them.
+    pub fn repair(&mut self, language: Language, series_labels: &[(String, String)]) {
+        if language == Language::Go {
+            self.fix_go();
+        }
+        let message = message(&self.inflater, self.tables.as_ref());
+        numeric_ids::write_as_text(&mut self.profile, message, &mut self.rewritten);
+        // Older SDKs for Node.js send pprof without their name.
+        let is_of_sdk =
+            language_of_sdk(series_labels).is_some() || (language == Language::NodeJs && self.tables.is_none());
+        if !matches!(language, Language::Go | Language::Java) && !is_of_sdk {
+            function_names::split_names(&mut self.profile, message, &mut self.rewritten);
+            function_names::tell_namesakes_apart(&mut self.profile, message, &mut self.rewritten);
+        }
+    }
+
+    /// Whether the profile has the header of Go's `pprof.NewProfile`, which counts what exists at one moment.
+    pub fn is_go_snapshot(&self) -> bool {
+        let RawProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
+            return false;
+        };
+        let is_event = || {
+            ["sample", "event", "exception", "contention", "alloc"]
+                .iter()
+                .any(|it| self.text(period_type.kind).contains(it))
+        };
+        self.tables.is_none()
+            && sample_types[..] == [*period_type]
+            && self.text(period_type.unit) == "count"
+            && !is_event()
     }
 
     /// Type and unit of each value column.
@@ -226,9 +257,7 @@ impl Decoder {
         self.decode(bytes, limits.max_profile_size_bytes)?;
         let language = self.language(series_labels);
         self.validate(limits)?;
-        if language == Language::Go {
-            self.fix_go();
-        }
+        self.repair(language, series_labels);
         if self.normalise() == 0 {
             return Ok(Vec::new());
         }
@@ -260,4 +289,8 @@ impl Decoder {
 /// The bytes that the profile's string spans point into.
 fn message<'a>(inflater: &'a Inflater, tables: Option<&'a TableContent>) -> &'a [u8] {
     tables.map_or_else(|| inflater.bytes(), |tables| &tables.texts)
+}
+
+fn language_of_sdk(series_labels: &[(String, String)]) -> Option<Language> {
+    Language::from_spy(&series_labels.iter().find(|(name, _)| name == label_name::PYROSCOPE_SPY)?.1)
 }

@@ -68,8 +68,7 @@ pub enum DecodeError {
     },
     /// The profile's time is outside the ingestion window.
     #[error(
-        "profile timestamp {time_ns} ns is outside the ingestion window (now {now_ns} ns; accepted from {older_s} s before \
-         to {newer_s} s after; 0 = any); check the sender's clock, or reject_older_than and reject_newer_than"
+        "{}", describe_age(*time_ns, *now_ns, [*older_s, *newer_s])
     )]
     NotInIngestionWindow {
         /// The profile's time.
@@ -107,6 +106,20 @@ pub enum DecodeError {
     /// The named table has more entries than a 32-bit index can address.
     #[error("profile holds more {0} than 32 bits can count")]
     TooMany(&'static str),
+}
+
+fn describe_age(time_ns: i64, now_ns: i64, [older_s, newer_s]: [u64; 2]) -> String {
+    let (side, limit_s, key) = if time_ns < now_ns {
+        ("old", older_s, "reject_older_than")
+    } else {
+        ("in the future", newer_s, "reject_newer_than")
+    };
+    let [age, limit] =
+        [now_ns.saturating_sub(time_ns).saturating_abs(), (limit_s as i64).saturating_mul(1_000_000_000)]
+            .map(flamelake_model::describe_length);
+    format!(
+        "the profile is {age} {side}, which is outside the ingestion window of {limit} ({key}): check the sender's clock"
+    )
 }
 
 impl DecodeError {

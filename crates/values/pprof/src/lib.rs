@@ -20,6 +20,8 @@ mod stack_ids;
 mod sample_types;
 mod go_fixes;
 mod demangle;
+mod function_names;
+mod numeric_ids;
 mod prune;
 mod unnamed;
 mod normalise;

@@ -71,7 +71,7 @@ pub(crate) struct RawLocation {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RawLabel {
     pub(crate) key: u32,
-    /// String index of the value. 0 for a numeric label, whose value is discarded.
+    /// String index of the value. 0 for a numeric label.
     pub(crate) str: u32,
 }
 
@@ -100,6 +100,8 @@ pub struct RawProfile {
     pub(crate) stack_locations: Vec<u32>,
     pub(crate) values: Vec<i64>,
     pub(crate) labels: Vec<RawLabel>,
+    /// The position and the value of each numeric label.
+    pub(crate) label_numbers: Vec<(usize, u64)>,
     pub(crate) time_nanos: i64,
     pub(crate) duration_nanos: i64,
     pub(crate) period_type: RawValueType,
@@ -214,6 +216,7 @@ impl RawProfile {
             stack_locations,
             values,
             labels,
+            label_numbers,
             time_nanos,
             duration_nanos,
             period_type,
@@ -224,6 +227,7 @@ impl RawProfile {
             stack_ids,
         } = self;
         strings.clear();
+        label_numbers.clear();
         sample_types.clear();
         mappings.clear();
         functions.clear();
@@ -304,7 +308,13 @@ impl RawProfile {
                     reader.rest = short_varints::read_unpacked(reader.rest, 1, &mut self.stack_locations);
                 }
                 2 => reader.ints(wire, |value| self.values.push(value as i64))?,
-                3 => self.labels.push(label(reader.message(wire)?)?),
+                3 => {
+                    let (label, value) = label(reader.message(wire)?)?;
+                    if value != 0 && label.str == 0 {
+                        self.label_numbers.push((self.labels.len(), value));
+                    }
+                    self.labels.push(label);
+                }
                 _ => reader.skip(number, wire)?,
             }
         }
@@ -378,22 +388,23 @@ fn text_index(at: i64) -> u32 {
 }
 
 #[inline(always)]
-fn label(mut reader: Reader<'_>) -> Result<RawLabel, Fault> {
+fn label(mut reader: Reader<'_>) -> Result<(RawLabel, u64), Fault> {
     let mut label = RawLabel {
         key: text_index(reader.optional_int(1)?.unwrap_or(0) as i64),
         str: text_index(reader.optional_int(2)?.unwrap_or(0) as i64),
     };
-    reader.optional_int(3)?;
+    let mut value = reader.optional_int(3)?.unwrap_or(0);
     while !reader.is_empty() {
         let (number, wire) = reader.tag()?;
         match number {
             1 => label.key = text_index(reader.int(wire)? as i64),
             2 => label.str = text_index(reader.int(wire)? as i64),
-            3 | 4 => drop(reader.int(wire)?),
+            3 => value = reader.int(wire)?,
+            4 => drop(reader.int(wire)?),
             _ => reader.skip(number, wire)?,
         }
     }
-    Ok(label)
+    Ok((label, value))
 }
 
 fn mapping(mut reader: Reader<'_>) -> Result<RawMapping, Fault> {

@@ -29,3 +29,11 @@ impl<'a> Texts<'a> {
         std::str::from_utf8(bytes).map_or_else(|_| String::from_utf8_lossy(bytes), Cow::Borrowed)
     }
 }
+
+/// Adds a string to a profile and returns its index. `None` if the buffers would pass 4 GiB.
+pub(crate) fn add_text(strings: &mut Vec<Span>, message: &[u8], rewritten: &mut Vec<u8>, text: &str) -> Option<u32> {
+    let end = u32::try_from(message.len() + rewritten.len() + text.len()).ok()?;
+    strings.push(Span { start: end - text.len() as u32, len: text.len() as u32 });
+    rewritten.extend_from_slice(text.as_bytes());
+    Some(strings.len() as u32 - 1)
+}

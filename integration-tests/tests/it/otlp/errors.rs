@@ -166,7 +166,7 @@ async fn an_ingester_without_room_is_asked_again() -> anyhow::Result<()> {
     // The message names each profile, and must still fit into the trailers of gRPC.
     check(&server, Request::now(300), Code::ResourceExhausted, true, "ingester.tenants-max").await?;
     ensure!(server.client().post_status("/ingester/prepare-instance-ring-downscale").await? == 200);
-    check(&server, Request::now(1), Code::Unavailable, true, "push series with index 0").await
+    check(&server, Request::now(1), Code::Unavailable, true, "read-only").await
 }
 
 #[tokio::test]
@@ -190,5 +190,18 @@ async fn the_guard_answers_in_the_same_form() -> anyhow::Result<()> {
     ensure!((status, &kind[..]) == (403, "application/x-protobuf"), "{status} {kind}");
     let Status { code, message, .. } = Status::decode(&body[..])?;
     ensure!(Code::from_i32(code) == Code::PermissionDenied && message.contains("server.allowed-hosts"), "{message}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_body_above_the_limit_gets_413() -> anyhow::Result<()> {
+    let server = Server::start(ServerOptions::new().flag("distributor.ingestion-body-limit-mb=0.01")).await?;
+    for (encoding, body) in
+        [("identity", vec![0; 20_000]), ("gzip", flamelake_testkit::profile::gzip(&vec![0; 20_000], 1))]
+    {
+        let headers = [("content-type", "application/x-protobuf"), ("content-encoding", encoding)];
+        let (status, _, answer) = server.client().post("/v1development/profiles", &headers, body).await?;
+        ensure!(status == 413, "{encoding}: {status} {}", String::from_utf8_lossy(&answer));
+    }
     Ok(())
 }

@@ -13,7 +13,7 @@ use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
 use crate::arguments::stacks::StackArgs;
 use crate::exit::Exit;
-use crate::hints::{explain_empty, open_baseline, open_queries, show_warnings};
+use crate::hints::{explain_empty, open_baseline, open_queries, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, rows, show_notes, summary, table};
 use crate::output::rows::Format;
 use crate::output::terminal::{Screen, print, print_drawn, remark};
@@ -140,6 +140,7 @@ impl Diff {
             remark(summary(&found, &screen).trim_end());
         }
         show_notes(&found, &screen);
+        show_last_runs(&found, &base, &queries).await;
         self.check_result(&found)?.iter().for_each(|hint| remark(hint));
         Ok(())
     }

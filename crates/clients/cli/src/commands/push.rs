@@ -4,7 +4,7 @@ mod wire;
 mod folder;
 mod fetch;
 pub(super) mod counters;
-mod text_counters;
+pub(super) mod text_counters;
 mod cumulative;
 
 use std::io::{Read, stdin};
@@ -63,6 +63,9 @@ pub(crate) struct Push {
     /// Samples per second, for formats that count samples of time.
     #[arg(long, default_value_t = 100, value_name = "HERTZ")]
     sample_rate: u32,
+    /// How long the profiler ran until now, for formats that do not state it: 30s. Without it, they have sums but no rates.
+    #[arg(long, value_parser = crate::time::duration)]
+    duration: Option<std::time::Duration>,
     /// Label of the series. Specify at least service_name. Can be repeated.
     #[arg(long = "label", short = 'l', value_name = "NAME=VALUE", value_parser = label)]
     labels: Vec<(String, String)>,
@@ -156,8 +159,21 @@ impl RequestParams {
                 let (parts, note) = self.treat(&plain)?;
                 (Request::Push(self.push.request(&path, &bytes, &plain, parts)?), note)
             }
-            format => (Request::Post(wire::post(&self.push, format, plain)?), None),
+            format => (Request::Post(wire::post(&self.push, format, &bytes, plain)?), None),
         };
+        if self.push.label(label_name::SERVICE_NAME).is_none() && !matches!(format, Format::Otlp | Format::OtlpJson) {
+            remark(&format!(
+                "note: {} is stored as unknown_service: name it with --label service_name=NAME",
+                name(&self.path)
+            ));
+        }
+        if self.push.kind.is_some()
+            && !self.is_found
+            && format != Format::Pprof
+            && wire::kind(&self.push, format)?.is_none()
+        {
+            remark(&format!("note: --kind is not used, because a {} file says what it measures", format.word()));
+        }
         match retry_transient(async || request.send(client).await).await {
             Ok(skipped) => Ok((format, note.into_iter().chain(skipped).collect())),
             Err(error) => Err(self.push.explain(error).context(format!("as {}", format.word()))),
@@ -167,7 +183,7 @@ impl RequestParams {
     /// For a pprof with cumulative values, returns the profiles that replace it, if any, and a message that says what happens to them.
     fn treat(&self, plain: &[u8]) -> anyhow::Result<(Option<Vec<Profile>>, Option<String>)> {
         let profile = decode(plain)?;
-        if self.push.has_deltas() || counters::cumulative_types(&profile).is_empty() {
+        if self.has_deltas(&profile) || counters::cumulative_types(&profile).is_empty() {
             return Ok((None, None));
         }
         let load = |path: &PathBuf| {
@@ -183,11 +199,28 @@ impl RequestParams {
     /// Reads a pprof that may be subtracted, with its labels. Errors are reported when the file is sent. Pipes can be read only once, so
     /// they are left out.
     fn load(&self) -> Option<(SeriesKey, Profile)> {
-        if self.push.has_deltas() || self.path == Path::new(STDIN) || !self.path.is_file() {
+        if self.path == Path::new(STDIN) || !self.path.is_file() {
             return None;
         }
         let (path, plain) = self.subtractable(&self.path, self.read().ok()?.1)?;
-        Some((self.push.pprof_labels(&path, &plain).ok()?.into_iter().collect(), decode(&plain).ok()?))
+        Some((
+            self.push.pprof_labels(&path, &plain).ok()?.into_iter().collect(),
+            decode(&plain).ok().filter(|it| !self.has_deltas(it))?,
+        ))
+    }
+
+    /// Whether the user, the name or the values say that the file holds differences already, as those of godeltaprof do.
+    fn has_deltas(&self, profile: &Profile) -> bool {
+        let name = self
+            .path
+            .file_name()
+            .unwrap_or_default()
+            .to_string_lossy()
+            .to_ascii_lowercase()
+            .replace(['-', '_', '.'], "");
+        self.push.label(label_name::DELTA) == Some("false")
+            || ["deltaheap", "deltamutex", "deltablock", "deltaprof"].iter().any(|word| name.contains(word))
+            || counters::is_difference(profile)
     }
 
     /// Returns the specified or detected format, or `None` if the file would be skipped.
@@ -268,6 +301,7 @@ impl Push {
             format: None,
             kind: None,
             sample_rate: 100,
+            duration: None,
             labels,
             now: true,
             no_subtract: false,
@@ -345,11 +379,6 @@ impl Push {
         self.labels.iter().rev().find(|(label, _)| label == name).map(|(_, value)| value.as_str())
     }
 
-    /// Whether the user says that the files hold differences already, as those of godeltaprof do.
-    fn has_deltas(&self) -> bool {
-        self.label(label_name::DELTA) == Some("false")
-    }
-
     fn explain(&self, error: CallError) -> anyhow::Error {
         let old = matches!(&error, CallError::Refused { message, .. } if ["too old", "window", "retention_period"].iter().any(|words| message.contains(words)));
         let error = anyhow::Error::from(error);
@@ -381,11 +410,14 @@ impl Push {
             if self.now {
                 profile.time_nanos = SystemClock::shared().unix_nanos();
             }
+            if let Some(duration) = self.duration.filter(|_| profile.duration_nanos <= 0) {
+                profile.duration_nanos = duration.as_nanos() as i64;
+            }
             Bytes::from(profile.encode_to_vec())
         };
         let profiles = match parts {
             Some(parts) => parts.into_iter().map(encode).collect(),
-            None if self.now => vec![encode(profile)],
+            None if self.now || self.duration.is_some() => vec![encode(profile)],
             None if is_plain_or_gzip(file) => vec![file.clone()],
             None => vec![plain.clone()],
         };
@@ -530,6 +562,7 @@ mod tests {
             format: None,
             kind: None,
             sample_rate: 100,
+            duration: None,
             labels: vec![("service_name".to_owned(), "a".to_owned())],
             now,
             no_subtract: false,

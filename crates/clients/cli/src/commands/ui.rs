@@ -81,7 +81,7 @@ impl Ui {
 /// A temporary server for the user's files. Dropping it kills the process and deletes its folder.
 #[derive(Debug)]
 pub(crate) struct FileServer {
-    process: Child,
+    pub(crate) process: Child,
     pub(crate) url: String,
     _folder: TempDir,
 }

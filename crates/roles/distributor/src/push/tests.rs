@@ -105,7 +105,7 @@ impl Harness {
 
     async fn refused_with(&self, labels: &[(&str, &str)], pprof: Vec<u8>) -> (String, String) {
         let error = self.push(vec![with_labels(labels, vec![pprof])]).await.expect_err("must be refused");
-        let text = error.message.strip_prefix("push series with index 0 and id  failed: ").unwrap_or(&error.message);
+        let text = &error.message;
         assert!(self.frames().is_empty());
         (text.to_owned(), self.discarded())
     }
@@ -246,8 +246,8 @@ async fn good_profiles_are_stored_beside_bad_ones() {
         .await
         .unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted, "of the one that a retry can overcome");
-    assert!(error.message.starts_with("2 errors: push series with index 0 and id  failed: "), "{error}");
-    assert!(error.message.ends_with("; push series with index 1 and id  failed: the head is full"), "{error}");
+    assert!(error.message.starts_with("2 errors: series 0: "), "{error}");
+    assert!(error.message.ends_with("; series 1: the head is full"), "{error}");
     assert_eq!(harness.frames().len(), 2);
     assert_eq!(harness.discarded(), "malformed_profile=1", "what a retry may cure is not discarded");
 }
@@ -258,7 +258,7 @@ async fn failures_of_storage_keep_their_code() {
     *harness.ingester.down.lock() = Some(StatusError::unavailable("the log is sealed"));
     let error = harness.push_one(good()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable);
-    assert_eq!(error.message, "push series with index 0 and id  failed: the log is sealed");
+    assert_eq!(error.message, "the log is sealed");
 }
 
 #[tokio::test]
@@ -479,7 +479,7 @@ async fn the_rate_limit_refuses_until_time_has_passed() {
     harness.push_one(half()).await.unwrap();
     let error = harness.push_one(half()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::ResourceExhausted);
-    let text = "push series with index 0 and id  failed: push rate limit (1.0 MiB) exceeded while adding 600 KiB";
+    let text = "push rate limit (1.0 MiB) exceeded while adding 600 KiB: send less, or raise ingestion_rate_mb";
     assert_eq!(error.message, text);
     assert_eq!(harness.discarded(), "rate_limited=1");
     harness.clock.advance(Duration::from_secs(1));

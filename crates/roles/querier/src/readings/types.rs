@@ -33,6 +33,8 @@ pub(crate) struct Resolved {
 struct StoredTypes {
     /// The services that have each type.
     services: BTreeMap<String, BTreeSet<String>>,
+    /// The types that have estimated stacks.
+    estimated: BTreeSet<String>,
 }
 
 impl StoredTypes {
@@ -86,6 +88,7 @@ impl Querier {
             return Ok(Answer { value, excluded });
         }
         let (mut selections, mut notes) = (Vec::new(), Vec::from_iter(stored.left_out(&ids)));
+        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(Note::of_estimated_stacks));
         for id in &ids {
             let (whole, mut repeated) = (typed(presumed_type(id)?), BTreeSet::new());
             for preferred in ids.iter().filter(|preferred| supersedes(preferred, id)) {
@@ -168,7 +171,9 @@ impl Querier {
     }
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<Answer<StoredTypes>, StatusError> {
-        let label_names = [label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned).into();
+        let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
+        // For all services, the first two labels need no series to be read.
+        label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED.to_owned()));
         let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: Answer<BTreeSet<Labels>> =
             self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
@@ -177,6 +182,7 @@ impl Querier {
             for (id, labels) in sets.iter().filter_map(|labels| Some((labels.get(label_name::PROFILE_TYPE)?, labels))) {
                 let service = labels.value_or_empty(label_name::SERVICE_NAME);
                 stored.services.entry(id.to_owned()).or_default().insert(service.to_owned());
+                stored.estimated.extend(labels.get(label_name::ESTIMATED).map(|_| id.to_owned()));
             }
             stored
         }))

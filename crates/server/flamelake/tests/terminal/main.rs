@@ -7,6 +7,8 @@ mod readings;
 mod person;
 mod json_logs;
 mod scrape;
+mod networks;
+mod profilers;
 
 use std::io::{BufRead as _, BufReader, Write as _};
 use std::path::Path;
@@ -43,7 +45,7 @@ impl Server {
             .unwrap();
         let mut lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let greeting = lines.next().unwrap().unwrap();
-        let url = greeting.split_whitespace().find(|word| word.starts_with("http://")).unwrap().to_owned();
+        let url = greeting.split_whitespace().find(|word| word.contains("://")).unwrap().to_owned();
         Self { process, url }
     }
 
@@ -178,8 +180,9 @@ fn the_file_decides_what_is_stored() {
     };
     push("page", SPEEDSCOPE.replace("\"none\"", "\"milliseconds\"").as_bytes());
     assert_eq!(server.run(&["query", "types", "page"]), "wall:wall:nanoseconds:cpu:nanoseconds\n");
-    // The file has 3 ms of samples, and lasts as long.
-    assert!(server.run(&["query", "top", "page"]).starts_with("total 1.00 s/s (3.00ms in 1 profile)\n"));
+    // The file has 3 ms of samples, and does not say how long it lasts.
+    let top = server.run(&["query", "top", "page"]);
+    assert!(top.starts_with("total 3.00ms") && !top.contains("s/s"), "{top}");
     push("shop", &gzip(&gzip(&profile(), 1), 1));
     assert!(server.run(&["query", "top", "shop"]).contains("300.0ms  75.0%"));
     server.stop();

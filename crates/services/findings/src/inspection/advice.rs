@@ -10,7 +10,7 @@ use crate::document::Change;
 use crate::reader::{ProfiledFleet, compute};
 
 impl Inspection<'_> {
-    pub(super) async fn give_advice(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    pub(crate) async fn give_advice(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(Subject::Cpu, HOUR_MS).await? else { return Ok(()) };
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.part(span.last(HOUR_MS));

@@ -30,7 +30,11 @@ fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let decoded =
         decode(file, "", Some(Format::Flamebearer), &source, limits).map_err(|refused| refused.to_string())?;
     let pprof = |mut series: PushSeries| series.profiles.remove(0).content.into_pprof();
-    Ok(decoded.series.into_iter().map(|one| AdHocPprof { name: "process_cpu".to_owned(), pprof: pprof(one) }).collect())
+    Ok(decoded
+        .series
+        .into_iter()
+        .map(|one| AdHocPprof { is_estimated: false, name: "process_cpu".to_owned(), pprof: pprof(one) })
+        .collect())
 }
 
 struct World {
@@ -46,7 +50,7 @@ impl World {
         let formats = |file: &Bytes| match &file[..2] {
             b"no" => Err("no profile".to_owned()),
             b"{\"" => flame_graph(file),
-            _ => Ok(vec![AdHocPprof { name: "process_cpu".to_owned(), pprof: file.clone() }]),
+            _ => Ok(vec![AdHocPprof { is_estimated: false, name: "process_cpu".to_owned(), pprof: file.clone() }]),
         };
         let profiles = AdHocProfiles::new(Bucket::in_memory(), clock.shared(), limits, Arc::new(formats));
         Self { profiles, clock, tenant: TenantId::parse("a").unwrap() }

@@ -29,6 +29,7 @@ pub(super) struct TypeTree {
     pub(super) api_name: String,
     pub(super) profile_type: ProfileType,
     pub(super) tree: Tree,
+    pub(super) is_estimated: bool,
 }
 
 /// Builds one tree per profile type, in the order of the file. Profiles with the same name and type are merged.
@@ -49,7 +50,8 @@ pub(super) fn build(
         reject_newer_than: Duration::ZERO,
         now_ns: 1,
     };
-    for AdHocPprof { name, pprof } in profiles {
+    let is_estimated = profiles.iter().any(|profile| profile.is_estimated);
+    for AdHocPprof { name, pprof, .. } in profiles {
         let labels = [("__name__".to_owned(), name.clone()), ("service_name".to_owned(), "adhoc".to_owned())];
         let frames = decoder.frames(&pprof, &labels, &limits, ProfileId([0; 16]));
         for frame in frames.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
@@ -60,6 +62,7 @@ pub(super) fn build(
     for at in 0..out.len() {
         let kind = out[at].profile_type.sample_type.clone();
         let is_alone = out.iter().filter(|one| one.profile_type.sample_type == kind).count() == 1;
+        out[at].is_estimated = is_estimated;
         out[at].api_name = if is_alone { kind } else { format!("{}:{kind}", out[at].profile_type.name) };
     }
     if out.is_empty() {
@@ -77,7 +80,7 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Res
         let ((sample_type, sample_unit), (period_type, period_unit)) = (pair(*value_type), pair(frame.period_type));
         let profile_type = ProfileType { name: name.to_owned(), sample_type, sample_unit, period_type, period_unit };
         let at = out.iter().position(|one| one.profile_type == profile_type).unwrap_or_else(|| {
-            out.push(TypeTree { api_name: String::new(), profile_type, tree: Tree::new() });
+            out.push(TypeTree { api_name: String::new(), profile_type, tree: Tree::new(), is_estimated: false });
             out.len() - 1
         });
         let tree = &mut out[at].tree;

@@ -68,7 +68,7 @@ impl ReleaseJudgement {
                 format!("This is a regression: {} {}.", quote(&self.function), self.detail)
             }
             (_, Some(name)) => format!(
-                "By the service's history, this is not a regression: the growth of {} is moved cost or another mix of work.",
+                "By the service's history, this is not a regression: the growth of {} is cost that moved there, or a kind of request that became more frequent.",
                 quote(name)
             ),
             _ => "By the service's history, no function grew clearly enough to be a regression.".to_owned(),

@@ -1,6 +1,7 @@
 //! The costs of call paths and functions on both sides: in all, over time, and in single processes. Trees are added one by one, so only
 //! numbers stay in memory.
 
+use flamelake_model::frame_name::FrameName;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::tree::Tree;
 use foldhash::HashMap;
@@ -177,6 +178,16 @@ fn number_functions(trees: [&Tree; 2]) -> (Vec<String>, HashMap<String, usize>) 
     let mut all: Vec<_> =
         (0..2).flat_map(|side| sides[side].iter().map(move |it| (stable_name(it), side, *it))).collect();
     all.sort_unstable();
+    // Namesakes stay apart if each states its file. Otherwise, the file is known in some profiles only.
+    for same in all.chunk_by_mut(|left, right| left.0 == right.0) {
+        let files = Vec::from_iter(
+            same.iter().map(|it| FrameName::parse(it.2).file.rsplit(['/', '\\']).next().unwrap_or_default()),
+        );
+        if !files.contains(&"") {
+            same.iter_mut().zip(files).for_each(|(it, file)| it.0 = format!("{} ({file})", it.0).into());
+            same.sort_unstable();
+        }
+    }
     let (mut names, mut numbers) = (Vec::new(), HashMap::default());
     for same in all.chunk_by(|left, right| left.0 == right.0) {
         numbers.extend(same.iter().map(|(_, _, name)| ((*name).to_owned(), names.len())));

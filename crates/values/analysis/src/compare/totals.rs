@@ -56,6 +56,14 @@ pub(super) fn compare_totals(sides: [&Observations; 2], subject: &Subject, same_
             format!("The profiles cover {before:.0} s and {after:.0} s. {compared}"),
         ));
     }
+    let [before, after] = readings.each_ref().map(|reading| reading.profiled_seconds / reading.profiles.max(1) as f64);
+    if same_load && has_both && !per_profile && (after - before).abs() > LENGTH_TOLERANCE * before {
+        let text = format!(
+            "A profile lasts {before:.2} s before and {after:.2} s after, but costs per second are compared. If each is a run of a benchmark, \
+             give each a label of its own, such as run=1, so that longer runs count."
+        );
+        notes.push(Note::new("durations_differ", text));
+    }
     Comparison {
         same_load,
         per_process,

@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use super::table::{Cost, OWN, Row, TOTAL, Table};
-use crate::judge::call_paths::{complement, intersect};
+use crate::judge::call_paths::{Column, complement, intersect};
 use crate::judge::controls::Controls;
 use crate::judge::kinds::Kind;
 use crate::judge::noise::{ENOUGH, Rows, TRIM};
@@ -69,12 +69,22 @@ impl<'a> Work<'a> {
             })
         };
         // If the sides have nothing in common, only their shares can be compared.
-        let all = measure(&others, 1).unwrap_or_else(|| KindOfWork {
+        let mut all = measure(&others, 1).unwrap_or_else(|| KindOfWork {
             growth: if is_known { unchanged } else { table.totals[1].max(1e-9) / table.totals[0].max(1e-9) },
             variance: 0.0,
             rows: table.rows.iter().map(|row| row.1.total()).collect(),
             controls: 0,
         });
+        // Without a history, no regression is known. A callee that grew in all stacks would pass for work, so functions are the controls.
+        if kinds.is_empty() && all.controls >= ENOUGH {
+            let [before, after] =
+                [0, 1].map(|side| Column::of_nodes(table.functions.iter().map(|(_, costs)| costs[OWN].samples[side])));
+            let mut controls = Controls::default();
+            controls.add(&complement(&[], table.functions.len()), [&before, &after]);
+            if controls.count() >= ENOUGH {
+                (all.growth, all.variance) = controls.estimate(&after);
+            }
+        }
         let mut work = Self { table, kinds: vec![all], skips_warm_up: false, kind_of_node: vec![0; nodes], regression };
         for Kind { paths, .. } in kinds {
             let is_regressed = !intersect(paths, regression).is_empty();

@@ -2,8 +2,11 @@
 
 use std::borrow::Cow;
 
+use flamelake_model::frame_name::FrameName;
+
 /// What follows one of these in a name differs between processes or builds.
-const UNSTABLE_AFTER: [&str; 6] = ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ":L#"];
+const UNSTABLE_AFTER: [&str; 7] =
+    ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ":L#", ".llvm."];
 /// The length of the hash that ends a Rust symbol, with its `::h`.
 const RUST_HASH_BYTES: usize = 19;
 /// Parts of the names of profilers' functions. `runtime/pprof.Do` and its like are not among them, because they call the service's code.
@@ -19,7 +22,7 @@ const PROFILERS: [&str; 9] = [
     "jdk/jfr/internal",
 ];
 
-/// Removes hashes, addresses and line numbers.
+/// Removes hashes, addresses and places, and all else that decoders of earlier releases left in a name.
 pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
     if let Some(end) = UNSTABLE_AFTER.iter().find_map(|mark| Some(name.find(mark)? + mark.len())) {
         return name[..end].trim_end_matches("+0x").into();
@@ -27,11 +30,13 @@ pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
     let is_hash = |end: &str| end.strip_prefix("::h").is_some_and(|hash| hash.bytes().all(|it| it.is_ascii_hexdigit()));
     let parts = name.len().checked_sub(RUST_HASH_BYTES).and_then(|at| name.split_at_checked(at));
     let name = parts.filter(|(_, end)| is_hash(end)).map_or(name, |(start, _)| start);
+    let name = name.rsplit_once('\'').filter(|(_, depth)| depth.parse::<u16>().is_ok()).map_or(name, |(name, _)| name);
+    let name = FrameName::parse(name).function.replace("[...]", "");
     let mut parts = name.split(':');
     let mut stable = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let rest = part.trim_start_matches(|char: char| char.is_ascii_digit());
-        let is_line = rest.len() < part.len() && (rest.is_empty() || rest.starts_with([' ', ')']));
+        let rest = part.trim_start_matches(|char: char| char.is_ascii_digit() || char == '-');
+        let is_line = rest.len() < part.len() && (rest.is_empty() || rest.starts_with([' ', ')', '}']));
         stable.extend(if is_line { ["", rest] } else { [":", part] });
     }
     stable.into()
@@ -53,7 +58,11 @@ mod tests {
             ("shop::cart::total::h0123456789abcdef", "shop::cart::total"),
             ("größer.äöüäöüäöüäöü", "größer.äöüäöüäöüäöü"),
             ("./index.js:search2:44", "./index.js:search2"),
-            ("run (app/main.py:7)", "run (app/main.py)"),
+            ("run (app/main.py:7)", "run"),
+            ("fib'2", "fib"),
+            ("main.wait[...]", "main.wait"),
+            ("fill<00000000000011e0>", "fill"),
+            ("{closure:/app/a.php:12-14}", "{closure:/app/a.php}"),
             ("main.rs:90 - shop::main", "main.rs - shop::main"),
             ("price+0x2a", "price"),
         ] {

@@ -72,7 +72,7 @@ fn a_missing_kind_falls_back_only_to_its_family() {
     assert_eq!(resolve("cpu", &[SAMPLES, GO_HEAP]), Ok(owned(&[SAMPLES])));
     assert_eq!(resolve("cpu", &[OTLP_WALL, GO_HEAP]), Ok(Vec::new()));
     assert_eq!(resolve("", &[GO_HEAP, NODE_HEAP]), Ok(owned(&[GO_HEAP, NODE_HEAP])));
-    assert_eq!(resolve("", &[OTLP_WALL, GO_HEAP]), Err(owned(&["wall", "memory"])));
+    assert_eq!(resolve("", &[OTLP_WALL, GO_HEAP]), Ok(owned(&[OTLP_WALL])));
     assert_eq!([usual_type("heap"), usual_type("bananas")], [GO_HEAP, CPU]);
 }
 

@@ -35,9 +35,18 @@ fn a_function_is_divided_among_its_callers_by_their_costs() {
 }
 
 #[test]
-fn recursion_is_one_frame_per_function() {
+fn a_circle_is_unrolled_once_and_direct_recursion_never() {
     let calls = [(2, 1, 6.0), (1, 0, 50.0), (0, 1, 45.0), (0, 0, 9.0)];
-    assert_eq!(render(&estimate(&[3, 2, 1], &calls)), "s c:cpu:nanoseconds\n  f2 1\n  f2;f1 2\n  f2;f1;f0 3\n");
+    assert_eq!(render(&estimate(&[3, 2, 1], &calls)), "s c:cpu:nanoseconds\n  f2 1\n  f2;f1;f0 3\n  f2;f1;f0;f1 2\n");
+}
+
+#[test]
+fn functions_below_decorators_keep_their_totals() {
+    // f1 and f2 decorate f3, f4 and f5, which call each other in this order.
+    let calls = [(0, 1, 100.0), (1, 2, 100.0), (2, 3, 100.0), (3, 1, 90.0), (2, 4, 90.0), (4, 1, 70.0), (2, 5, 70.0)];
+    let expected =
+        "s c:cpu:nanoseconds\n  f0;f1;f2;f3 10\n  f0;f1;f2;f3;f1;f2;f4 20\n  f0;f1;f2;f3;f1;f2;f4;f1;f2;f5 70\n";
+    assert_eq!(render(&estimate(&[0, 0, 0, 10, 20, 70], &calls)), expected);
 }
 
 #[test]

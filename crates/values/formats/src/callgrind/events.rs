@@ -69,6 +69,11 @@ pub(super) fn measures(events: &[Event], creator: &str, source: &RequestParams) 
         };
         let measure = if let Some(factor) = ns.or(is_us.then_some(1000)) {
             let kind = TextType::of_suffix(if stem_lower.contains("cpu") { "cpu" } else { "wall" })?;
+            let names_clock = stem_lower.contains("cpu") || stem_lower.contains("wall");
+            let kind = TextType::split_suffix(&source.app.app)
+                .1
+                .filter(|stated| stated.scaled.is_some() && !names_clock)
+                .unwrap_or(kind);
             // Two events must not add up in one type, and the time in system calls is only a part of all time.
             if stem.starts_with("sys") || measures.iter().any(|earlier| earlier.name == kind.name) {
                 other("callgrind", readable, "nanoseconds", factor)

@@ -222,6 +222,10 @@ impl<'a> Parser<'a> {
 
     /// Reads `name`, `(7) name` or `(7)`.
     fn name(&mut self, names: Names, value: &'a str) -> Result<usize, String> {
+        // Valgrind writes `fib'2` for the deeper calls of a recursion, and `fib'main` with `--separate-callers`.
+        let is_valgrind = names == Names::Functions && self.costs.creator.contains("callgrind");
+        let is_mark = |(at, _): &(usize, &str)| is_valgrind && !value[..*at].ends_with(['<', '&', ' ', '(']);
+        let value = value.match_indices('\'').find(is_mark).map_or(value, |(at, _)| &value[..at]);
         let compressed = value.strip_prefix('(').and_then(|rest| rest.split_once(')'));
         let compressed = compressed.and_then(|(id, name)| Some((id.trim().parse::<u64>().ok()?, name.trim_start())));
         match compressed {

@@ -103,15 +103,25 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
     trace.drop_parallel_profiles();
     let (service, _) = TextType::split_suffix(&source.app.app);
     let (mut series, mut names) = (SeriesList::new(limits), HashMap::new());
-    for profile in trace.profiles.into_values() {
-        let thread = trace.thread_names.get(&profile.thread).map_or("thread", |name| &name.0);
-        let Some((kind, tables)) = super::tables(&profile.into_file(), 1.0, 0, source, limits)? else { continue };
+    let files = Vec::from_iter(trace.profiles.into_values().map(|profile| (profile.thread, profile.into_file())));
+    for (_, (thread, file)) in files.iter().enumerate().filter(|(at, _)| !is_repeated(&files, *at)) {
+        let thread = trace.thread_names.get(thread).map_or("thread", |name| &name.0);
+        let Some((kind, tables)) = super::tables(file, 1.0, 0, source, limits)? else { continue };
         let number: &mut usize = names.entry(thread).or_default();
         *number += 1;
         let name = if *number == 1 { thread.to_owned() } else { format!("{thread} {number}") };
         series.push(source.series_of_app(service, kind, &[("profile_name", &name)], tables))?;
     }
     Ok(DecodedBody { skipped, ..series.into() })
+}
+
+/// Whether most of a profile lies within a longer one of its thread. Older versions of V8 do not say who has started a profiler.
+fn is_repeated(files: &[(Key<'_>, File<'_>)], own: usize) -> bool {
+    let span = |at: usize| [files[at].1.start_time, files[at].1.end_time].map(|time| time.unwrap_or_default().0);
+    (0..files.len()).filter(|other| files[*other].0 == files[own].0).any(|other| {
+        let ([start, end], [from, until]) = (span(own), span(other));
+        (until - from, own) > (end - start, other) && end.min(until) - start.max(from) > (end - start) / 2.0
+    })
 }
 
 fn not_trace(error: impl fmt::Display) -> FormatError {

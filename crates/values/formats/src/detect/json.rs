@@ -11,6 +11,10 @@ const TRACE: DetectError = DetectError::Foreign {
     what: "a trace of events without CPU samples",
     advice: "record a CPU profile (.cpuprofile), or a trace with JavaScript samples in Chrome's Performance panel",
 };
+const HERMES: DetectError = DetectError::Foreign {
+    what: "a trace with its samples in stackFrames, as Hermes writes it",
+    advice: "open it in speedscope, and send the file that it exports",
+};
 const GECKO: DetectError = DetectError::Foreign {
     what: "a profile of Firefox in the unprocessed Gecko format",
     advice: "open it in the Firefox Profiler, and send the file that it saves",
@@ -37,7 +41,9 @@ pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
 /// Refuses the files that have the keys of a format, but not its content.
 fn check_content(format: Format, text: &str) -> Result<Format, DetectError> {
     match format {
-        Format::ChromeTrace if !cpuprofile::trace::has_samples(text) => Err(TRACE),
+        Format::ChromeTrace if !cpuprofile::trace::has_samples(text) => {
+            Err(if text.contains("\"stackFrames\"") && text.contains("\"sf\"") { HERMES } else { TRACE })
+        }
         Format::Firefox if !text.contains("\"preprocessedProfileVersion\"") => Err(GECKO),
         format => Ok(format),
     }

@@ -168,6 +168,32 @@ pub(super) struct Sources {
     pub(super) filename: Column,
 }
 
+impl Samples<'_> {
+    fn times(&self) -> impl Iterator<Item = f64> {
+        let sums = self.time_deltas.0.iter().scan(0.0, |now, delta| {
+            *now += delta;
+            Some(*now)
+        });
+        self.time.0.iter().copied().chain(sums)
+    }
+
+    /// A file states the interval that was asked for. The times of the samples decide if they clearly contradict it.
+    pub(super) fn measure_interval_ms(&self, stated: f64) -> f64 {
+        let (times, weight) = (Vec::from_iter(self.times()), |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0));
+        let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
+        // The weight of a sample lies before or after its time, depending on the profiler.
+        let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
+        let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
+        // The mean is too long if the profiler has left out idle time.
+        let real = if mean < stated {
+            mean
+        } else {
+            gaps.select_nth_unstable_by(last / 2, f64::total_cmp).1.min(mean).max(stated)
+        };
+        if real > 0.0 && real.is_finite() && (real / stated - 1.0).abs() > 0.2 { real } else { stated }
+    }
+}
+
 impl File<'_> {
     pub(super) fn interval_ms(&self) -> f64 {
         self.meta.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0).unwrap_or(1.0)
@@ -188,11 +214,7 @@ impl File<'_> {
     pub(super) fn span_ns(&self) -> (i64, i64) {
         let (mut first, mut last) = (f64::INFINITY, f64::NEG_INFINITY);
         for Thread { samples, .. } in &self.threads {
-            let sums = samples.time_deltas.0.iter().scan(0.0, |now, delta| {
-                *now += delta;
-                Some(*now)
-            });
-            for time in samples.time.0.iter().copied().chain(sums) {
+            for time in samples.times() {
                 (first, last) = (first.min(time), last.max(time));
             }
         }

@@ -16,10 +16,11 @@ const INSPECTED_BYTES: usize = 1 << 20;
 /// The label for what a goroutine is doing, such as `running` or `chan receive`.
 const STATE_LABEL: &str = "goroutine_state";
 
+/// Go prints this in the name of a generic function. Names in stored profiles have no type arguments.
+pub(super) const TYPE_ARGUMENTS: &str = "[...]";
+
 /// A line such as `goroutine 7 [chan receive, 3 minutes]:`.
 struct Header<'a> {
-    /// The number of words before `goroutine`.
-    prefix: usize,
     id: u64,
     state: &'a str,
     labels: &'a str,
@@ -27,13 +28,18 @@ struct Header<'a> {
 
 impl<'a> Header<'a> {
     fn read(line: &'a str) -> Option<Self> {
-        let (before, rest) = line.trim_end().strip_suffix(':')?.split_once("goroutine ")?;
+        let (_, rest) = line.trim_end().strip_suffix(':')?.split_once("goroutine ")?;
         let (id, rest) = rest.split_once(' ')?;
         let (_, inner) = rest.split_once('[')?;
         let (inner, labels) = inner.split_at(inner.find('{').unwrap_or(inner.len()));
         let state = inner.split([',', ']']).next()?.trim_end_matches("labels:").trim_end();
-        Some(Self { prefix: before.split_whitespace().count(), id: id.parse().ok()?, state, labels })
+        Some(Self { id: id.parse().ok()?, state, labels })
     }
+}
+
+/// Counts the words before the function in the first frame of a goroutine. The header can have another prefix, if one call logged the dump.
+fn measure_prefix(line: &str) -> usize {
+    function(line.trim_end()).map_or(0, |start| start.split_whitespace().count().saturating_sub(1))
 }
 
 /// Removes the prefix of a line. It is measured in words, because timestamps vary in length.
@@ -65,9 +71,7 @@ pub(super) fn is_recognised(text: &str) -> bool {
     }
     let mut lines = lines(start).map(|(_, line)| line).filter(|line| !line.trim().is_empty()).peekable();
     while let Some(line) = lines.next() {
-        if let Some((header, next)) = Header::read(line).zip(lines.peek())
-            && function(without_prefix(next, header.prefix)).is_some()
-        {
+        if Header::read(line).and(lines.peek()).is_some_and(|next| function(next.trim_end()).is_some()) {
             return true;
         }
     }
@@ -75,19 +79,23 @@ pub(super) fn is_recognised(text: &str) -> bool {
 }
 
 pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> Result<(), FormatError> {
-    let mut lines = lines(text).map(|(_, line)| line).peekable();
+    let mut lines = lines(text).map(|(_, line)| line).filter(|line| !line.trim().is_empty()).peekable();
     let (mut ids, mut repeated) = (HashSet::new(), 0_usize);
     while let Some(first) = lines.next() {
         let Some(header) = Header::read(first) else { continue };
-        let (mut stack, mut name) = (Vec::new(), None);
+        let (mut stack, mut name, mut prefix) = (Vec::new(), None::<&str>, 0);
         while let Some(line) = lines.next_if(|line| Header::read(line).is_none()) {
-            let line = without_prefix(line, header.prefix);
+            if stack.is_empty() && line.trim_end().ends_with(')') {
+                prefix = measure_prefix(line);
+            }
+            let line = without_prefix(line, prefix);
             if line.starts_with("created by ") || line.starts_with("[originating from") || line == "runtime stack:" {
                 break;
             }
             if let Some((function, (file, line))) = name.zip(position(line)) {
                 // Profiles omit the frame that all goroutines return to.
                 if function != "runtime.goexit" {
+                    let function = &function.replace(TYPE_ARGUMENTS, "");
                     stack.push(rows.frames.at(SourcePosition { function, file, start_line: 0, line })?);
                 }
             } else if line.starts_with("...") && line.ends_with("elided...") {

@@ -12,7 +12,7 @@ const DUMP: &str = "goroutine 7 gp=0xc0 m=nil [chan receive, 3 minutes]:\nmain.(
     \tC:/my src/a.go:20 +0x1d fp=0x1 sp=0x2 pc=0x3\n...5 frames elided...\nmain.run(...)\n\tb.go:4\nruntime.goexit({})\n\tasm.s:1 +0x1\n\
     created by main.main in goroutine 1\n\tb.go:9 +0x5\n";
 const STACK: &str =
-    "s goroutines:goroutine:count\n  main.run b.go:4;[truncated];main.(*Cart).wait[...] C:/my src/a.go:20 1\n";
+    "s goroutines:goroutine:count\n  main.run b.go:4;[truncated];main.(*Cart).wait C:/my src/a.go:20 1\n";
 
 #[test]
 fn a_dump_may_be_part_of_a_log() {

@@ -104,7 +104,7 @@ fn threads_have_the_type_that_one_alone_would_have() {
 
 #[test]
 fn frames_keep_their_places() {
-    let expected = "s wall:wall:nanoseconds t\n  a;run a.py:3 2\n  a;run b.py:0 1\n";
+    let expected = "s wall:wall:nanoseconds t\n  a;run (a.py) a.py:3 2\n  a;run (b.py) b.py:0 1\n";
     check("s", &sampled_in("nanoseconds", "[[0,2],[0,3]]", "[2,1]"), expected);
 }
 
@@ -158,7 +158,7 @@ fn a_thread_that_was_mostly_idle_lasts_as_long_as_the_recording() {
         series.iter().map(|one| crate::tests::frames(one)[0].duration_ns / 1_000_000_000).collect::<Vec<_>>()
     };
     let asked = source("s");
-    assert_eq!(seconds(&RequestParams { has_time: false, ..source("s") }), [4, 4]);
+    assert_eq!(seconds(&RequestParams { has_time: false, ..source("s") }), [0, 0], "a sum of samples is no duration");
     assert_eq!(seconds(&RequestParams { until_ns: asked.from_ns + 15_000_000_000, ..asked }), [15, 15]);
 }
 

@@ -140,10 +140,18 @@ fn location_words(profile: &Profile, id: u64) -> String {
 
 fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u8; 16]) {
     let (mut labels, mut span, mut trace) = (Vec::new(), 0, [0; 16]);
-    let mut pairs: Vec<(i64, i64)> = sample.label.iter().filter(|l| l.str != 0).map(|l| (l.key, l.str)).collect();
-    pairs.sort_unstable();
-    for (key, value) in pairs {
-        let (key, value) = (profile.text(key), profile.text(value));
+    // Of several ids, the last one counts. Numbers follow texts, in the order of their first use.
+    let all = || profile.sample.iter().flat_map(|sample| &sample.label);
+    let mut sorted = Vec::from_iter(&sample.label);
+    sorted.sort_by_key(|it| (it.key, all().position(|first| it.str == 0 && first == *it), it.str));
+    for label in sorted {
+        let key = profile.text(label.key);
+        let value = match (key.as_str(), label.str, label.num) {
+            (_, 1.., _) => profile.text(label.str),
+            ("span_id" | "profile_id", _, number @ 1..) => format!("{number:016x}"),
+            ("trace_id", _, number @ 1..) => format!("{number:032x}"),
+            _ => continue,
+        };
         match key.as_str() {
             "span_id" | "profile_id" if value.len() == 16 => {
                 let number = u64::from_str_radix(&value, 16).map(u64::swap_bytes);

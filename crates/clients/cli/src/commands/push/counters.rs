@@ -11,7 +11,11 @@ const SHAPES: [(&[&str], usize); 2] =
 
 /// The cumulative values of one profile, by a hash of the stack and labels of their samples.
 #[derive(Debug, Default)]
-pub(crate) struct Counters(HashMap<u64, Vec<i64>>);
+pub(crate) struct Counters {
+    sums: HashMap<u64, Vec<i64>>,
+    /// The sampling rate. Values of different rates cannot be subtracted.
+    pub(crate) period: i64,
+}
 
 /// The names of the cumulative sample types, which are the first ones of the profile. Empty if it has none. Go states a duration only if it
 /// has already subtracted, as with `?seconds=`.
@@ -23,9 +27,10 @@ pub(crate) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
 
 impl Counters {
     pub(crate) fn of(profile: &Profile) -> Self {
-        let (columns, mut counters) = (cumulative_types(profile).len(), Self::default());
+        let (columns, mut counters) =
+            (cumulative_types(profile).len(), Self { period: profile.period, ..Self::default() });
         for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
-            let sums = counters.0.entry(key).or_insert_with(|| vec![0; columns]);
+            let sums = counters.sums.entry(key).or_insert_with(|| vec![0; columns]);
             sums.iter_mut().zip(&sample.value).for_each(|(sum, value)| *sum = sum.saturating_add((*value).max(0)));
         }
         counters
@@ -33,15 +38,31 @@ impl Counters {
 
     /// The sum of all values, which never falls while a process runs.
     pub(crate) fn total(&self) -> i64 {
-        self.0.values().flatten().fold(0, |total, value| total.saturating_add(*value))
+        self.sums.values().flatten().fold(0, |total, value| total.saturating_add(*value))
     }
 
     /// Whether these counters can come from the same process as `earlier`, because no value has fallen.
     pub(crate) fn continues(&self, earlier: &Self) -> bool {
-        earlier.0.iter().all(|(key, before)| match self.0.get(key) {
+        earlier.sums.iter().all(|(key, before)| match self.sums.get(key) {
             Some(now) => now.iter().zip(before).all(|(now, before)| now >= before),
             None => before.iter().all(|before| *before == 0),
         })
+    }
+
+    /// Whether no stack is gone, and less than a hundredth of each total has fallen. Go estimates its values, so they can fall a little.
+    pub(crate) fn nearly_continues(&self, earlier: &Self) -> bool {
+        let mut slack = [0.0; 2];
+        for (key, before) in &earlier.sums {
+            let Some(now) = self.sums.get(key) else { return false };
+            for ((slack, before), now) in slack.iter_mut().zip(before).zip(now) {
+                *slack += *before as f64 / 100.0 - (before - now).max(0) as f64;
+            }
+        }
+        slack.iter().all(|slack| *slack >= 0.0)
+    }
+
+    pub(crate) fn clear(&mut self) {
+        self.sums.clear();
     }
 
     /// Returns the cumulative columns of `profile`, less these counters.
@@ -49,7 +70,7 @@ impl Counters {
         let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
         for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
             // Several samples can have one key, so each takes its part of what is left to subtract.
-            for (value, left) in sample.value.iter_mut().zip(self.0.get_mut(&key).into_iter().flatten()) {
+            for (value, left) in sample.value.iter_mut().zip(self.sums.get_mut(&key).into_iter().flatten()) {
                 let part = (*left).min(*value).max(0);
                 (*value, *left) = (*value - part, *left - part);
             }
@@ -57,6 +78,11 @@ impl Counters {
         increase.sample.retain(|sample| sample.value.iter().any(|value| *value != 0));
         increase
     }
+}
+
+/// Whether a stack of a heap holds memory that it has not allocated, which only a difference can show.
+pub(crate) fn is_difference(profile: &Profile) -> bool {
+    profile.sample.iter().any(|sample| matches!(sample.value[..], [0, 0, _, held] if held > 0))
 }
 
 /// Returns the columns of a profile that are not cumulative, or `None` if it has none.

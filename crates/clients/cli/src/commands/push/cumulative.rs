@@ -1,6 +1,6 @@
 //! Decides what to send of files with cumulative values, by finding the files that come from one process.
 //!
-//! Files with equal labels and types are ordered by their own times. A file continues an earlier one if none of its values has fallen. Any
+//! Files with equal labels, types and sampling rates are ordered by their own times. A file continues an earlier one if none of its values has fallen. Any
 //! other file begins a new process, either after a restart or beside the others.
 
 use std::collections::BTreeMap;
@@ -39,16 +39,19 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
         };
         // Files without a time are ordered by their values.
         let order = (profile.time_nanos, Counters::of(&profile).total(), file);
-        series.entry((key, cumulative_types(&profile))).or_default().push(order);
+        series.entry((key, cumulative_types(&profile), profile.period)).or_default().push(order);
     }
     let mut treatments = vec![None; files];
-    for mut order in series.into_values() {
+    let keys = Vec::from_iter(series.keys().map(|(labels, types, _)| (labels.clone(), *types)));
+    let has_other_rates = keys.chunk_by(PartialEq::eq).flat_map(|same| same.iter().map(|_| same.len() > 1));
+    for (mut order, has_other_rates) in series.into_values().zip(has_other_rates) {
         order.sort_unstable();
         let order: Vec<usize> = order.into_iter().map(|(_, _, file)| file).collect();
         let counters = order.iter().map(|file| load(*file).map(|(_, profile)| Counters::of(&profile)));
         let previous = find_predecessors(counters.map(Option::unwrap_or_default));
         for (at, file) in order.iter().enumerate() {
-            treatments[*file] = Some(choose(at, &previous, &order));
+            treatments[*file] =
+                Some(if has_other_rates && at == 0 { Treatment::Baseline } else { choose(at, &previous, &order) });
         }
     }
     treatments

@@ -35,7 +35,7 @@ const EXTENSIONS: [&str; 22] = [
     "kcg",
 ];
 /// Words in file names that indicate what a profile measures, each with its value for `--kind`. An empty value marks a filler word.
-const KIND_WORDS: [(&str, &str); 15] = [
+const KIND_WORDS: [(&str, &str); 21] = [
     ("cpu", "cpu"),
     ("wall", "wall"),
     ("heap", "inuse_space"),
@@ -51,6 +51,12 @@ const KIND_WORDS: [(&str, &str); 15] = [
     ("profile", ""),
     ("pprof", ""),
     ("samples", ""),
+    ("jeprof", ""),
+    ("callgrind", ""),
+    ("cachegrind", ""),
+    ("out", ""),
+    ("delta", ""),
+    ("isolate", ""),
 ];
 
 /// A file, with the labels and kind that its path implies.
@@ -150,6 +156,9 @@ fn strip_kind_and_time<'a>(stem: &'a str, kind: &mut Option<&'static str>) -> &'
     match kind_of_word(word) {
         Some(found) => *kind = kind.or(Some(found).filter(|found| !found.is_empty())),
         None if is_time(word) => {}
+        // jemalloc writes `PID.7.i7`, where the letter says what caused the dump.
+        None if word.strip_prefix(['i', 'm', 'u', 'f']).is_some_and(is_time)
+            && rest.rsplit_once('.').is_some_and(|it| is_time(it.1)) => {}
         None => return stem,
     }
     strip_kind_and_time(rest, kind)

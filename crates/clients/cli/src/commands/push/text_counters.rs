@@ -1,11 +1,17 @@
 //! Converts cumulative profiles in text form to pprof, so that Go's `?debug=1` and jemalloc's files are subtracted like binary ones.
 
 use bytes::Bytes;
-use flamelake_formats::{AppName, DecodeLimits, Format, RequestParams, decode};
+use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, decode};
 use flamelake_model::label_name;
 
 /// Returns `__name__` and the pprof, which has no time. `None` unless the file is cumulative and all of it could be read.
 pub(super) fn as_pprof(format: Format, plain: &Bytes, bytes_max: usize) -> Option<(String, Bytes)> {
+    let (series, pprof) = convert(format, plain, bytes_max)?;
+    (series.label(label_name::DELTA) == "true").then(|| (series.label(label_name::NAME).to_owned(), pprof))
+}
+
+/// Returns the labels and the pprof of any such text.
+pub(crate) fn convert(format: Format, plain: &Bytes, bytes_max: usize) -> Option<(PushSeries, Bytes)> {
     if !matches!(format, Format::GoText | Format::Jemalloc) {
         return None;
     }
@@ -20,7 +26,7 @@ pub(super) fn as_pprof(format: Format, plain: &Bytes, bytes_max: usize) -> Optio
         spy: String::new(),
     };
     let mut decoded = decode(plain, "", Some(format), &source, DecodeLimits::of_bytes(bytes_max)).ok()?;
-    let mut series =
-        decoded.series.pop().filter(|own| own.label(label_name::DELTA) == "true" && decoded.skipped.is_empty())?;
-    Some((series.label(label_name::NAME).to_owned(), series.profiles.pop()?.content.into_pprof()))
+    let mut series = decoded.series.pop().filter(|_| decoded.skipped.is_empty())?;
+    let pprof = series.profiles.pop()?.content.into_pprof();
+    Some((series, pprof))
 }

@@ -1,10 +1,15 @@
 //! Sends files in formats other than pprof. They go either to the OTLP route, or to `POST /ingest` with the missing metadata in the query
 //! string.
 
+use std::io::Write as _;
+
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use flamelake_client::{CallError, Client};
-use flamelake_formats::{Format, is_type_suffix, quoted_value};
+use flamelake_formats::{Format, is_compressed, is_type_suffix, quoted_value};
+use flamelake_runtime::clock::SystemClock;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use prost::Message as _;
 use serde::Deserialize;
 use serde_json::Value;
@@ -12,6 +17,8 @@ use url::form_urlencoded::Serializer;
 
 use super::Push;
 
+/// Larger files are sent compressed. A server hangs up on a body that is far too large, and its reason would be lost.
+const PLAIN_BYTES_MAX: usize = 8 << 20;
 const OTLP_PATH: &str = "v1development/profiles";
 
 /// A prepared POST request.
@@ -56,13 +63,23 @@ struct PartialSuccess {
     error_message: String,
 }
 
-/// Prepares the request for a decompressed file.
-pub(super) fn post(push: &Push, format: Format, body: Bytes) -> anyhow::Result<Post> {
+/// Prepares the request for a file, which is `plain` once it is decompressed.
+pub(super) fn post(push: &Push, format: Format, file: &Bytes, plain: Bytes) -> anyhow::Result<Post> {
     let (path, content_type, answer) = match format {
         // OTLP carries its own labels and times. If the user overrides them, the file goes to `/ingest` like any other.
         Format::Otlp if is_plain(push) => (OTLP_PATH.to_owned(), "application/x-protobuf", ResponseFormat::Protobuf),
         Format::OtlpJson if is_plain(push) => (OTLP_PATH.to_owned(), "application/json", ResponseFormat::Json),
         _ => (ingest_path(push, format)?, "application/octet-stream", ResponseFormat::Ingest),
+    };
+    let body = match plain.len() {
+        _ if answer != ResponseFormat::Ingest => plain,
+        ..PLAIN_BYTES_MAX => plain,
+        _ if is_compressed(file) => file.clone(),
+        _ => {
+            let mut packer = GzEncoder::new(Vec::new(), Compression::fast());
+            packer.write_all(&plain)?;
+            packer.finish()?.into()
+        }
     };
     Ok(Post { path, content_type, body, answer })
 }
@@ -77,8 +94,9 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let kind = kind(push, format)?;
     let is_app = |c: char| c.is_ascii_alphanumeric() || "_./-".contains(c);
     let ends_in_kind = || service.rsplit_once('.').is_some_and(|(_, end)| is_type_suffix(end));
-    // For speedscope and pstats, the server would read a suffix such as `.cpu` as the kind.
-    let is_misleading = matches!(format, Format::Speedscope | Format::Pstats) && kind.is_none() && ends_in_kind();
+    // For these formats, the server would read a suffix such as `.cpu` as the kind.
+    let is_misleading =
+        matches!(format, Format::Speedscope | Format::Pstats | Format::Callgrind) && kind.is_none() && ends_in_kind();
     // An application name allows fewer characters than a label value. If necessary, use a placeholder; the label still names the service.
     let is_name = service.chars().all(is_app) && !is_misleading;
     let mut name = if is_name { service.to_owned() } else { "push".to_owned() };
@@ -100,7 +118,12 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     let mut query = Serializer::new(String::new());
     query.append_pair("name", &name).append_pair("format", format.word()).append_pair("sampleRate", &rate);
     query.append_pair("spyName", "flamelake-push");
-    if push.now {
+    if let Some(duration) = push.duration {
+        let until_ms = SystemClock::shared().unix_nanos() / 1_000_000;
+        query
+            .append_pair("from", &until_ms.saturating_sub(duration.as_millis() as i64).to_string())
+            .append_pair("until", &until_ms.to_string());
+    } else if push.now {
         query.append_pair("now", "true");
     }
     Ok(format!("ingest?{}", query.finish()))
@@ -108,11 +131,11 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
 
 /// Returns the kind to put into the name. Formats with bare stacks do not state one, so they default to CPU time. A speedscope file states
 /// its unit, from which the server derives the default.
-fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
+pub(super) fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
     let given = push.kind.as_deref();
     let kind = match format {
         Format::Folded | Format::Lines | Format::Tree | Format::Trie => given.or(Some("cpu")),
-        Format::Speedscope | Format::Pstats => given,
+        Format::Speedscope | Format::Pstats | Format::Callgrind => given,
         _ => None,
     };
     if let Some(unknown) = kind.filter(|kind| !is_type_suffix(kind)) {
@@ -189,6 +212,7 @@ mod tests {
             format: None,
             kind: Some("wall".to_owned()),
             sample_rate: 99,
+            duration: None,
             labels,
             now: false,
             no_subtract: false,
@@ -196,7 +220,7 @@ mod tests {
             credentials: Credentials::default(),
             target: Target::default(),
         };
-        post(&push, format, Bytes::new()).map(|post| post.path).map_err(|error| error.to_string())
+        post(&push, format, &Bytes::new(), Bytes::new()).map(|post| post.path).map_err(|error| error.to_string())
     }
 
     #[test]
@@ -235,7 +259,7 @@ mod tests {
             ("a.wall", Format::Folded, "a.wall.cpu{"),
         ] {
             let push = Push::of_now(Path::new("x"), service, Target::default());
-            let post = post(&push, format, Bytes::new()).unwrap();
+            let post = post(&push, format, &Bytes::new(), Bytes::new()).unwrap();
             let name = form(&post.path);
             assert!(name.starts_with(&format!("name={wanted}")), "{service}: {name}");
         }
@@ -250,9 +274,9 @@ mod tests {
     #[test]
     fn an_unknown_kind_is_no_cpu_time() {
         let push = Push { kind: Some("heap".to_owned()), ..Push::of_now(Path::new("x"), "a", Target::default()) };
-        let error = post(&push, Format::Folded, Bytes::new()).unwrap_err().to_string();
+        let error = post(&push, Format::Folded, &Bytes::new(), Bytes::new()).unwrap_err().to_string();
         assert!(error.starts_with("--kind \"heap\" is unknown: folded files measure cpu, wall"), "{error}");
-        assert!(post(&push, Format::Jfr, Bytes::new()).is_ok());
+        assert!(post(&push, Format::Jfr, &Bytes::new(), Bytes::new()).is_ok());
     }
 
     #[test]

@@ -9,7 +9,7 @@ use flamelake_client::readings::ROWS_MAX;
 
 use crate::arguments::gate::GateArgs;
 use crate::exit::Exit;
-use crate::hints::{explain_empty, show_warnings};
+use crate::hints::{explain_empty, show_last_runs, show_warnings};
 use crate::output::comparison::{heading, show_notes, summary};
 use crate::output::rows::Format;
 use crate::output::share_changes;
@@ -52,6 +52,7 @@ pub(super) async fn show(
         remark(summary(&found, &view.screen).trim_end());
     }
     show_notes(&found, &view.screen);
+    show_last_runs(&found, base, queries).await;
     for (name, queries, side) in [("baseline", base, &found.baseline), ("candidate", queries, &found.candidate)] {
         if side.profiles == 0 {
             let of = format!("{} from {}", queries.selector, show_range(queries.range));

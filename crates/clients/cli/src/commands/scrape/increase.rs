@@ -1,7 +1,7 @@
 //! Turns the successive profiles of one program into those that are stored: states as they are, and cumulative values as their increase.
 //!
-//! The first profile is only a baseline, because the age of the process is unknown. If any value has fallen, the process has restarted, and
-//! its values count in full.
+//! The first profile is only a baseline, because the age of the process is unknown. So is the first one with a new sampling rate, by
+//! which Go scales old samples too. If values have clearly fallen, the process has restarted, and they count in full.
 
 use flamelake_api::google::v1::Profile;
 
@@ -19,6 +19,11 @@ pub(super) struct Step {
 }
 
 impl History {
+    /// For a program that counts from 0 again after each request.
+    pub(super) fn reset_counters(&mut self) {
+        self.0.iter_mut().for_each(|(counters, _)| counters.clear());
+    }
+
     /// `down_ns` is the last time at which the program could not be reached. A process that has restarted cannot be older than that, and its
     /// rate would be too low if the time before counted too.
     pub(super) fn advance(&mut self, profile: Profile, down_ns: i64) -> Step {
@@ -27,8 +32,9 @@ impl History {
         }
         let (counters, now_ns) = (Counters::of(&profile), profile.time_nanos);
         let mut step = Step { profiles: states(&profile).into_iter().collect(), is_restart: false };
-        if let Some((earlier, earlier_ns)) = self.0.take() {
-            step.is_restart = !counters.continues(&earlier);
+        if let Some((earlier, earlier_ns)) = self.0.take().filter(|(earlier, _)| earlier.period == counters.period) {
+            step.is_restart =
+                !counters.continues(&earlier) && (down_ns > earlier_ns || !counters.nearly_continues(&earlier));
             let (earlier, from_ns) =
                 if step.is_restart { (Counters::default(), earlier_ns.max(down_ns)) } else { (earlier, earlier_ns) };
             // A profile that has never had a sample is switched off, and does not show that the program was idle.
@@ -77,20 +83,21 @@ mod tests {
     }
 
     proptest! {
-        #[test]
-        fn increases_add_up_to_what_the_processes_allocated(
-            processes in prop::collection::vec(prop::collection::vec(0..1000_i64, 1..6), 1..5),
-        ) {
-            let (mut history, mut time_ns, mut stored, mut allocated) = (History::default(), 0, 0, 0);
-            for (process, steps) in (0..).zip(&processes) {
-                let (start, mut serve) = (10 - process, 0);
-                for step in steps {
-                    (time_ns, serve) = (time_ns + 15, serve + step);
-                    stored += summary(&history.advance(heap(time_ns, [start, serve]), 0)).get(1).map_or(0, |own| own.2);
-                }
-                allocated += start + serve;
-            }
-            prop_assert_eq!(stored, allocated - 10 - processes[0][0]);
-        }
-    }
+           #[test]
+           fn increases_add_up_to_what_the_processes_allocated(
+               processes in prop::collection::vec(prop::collection::vec(0..1000_i64, 1..6), 1..5),
+           ) {
+               let (mut history, mut time_ns, mut stored, mut allocated) = (History::default(), 0, 0, 0);
+               for (process, steps) in (0..).zip(&processes) {
+                   // A restart shows as a fall of more than a hundredth of the total.
+    let (start, mut serve) = (1000 - 100 * process, 0);
+                   for step in steps {
+                       (time_ns, serve) = (time_ns + 15, serve + step);
+                       stored += summary(&history.advance(heap(time_ns, [start, serve]), 0)).get(1).map_or(0, |own| own.2);
+                   }
+                   allocated += start + serve;
+               }
+               prop_assert_eq!(stored, allocated - 1000 - processes[0][0]);
+           }
+       }
 }

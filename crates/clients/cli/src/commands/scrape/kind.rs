@@ -11,19 +11,36 @@ pub(super) enum Kind {
     Goroutine,
     Mutex,
     Block,
+    Goroutineleak,
+    #[value(alias = "wall")]
+    Fgprof,
 }
 
 impl Kind {
-    pub(super) const ALL: [Self; 5] = [Self::Cpu, Self::Heap, Self::Goroutine, Self::Mutex, Self::Block];
+    pub(super) const ALL: [Self; 7] =
+        [Self::Cpu, Self::Heap, Self::Goroutine, Self::Mutex, Self::Block, Self::Goroutineleak, Self::Fgprof];
 
-    /// The last parts of the paths that serve this profile. Go's `heap` and `allocs` return the same samples.
+    /// Whether a request takes as long as its profile.
+    pub(super) fn is_timed(self) -> bool {
+        matches!(self, Self::Cpu | Self::Fgprof)
+    }
+
+    /// Whether most programs lack it.
+    pub(super) fn is_rare(self) -> bool {
+        matches!(self, Self::Goroutineleak | Self::Fgprof)
+    }
+
+    /// The last parts of the paths that serve this profile. Go's `heap` and `allocs` return the same samples. The paths of godeltaprof come
+    /// last, because a request to them takes its difference away from other scrapers.
     pub(super) fn paths(self) -> &'static [&'static str] {
         match self {
             Self::Cpu => &["profile"],
-            Self::Heap => &["heap", "allocs"],
+            Self::Heap => &["heap", "allocs", "delta_heap"],
             Self::Goroutine => &["goroutine"],
-            Self::Mutex => &["mutex"],
-            Self::Block => &["block"],
+            Self::Mutex => &["mutex", "delta_mutex"],
+            Self::Block => &["block", "delta_block"],
+            Self::Goroutineleak => &["goroutineleak"],
+            Self::Fgprof => &["fgprof", "../fgprof"],
         }
     }
 
@@ -46,7 +63,7 @@ impl Kind {
         match self {
             Self::Mutex => Some("runtime.SetMutexProfileFraction"),
             Self::Block => Some("runtime.SetBlockProfileRate"),
-            Self::Cpu | Self::Heap | Self::Goroutine => None,
+            _ => None,
         }
     }
 }

@@ -20,6 +20,7 @@ use super::increase::History;
 use super::kind::Kind;
 use super::outbox::Outbox;
 use super::targets::ScrapeTarget;
+use crate::commands::push::text_counters::convert;
 use crate::output::terminal::{print, remark};
 use crate::pprof_endpoint::{Endpoint, FetchError, RESPONSE_BYTES_MAX};
 
@@ -63,7 +64,8 @@ impl Schedule {
     }
 }
 
-type Fetched = Result<Profile, FetchError>;
+/// A profile, and whether it is the difference to the one before.
+type Fetched = Result<(Profile, bool), FetchError>;
 
 pub(super) struct Program<'a> {
     endpoint: Endpoint,
@@ -97,7 +99,9 @@ impl<'a> Program<'a> {
     }
 
     async fn follow(&self, kind: Kind, mut fetched: Fetched, mut began: Duration) {
-        let (mut history, mut seconds) = (History::default(), self.schedule.interval.as_secs());
+        let interval = self.schedule.interval.as_secs();
+        let (mut history, mut seconds) = (History::default(), self.endpoint.seconds().unwrap_or(interval).max(1));
+        let pause = interval.saturating_sub(seconds);
         let (mut is_first, mut is_served) = (true, false);
         loop {
             self.report(kind, fetched.as_ref().err(), is_served);
@@ -105,8 +109,8 @@ impl<'a> Program<'a> {
             let next = match fetched {
                 Ok(profile) => {
                     self.store(kind, profile, &mut history);
-                    if kind == Kind::Cpu {
-                        began + Duration::from_secs(if is_first { FIRST_SECONDS } else { seconds })
+                    if kind.is_timed() {
+                        began + Duration::from_secs(pause + if is_first { FIRST_SECONDS } else { seconds })
                     } else {
                         began + self.schedule.interval
                     }
@@ -120,16 +124,33 @@ impl<'a> Program<'a> {
                 Err(FetchError::Slow(_)) if is_first => began,
                 Err(_) => began + self.schedule.interval,
             };
-            if !self.schedule.wait(next).await || (kind == Kind::Cpu && self.schedule.seconds(seconds) == 0) {
+            if !self.schedule.wait(next).await || (kind.is_timed() && self.schedule.seconds(seconds) == 0) {
                 return;
             }
             (began, is_first) = (self.schedule.now(), false);
             fetched = fetch(&self.endpoint, &self.folder, kind, self.schedule.seconds(seconds).max(1)).await;
+            if kind.is_timed()
+                && seconds > 1
+                && matches!(fetched, Err(FetchError::Down(_)))
+                && self.was_cut(began).await
+            {
+                fetched = Err(FetchError::TooLong);
+            }
         }
     }
 
-    fn store(&self, kind: Kind, profile: Profile, history: &mut History) {
+    /// Whether a proxy has ended a request. It then fails only after a while, and the program still answers.
+    async fn was_cut(&self, began: Duration) -> bool {
+        let path = format!("{}/cmdline", self.folder);
+        self.schedule.now() >= began + RETRY
+            && !matches!(self.endpoint.fetch(&path, None, false).await, Err(FetchError::Down(_) | FetchError::Slow(_)))
+    }
+
+    fn store(&self, kind: Kind, (profile, is_difference): (Profile, bool), history: &mut History) {
         let step = history.advance(profile, self.down_ns.get());
+        if is_difference {
+            history.reset_counters();
+        }
         if step.is_restart && kind == Kind::Heap {
             remark(&format!("{} has restarted", self.endpoint.show("")));
         }
@@ -211,10 +232,14 @@ async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> F
     let mut fetched = Err(FetchError::Missing(String::new()));
     for path in kind.paths() {
         if matches!(fetched, Err(FetchError::Missing(_))) {
-            fetched = fetch_path(endpoint, &format!("{folder}/{path}"), (kind == Kind::Cpu).then_some(seconds)).await;
+            fetched = fetch_path(endpoint, &format!("{folder}/{path}"), kind.is_timed().then_some(seconds)).await;
         }
     }
-    fetched
+    match fetched {
+        // The path of fgprof is outside the folder, where the program's own routes answer.
+        Err(FetchError::Denied(status)) if kind == Kind::Fgprof => Err(FetchError::Missing(status.to_string())),
+        other => other,
+    }
 }
 
 async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fetched {
@@ -223,17 +248,19 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
     let body = endpoint.fetch(path, seconds, false).await?;
     let damaged = |error: String| FetchError::Failed(format!("sent a damaged profile: {error}"));
     let plain = unpacked(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
-    match Format::of(&plain) {
-        Ok(Format::Pprof) => {}
-        Ok(other) => return Err(FetchError::Missing(format!("the answer is {}, not pprof", other.word()))),
-        Err(other) => return Err(FetchError::Missing(other.to_string())),
-    }
+    let plain = match Format::of(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
+        Format::Pprof => plain,
+        other => match convert(other, &plain, RESPONSE_BYTES_MAX) {
+            Some((_, pprof)) => pprof,
+            None => return Err(FetchError::Missing(format!("the answer is {}, not pprof", other.word()))),
+        },
+    };
     let mut profile = Profile::decode(plain).map_err(|error| damaged(error.to_string()))?;
     profile.time_nanos = if seconds.is_some() { began_ns } else { clock.unix_nanos() };
     if let Some(seconds) = seconds.filter(|_| profile.duration_nanos <= 0) {
         profile.duration_nanos = seconds as i64 * 1_000_000_000;
     }
-    Ok(profile)
+    Ok((profile, path.rsplit('/').next().is_some_and(|name| name.starts_with("delta_"))))
 }
 
 /// Says which profiles a program has, and why it lacks the others.
@@ -241,8 +268,9 @@ fn describe(service: &str, address: &str, first: &[(Kind, Fetched)]) -> String {
     let (mut found, mut notes) = (Vec::new(), String::new());
     for (kind, fetched) in first {
         match (fetched, kind.switch()) {
+            (Err(FetchError::Missing(_)), _) if kind.is_rare() => {}
             (Err(FetchError::Missing(why)), _) => notes += &format!("  no {} profile ({why})\n", kind.word()),
-            (Ok(profile), Some(switch)) if profile.sample.is_empty() => {
+            (Ok((profile, _)), Some(switch)) if profile.sample.is_empty() => {
                 notes += &format!("  the {} profile is empty until the program calls {switch}\n", kind.word());
             }
             _ => found.push(kind.word()),

@@ -13,7 +13,7 @@ use serde::de::{Deserializer, MapAccess, SeqAccess, Visitor};
 
 use crate::pprof_endpoint::{Credentials, Endpoint};
 
-/// Maximum number of targets. Each keeps up to five connections open.
+/// Maximum number of targets. Each keeps up to seven connections open.
 const TARGETS_MAX: usize = 1000;
 
 /// A program with the labels that the user gave it.
@@ -35,6 +35,10 @@ struct Entry {
     token_file: Option<PathBuf>,
     #[serde(alias = "tls-ca")]
     tls_ca: Option<PathBuf>,
+    #[serde(alias = "tls-cert")]
+    tls_cert: Option<PathBuf>,
+    #[serde(alias = "tls-key")]
+    tls_key: Option<PathBuf>,
 }
 
 impl Entry {
@@ -137,6 +141,10 @@ pub(super) fn list(
                 (entry.token.map(Secret::new), entry.token_file.map(beside_file));
         }
         own.target_tls_ca = entry.tls_ca.map(beside_file).or(own.target_tls_ca);
+        if entry.tls_cert.is_some() {
+            (own.target_tls_cert, own.target_tls_key) =
+                (entry.tls_cert.map(beside_file), entry.tls_key.map(beside_file));
+        }
         let endpoint = Endpoint::new(&entry.url, &own)?;
         let address = endpoint.show(&endpoint.folders()[0]);
         let labels: BTreeMap<String, String> = labels.iter().cloned().chain(entry.labels).collect();
@@ -146,6 +154,13 @@ pub(super) fn list(
         );
         ensure!(seen.insert(address.clone()), "{address} is listed twice, so its profiles would count twice");
         targets.push(ScrapeTarget { endpoint, labels });
+    }
+    // Programs behind one host would otherwise be one process to the server.
+    let names = Vec::from_iter(targets.iter().map(|it| (it.endpoint.instance(), it.labels.clone())));
+    for (target, name) in
+        targets.iter_mut().zip(&names).filter(|(_, own)| names.iter().filter(|other| other == own).count() > 1)
+    {
+        target.labels.entry("instance".to_owned()).or_insert_with(|| format!("{}{}", name.0, target.endpoint.path()));
     }
     Ok(targets)
 }

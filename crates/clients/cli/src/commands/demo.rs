@@ -1,0 +1,95 @@
+//! `flamelake demo`: a temporary server with three days of a generated fleet. The server finds its faults as it would in real profiles.
+
+mod fleet;
+mod profiles;
+
+use std::time::Duration;
+
+use anyhow::bail;
+use clap::Args;
+use flamelake_api::push::v1::PushRequest;
+use flamelake_client::{Client, ClientOptions, retry_transient};
+use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
+use flamelake_runtime::clock::SystemClock;
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use serde_json::json;
+
+use self::profiles::Generator;
+use super::ui::{FileServer, ServerCommand};
+use crate::desktop::{open_browser, wait_for_stop_signal};
+use crate::output::terminal::print;
+
+const HISTORY_MS: i64 = 3 * DAY_MS;
+/// Profiles of this last part of the history take a minute. Earlier ones take five, so that the demo starts sooner.
+const DETAILED_MS: i64 = 6 * HOUR_MS;
+const BANNER: &str = "This is generated example data. It is removed when flamelake demo ends.";
+
+#[derive(Debug, Args)]
+pub(crate) struct Demo {
+    /// Port of the web UI. 0 = a free port.
+    #[arg(long, default_value_t = 0)]
+    port: u16,
+    /// Only print the address.
+    #[arg(long)]
+    no_browser: bool,
+}
+
+impl Demo {
+    pub(crate) async fn run(self, server: ServerCommand) -> anyhow::Result<()> {
+        tokio::select! {
+            biased;
+            () = wait_for_stop_signal() => Ok(()),
+            ended = self.serve(server) => ended,
+        }
+    }
+
+    async fn serve(self, server: ServerCommand) -> anyhow::Result<()> {
+        print(&format!("{BANNER}\nWriting three days of a small shop…\n"))?;
+        let (mut server, clock) = (FileServer::start(server, self.port).await?, SystemClock::shared());
+        let client = Client::new(&ClientOptions { url: server.url.clone(), ..ClientOptions::default() })?;
+        client
+            .post_json(
+                "settings.v1.SettingsService/Set",
+                json!({"setting": {"name": "banner", "value": BANNER}}).to_string(),
+            )
+            .await?;
+        let this_minute = || clock.unix_nanos() / 1_000_000 / MINUTE_MS * MINUTE_MS;
+        let mut end_ms = this_minute();
+        let generator = Generator::new(end_ms);
+        push(&client, &generator, [end_ms - HISTORY_MS, end_ms - DETAILED_MS], 5 * MINUTE_MS).await?;
+        push(&client, &generator, [end_ms - DETAILED_MS, end_ms], MINUTE_MS).await?;
+        for finding in client.refresh_findings("", end_ms - HISTORY_MS).await?.findings {
+            print(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
+        }
+        let page = format!("{}/?from=now-6h", server.url);
+        print(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
+        if !self.no_browser {
+            open_browser(&page);
+        }
+        loop {
+            tokio::select! {
+                () = clock.sleep(Duration::from_secs(20)) => {}
+                status = server.process.wait() => bail!("the server stopped unexpectedly: {}", status?),
+            }
+            // The machine may have slept for long.
+            let from_ms = std::mem::replace(&mut end_ms, this_minute());
+            push(&client, &generator, [from_ms.max(end_ms - DAY_MS), end_ms], MINUTE_MS).await?;
+        }
+    }
+}
+
+async fn push(
+    client: &Client,
+    generator: &Generator,
+    [from_ms, until_ms]: [i64; 2],
+    length_ms: i64,
+) -> anyhow::Result<()> {
+    let starts = Vec::from_iter((from_ms..until_ms).step_by(length_ms as usize));
+    let send = async |starts: &[i64]| {
+        let request = PushRequest {
+            series: starts.iter().flat_map(|at_ms| generator.profile_fleet(*at_ms, length_ms)).collect(),
+        };
+        retry_transient(async || client.push(&request).await).await
+    };
+    Ok(stream::iter(starts.chunks(12)).map(send).buffered(3).try_collect().await?)
+}

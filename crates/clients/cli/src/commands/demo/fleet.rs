@@ -1,0 +1,93 @@
+//! The services of the demo and their faults. A stack has its root first, and each frame is `function:line`.
+
+/// A task of a service, whose stacks rise and fall together. It has its handler, and the calls below it with their cores per pod.
+pub(super) type Task = (&'static str, &'static [(&'static str, Callee, f64)]);
+/// The stacks of a library's function, with their shares.
+pub(super) type Callee = &'static [(&'static str, f64)];
+
+#[derive(Debug)]
+pub(super) struct Service {
+    pub(super) name: &'static str,
+    pub(super) pods: u64,
+    /// Each with the hours since its release, oldest first.
+    pub(super) versions: &'static [(&'static str, f64)],
+    pub(super) tasks: &'static [Task],
+}
+
+/// Only the newest version of `checkout` has this call.
+pub(super) const REGRESSION: &str = "shop/pricing.ApplyDiscounts:87";
+/// This call costs much more in one pod of `search`.
+pub(super) const OUTLIER: &str = "shop/index.(*Cache).Load:52";
+/// This stack of `sessions` holds more and more memory.
+pub(super) const LEAK: &str = "shop/sessions.HandleLogin:31;shop/sessions.(*Store).Remember:64";
+
+pub(super) const SERVER: &str = "net/http.(*conn).serve:2102;net/http.(*ServeMux).ServeHTTP:2822";
+pub(super) const COLLECTOR: &str = "runtime.gcBgMarkWorker:1483;runtime.gcDrain:1228;runtime.scanobject:1446";
+/// The stacks that hold memory in each service, with their MiB.
+pub(super) const HEAP: [(&str, f64); 3] = [
+    ("shop/config.Load:18", 24.0),
+    ("shop/db.Open:27;database/sql.(*DB).conn:1431", 56.0),
+    ("shop/web.ReadBody:44;bytes.growSlice:249", 90.0),
+];
+
+const OWN: Callee =
+    &[("", 0.8), ("runtime.mapaccess2_faststr:162", 0.12), ("runtime.newobject:1714;runtime.mallocgc:1055", 0.08)];
+const ENCODE: Callee = &[
+    ("encoding/json.Marshal:209;encoding/json.structEncoder.encode:758", 0.4),
+    ("encoding/json.Marshal:209;encoding/json.structEncoder.encode:761;encoding/json.appendString:983", 0.4),
+    ("encoding/json.Marshal:213;runtime.mallocgc:1055", 0.2),
+];
+const DECODE: Callee = &[
+    ("encoding/json.Unmarshal:102;encoding/json.checkValid:36", 0.3),
+    ("encoding/json.Unmarshal:108;encoding/json.(*decodeState).object:767", 0.5),
+    ("encoding/json.Unmarshal:108;encoding/json.(*decodeState).object:771;runtime.mallocgc:1055", 0.2),
+];
+const QUERY: Callee = &[
+    ("database/sql.(*DB).QueryContext:1741;net.(*conn).Write:206;syscall.Syscall:73", 0.6),
+    ("database/sql.(*Rows).Scan:3398;database/sql.convertAssignRows:231", 0.4),
+];
+const SORT: Callee = &[
+    ("sort.Slice:29;sort.pdqsort_func:114;sort.partition_func:142", 0.75),
+    ("sort.Slice:29;sort.insertionSort_func:12", 0.25),
+];
+const HASH: Callee = &[("crypto/sha256.Sum256:60;crypto/sha256.block:31", 1.0)];
+const INFLATE: Callee = &[("compress/gzip.(*Reader).Read:252;compress/flate.(*decompressor).huffmanBlock:495", 1.0)];
+const COMPILE: Callee = &[
+    ("regexp.MatchString:540;regexp.Compile:131;regexp/syntax.Parse:888", 0.55),
+    ("regexp.MatchString:540;regexp.Compile:131;regexp/syntax.Compile:74", 0.35),
+    ("regexp.MatchString:544;regexp.(*Regexp).doExecute:535", 0.1),
+];
+
+#[rustfmt::skip]
+pub(super) const SERVICES: [Service; 5] = [
+    Service { name: "checkout", pods: 6, versions: &[("2.3.0", 99.0), ("2.3.1", 41.0), ("2.4.0", 3.0)], tasks: &[
+        ("shop/checkout.HandleCart:38", &[
+            ("shop/cart.Load:22", QUERY, 0.34), ("shop/pricing.ApplyDiscounts:71", OWN, 0.22), (REGRESSION, SORT, 0.45),
+            ("shop/pricing.AddTaxes:118", OWN, 0.14), ("shop/web.Respond:61", ENCODE, 0.3),
+        ]),
+        ("shop/checkout.HandleOrder:92", &[
+            ("shop/web.ReadBody:47", DECODE, 0.26), ("shop/payment.Sign:33", HASH, 0.2), ("shop/orders.Save:58", QUERY, 0.28),
+        ]),
+    ] },
+    Service { name: "search", pods: 5, versions: &[("5.1.2", 99.0)], tasks: &[
+        ("shop/search.HandleQuery:44", &[
+            ("shop/index.Match:97", OWN, 0.6), (OUTLIER, INFLATE, 0.1), ("shop/search.Rank:130", SORT, 0.35), ("shop/web.Respond:61", ENCODE, 0.25),
+        ]),
+        ("shop/search.HandleSuggest:81", &[("shop/index.Complete:163", OWN, 0.2), ("shop/web.Respond:61", ENCODE, 0.1)]),
+    ] },
+    Service { name: "gateway", pods: 3, versions: &[("0.9.4", 99.0)], tasks: &[
+        ("shop/gateway.Forward:26", &[
+            ("shop/routing.MatchPath:49", COMPILE, 0.3), ("shop/auth.Verify:75", HASH, 0.4), ("shop/web.ReadBody:47", DECODE, 0.5),
+        ]),
+    ] },
+    Service { name: "catalog", pods: 3, versions: &[("3.6.0", 99.0), ("3.7.0", 20.0)], tasks: &[
+        ("shop/catalog.HandleProduct:35", &[
+            ("shop/catalog.Find:88", QUERY, 0.3), ("shop/catalog.Translate:140", OWN, 0.15), ("shop/web.Respond:61", ENCODE, 0.35),
+        ]),
+    ] },
+    Service { name: "sessions", pods: 3, versions: &[("1.2.0", 99.0)], tasks: &[
+        ("shop/sessions.HandleLogin:31", &[
+            ("shop/auth.Verify:75", HASH, 0.2), ("shop/sessions.(*Store).Remember:64", OWN, 0.1), ("shop/web.Respond:61", ENCODE, 0.08),
+        ]),
+    ] },
+];

@@ -1,0 +1,159 @@
+//! Writes the profiles of the demo's fleet. Values depend only on the time since the demo began, so each run has the same findings.
+
+use std::f64::consts::TAU;
+use std::hash::{DefaultHasher, Hash, Hasher as _};
+
+use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample, ValueType};
+use flamelake_api::push::v1::RawProfileSeries;
+use flamelake_client::push;
+use flamelake_model::package::package_of;
+use flamelake_model::{HOUR_MS, MINUTE_MS};
+use prost::Message as _;
+use uuid::Uuid;
+
+use super::fleet::{COLLECTOR, HEAP, LEAK, OUTLIER, REGRESSION, SERVER, SERVICES, Service};
+
+const SAMPLE_NS: i64 = 10_000_000;
+
+/// A profile without values: its encoded symbols, and the locations of its stacks.
+#[derive(Debug)]
+struct Template {
+    symbols: Vec<u8>,
+    stacks: Vec<Vec<u64>>,
+}
+
+impl Template {
+    fn new([kind, unit, period_type]: [&str; 3], stacks: impl Iterator<Item = String>) -> Self {
+        let mut profile = Profile {
+            string_table: ["", kind, unit, period_type].map(str::to_owned).into(),
+            sample_type: vec![ValueType { r#type: 1, unit: 2 }],
+            period_type: Some(ValueType { r#type: 3, unit: 2 }),
+            period: if kind == "cpu" { SAMPLE_NS } else { 512 << 10 },
+            ..Profile::default()
+        };
+        let mut known = std::collections::BTreeMap::new();
+        let mut locate = |frame: &str| {
+            let (name, line) = frame.rsplit_once(':')?;
+            Some(*known.entry(frame.to_owned()).or_insert_with(|| {
+                let (id, at, package) =
+                    (profile.location.len() as u64 + 1, profile.string_table.len() as i64, package_of(name));
+                profile.string_table.extend([
+                    name.to_owned(),
+                    format!("{package}/{}.go", package.rsplit('/').next().unwrap_or(package)),
+                ]);
+                profile.function.push(Function { id, name: at, filename: at + 1, ..Function::default() });
+                let line = vec![Line { function_id: id, line: line.parse().unwrap_or(0) }];
+                profile.location.push(Location { id, line, ..Location::default() });
+                id
+            }))
+        };
+        let stacks = stacks.map(|stack| stack.rsplit(';').filter_map(&mut locate).collect()).collect();
+        Self { symbols: profile.encode_to_vec(), stacks }
+    }
+
+    /// Two protobuf messages in a row are read as one.
+    fn fill(&self, values: Vec<i64>, at_ms: i64, length_ms: i64) -> Vec<u8> {
+        let sample = self.stacks.iter().zip(values).map(|(stack, value)| Sample {
+            location_id: stack.clone(),
+            value: vec![value],
+            label: Vec::new(),
+        });
+        let rest = Profile {
+            sample: sample.collect(),
+            time_nanos: at_ms * 1_000_000,
+            duration_nanos: length_ms * 1_000_000,
+            ..Profile::default()
+        };
+        [&self.symbols[..], &rest.encode_to_vec()].concat()
+    }
+}
+
+#[derive(Debug)]
+pub(super) struct Generator {
+    began_ms: i64,
+    /// One for each service.
+    cpu: Vec<Template>,
+    heap: Template,
+}
+
+/// Returns the handler, the call and the rest of each stack, with its cores.
+fn list_stacks(service: &Service) -> impl Iterator<Item = ([&'static str; 3], f64)> {
+    let calls = service.tasks.iter().flat_map(|(handler, calls)| calls.iter().map(move |call| (*handler, call)));
+    calls.flat_map(|(handler, (call, callee, cores))| {
+        callee.iter().map(move |(rest, share)| ([handler, *call, *rest], cores * share))
+    })
+}
+
+/// A number from -1 to 1.
+fn noise(key: impl Hash) -> f64 {
+    let mut hasher = DefaultHasher::new();
+    key.hash(&mut hasher);
+    hasher.finish() as i64 as f64 / i64::MAX as f64
+}
+
+impl Generator {
+    pub(super) fn new(began_ms: i64) -> Self {
+        let cpu = |service| {
+            let stacks = list_stacks(service).map(|(parts, _)| format!("{SERVER};{}", parts.join(";")));
+            Template::new(["cpu", "nanoseconds", "cpu"], stacks.chain([COLLECTOR.to_owned()]))
+        };
+        let held = HEAP.iter().map(|(stack, _)| *stack).chain([LEAK]).map(|stack| format!("{SERVER};{stack}"));
+        Self {
+            began_ms,
+            cpu: SERVICES.iter().map(cpu).collect(),
+            heap: Template::new(["inuse_space", "bytes", "space"], held),
+        }
+    }
+
+    pub(super) fn profile_fleet(&self, at_ms: i64, length_ms: i64) -> Vec<RawProfileSeries> {
+        let (age_ms, mut all) = (at_ms - self.began_ms, Vec::new());
+        let hours = age_ms as f64 / HOUR_MS as f64;
+        for (service, cpu) in SERVICES.iter().zip(&self.cpu) {
+            for number in 0..service.pods {
+                // A rollout replaces a pod every two minutes.
+                let release =
+                    service.versions.iter().rposition(|(_, ago)| hours + ago >= number as f64 / 30.0).unwrap_or(0);
+                let pod = format!("{}-{}{number}", service.name, ["a", "b", "c"][release]);
+                let labels = [
+                    ("service_name", service.name),
+                    ("version", service.versions[release].0),
+                    ("pod", &pod),
+                    ("env", "demo"),
+                ];
+                let mut add = |name, profile| {
+                    all.push(push::series(labels.into_iter().chain([("__name__", name)]), profile, Uuid::new_v4()))
+                };
+                let fault = |call: &str| match call {
+                    REGRESSION if release + 1 < service.versions.len() => 0.0,
+                    OUTLIER if number == 3 => 12.0,
+                    _ => 1.0,
+                };
+                let mut values = Vec::from_iter(list_stacks(service).map(|(stack @ [handler, call, _], cores)| {
+                    let waves =
+                        0.25 * (TAU * (hours + 7.0) / 24.0).sin() + 0.05 * (hours * (3.0 + noise(handler))).sin();
+                    let load = 1.0
+                        + waves
+                        + 0.04 * noise((handler, age_ms))
+                        + 0.03 * noise((handler, &pod, age_ms))
+                        + 0.02 * noise(&pod);
+                    let samples = cores * fault(call) * load * (length_ms * 1_000_000 / SAMPLE_NS) as f64;
+                    (samples + 1.7 * samples.sqrt() * noise((stack, &pod, age_ms))) as i64 * SAMPLE_NS
+                }));
+                values.push(values[0] / SAMPLE_NS / 7 * SAMPLE_NS);
+                add("process_cpu", cpu.fill(values, at_ms, length_ms));
+                if age_ms % (10 * MINUTE_MS) == 0 {
+                    // The kernel ends each leaking pod after 30 hours.
+                    let leaked = if service.name == "sessions" {
+                        60.0 * (hours + 16.0 + 5.0 * number as f64).rem_euclid(30.0)
+                    } else {
+                        0.0
+                    };
+                    let held = HEAP.iter().map(|(stack, mib)| mib * (1.0 + 0.05 * noise((stack, &pod, age_ms))));
+                    let held = held.chain([leaked]).map(|mib| (mib * f64::from(1 << 20)) as i64);
+                    add("memory", self.heap.fill(held.collect(), at_ms, 0));
+                }
+            }
+        }
+        all
+    }
+}

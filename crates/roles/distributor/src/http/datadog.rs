@@ -1,0 +1,33 @@
+//! The routes of Datadog's agent that its libraries call (docs/agents.md#datadog). Only profiles are stored.
+
+use axum::body::Body;
+use axum::extract::Request;
+use axum::middleware::map_request;
+use axum::routing::{MethodRouter, any, get};
+use axum::{Json, Router};
+use http::Uri;
+use serde_json::json;
+
+pub(super) fn routes(ingest: MethodRouter) -> Router {
+    let name = async |mut request: Request| {
+        *request.uri_mut() = Uri::from_static("/ingest?name=unknown_service&spyName=datadog");
+        request
+    };
+    // A library whose traces are refused logs an error for each batch.
+    let ignore = any(async |mut body: Body| {
+        super::discard(&mut body).await;
+        Json(json!({"rate_by_service": {}}))
+    });
+    Router::new()
+        .route("/profiling/v1/input", ingest.layer(map_request(name)))
+        .route(
+            "/info",
+            get(async || Json(json!({"endpoints": ["/v0.4/traces", "/v0.5/traces", "/profiling/v1/input"]}))),
+        )
+        .route("/v0.4/traces", ignore.clone())
+        .route("/v0.5/traces", ignore.clone())
+        .route("/v0.6/stats", ignore.clone())
+        .route("/v0.7/config", ignore.clone())
+        .route("/v1.0/traces", ignore.clone())
+        .route("/telemetry/proxy/api/v2/apmtelemetry", ignore)
+}

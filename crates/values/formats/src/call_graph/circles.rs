@@ -1,0 +1,96 @@
+//! Replaces a call that closes a circle by a call of a copy.
+//!
+//! A decorator calls `checkout`, which calls the decorator again to reach `query`. Without that last call, `checkout` would lose most of its
+//! total. So a copy of the decorator goes below `checkout`, and takes as much of the decorator's work as the call has cost.
+
+use std::collections::BinaryHeap;
+
+use super::{Call, CallGraph};
+
+/// These bound the work. Only the costliest circles and callees are moved, and only the first functions of a circle are copied.
+const CIRCLES_MAX: usize = 200;
+const CALLEES_MAX: usize = 50;
+const COPIES_MAX: usize = 12;
+
+impl CallGraph {
+    /// Afterwards, the graph has no circles. Returns the original of each function.
+    pub(super) fn unroll_circles(&mut self) -> Vec<usize> {
+        let (order, parents) = self.callers_first();
+        let mut ranks = vec![0; order.len()];
+        order.iter().enumerate().for_each(|(rank, at)| ranks[*at] = rank);
+        let mut closing = Vec::from_iter(self.calls.extract_if(.., |call| ranks[call.caller] >= ranks[call.callee]));
+        closing.retain(|call| call.caller != call.callee);
+        let mut incoming = self.outside.clone();
+        self.calls.iter().for_each(|call| incoming[call.callee] += call.weight);
+        // Some profilers count the cost of nested calls again at each level.
+        closing
+            .iter_mut()
+            .for_each(|call| call.weight = call.weight.min(incoming[call.caller] - self.own[call.caller] as f64));
+        closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
+        closing.truncate(CIRCLES_MAX);
+        let ranks = self.rank(&order, &closing, &incoming);
+        // The innermost call has the fewest callees to choose from, so it chooses first.
+        closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
+        let (mut originals, mut added) = (Vec::from_iter(0..order.len()), Vec::new());
+        for Call { caller: last, callee: first, weight: mut left } in closing {
+            let circle =
+                Vec::from_iter(std::iter::successors(parents[last], |at| parents[*at].filter(|_| *at != first)));
+            let mut caller = last;
+            for &original in circle.iter().rev().take(COPIES_MAX) {
+                if left < 1.0 {
+                    break;
+                }
+                added.push(Call { caller, callee: originals.len(), weight: left });
+                caller = originals.len();
+                originals.push(original);
+                left -= self.copy(original, left, |callee| ranks[callee] > ranks[last], &mut added);
+            }
+        }
+        self.calls.extend(added);
+        originals
+    }
+
+    /// Adds a copy of a function, which takes over up to `wanted` of its own cost and of its movable calls. Returns how much it took.
+    fn copy(&mut self, original: usize, wanted: f64, is_movable: impl Fn(usize) -> bool, added: &mut Vec<Call>) -> f64 {
+        let (range, own) = (self.calls_of(original), self.own[original].max(0));
+        let movable = self.calls[range].iter_mut().filter(|call| call.weight > 0.0 && is_movable(call.callee));
+        let movable = Vec::from_iter(movable.take(CALLEES_MAX));
+        let there = own as f64 + movable.iter().map(|call| call.weight).sum::<f64>();
+        let share = (wanted / there).min(1.0);
+        for call in movable {
+            added.push(Call { caller: self.own.len(), callee: call.callee, weight: call.weight * share });
+            call.weight *= 1.0 - share;
+        }
+        let moved = ((own as f64 * share) as i64).min(own);
+        self.own[original] -= moved;
+        self.own.push(moved);
+        self.outside.push(0.0);
+        there * share
+    }
+
+    /// Ranks callers before their callees. Functions that lead to a closing call come as early as they can, and the costliest first.
+    fn rank(&self, order: &[usize], closing: &[Call], incoming: &[f64]) -> Vec<usize> {
+        let (mut leads_back, mut waiting) = (vec![false; order.len()], vec![0_usize; order.len()]);
+        closing.iter().for_each(|call| leads_back[call.caller] = true);
+        for call in order.iter().rev().flat_map(|at| &self.calls[self.calls_of(*at)]) {
+            leads_back[call.caller] |= leads_back[call.callee];
+            waiting[call.callee] += 1;
+        }
+        let entry = |at: usize, since: usize| (leads_back[at], incoming[at] as u64, since, at);
+        let mut ready = BinaryHeap::from_iter(order.iter().filter(|at| waiting[**at] == 0).map(|at| entry(*at, 0)));
+        let (mut ranks, mut next) = (vec![0; order.len()], 0);
+        while let Some((.., at)) = ready.pop() {
+            (ranks[at], next) = (next, next + 1);
+            for call in &self.calls[self.calls_of(at)] {
+                waiting[call.callee] -= 1;
+                ready.extend((waiting[call.callee] == 0).then(|| entry(call.callee, next)));
+            }
+        }
+        ranks
+    }
+
+    fn calls_of(&self, caller: usize) -> std::ops::Range<usize> {
+        self.calls.partition_point(|call| call.caller < caller)
+            ..self.calls.partition_point(|call| call.caller <= caller)
+    }
+}

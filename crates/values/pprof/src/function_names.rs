@@ -1,0 +1,87 @@
+//! Gives one function one name, and two functions two (docs/ingest.md#names-of-functions).
+
+use flamelake_model::frame_name::FrameName;
+use flamelake_model::package::is_script;
+use hashbrown::HashMap;
+
+use crate::scan::RawProfile;
+use crate::texts::{Texts, add_text};
+
+type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
+
+/// Longer names and paths stay as they are, because a small profile can use one of them very often.
+const TEXT_BYTES_MAX: usize = 512;
+/// The new names of one profile have at most this size.
+const NAMES_BYTES_MAX: usize = 8 << 20;
+
+/// Moves files and lines from names to their own fields, and removes addresses.
+pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
+    let (mut known, mut lines) = (Map::default(), Map::default());
+    for function in &mut profile.functions {
+        let span = profile.strings[function.name as usize];
+        let split = *known.entry(function.name).or_insert_with(|| {
+            let text = Texts { message, rewritten }.str(span);
+            let FrameName { function, file, line } =
+                Some(FrameName::parse(&text)).filter(|name| name.function.len() < text.len())?;
+            let parts = [function.into_owned(), file.to_owned()];
+            let [name, file] = parts.map(|text| {
+                if text.is_empty() { Some(0) } else { add_text(&mut profile.strings, message, rewritten, &text) }
+            });
+            Some((i64::from(name?), i64::from(file?), line))
+        });
+        if let Some((name, file, line)) = split {
+            (function.name, function.system_name) = (name, 0);
+            function.filename = if function.filename == 0 { file } else { function.filename };
+            lines.insert(function.id, line);
+        }
+    }
+    for line in profile.lines.iter_mut().filter(|line| line.line == 0) {
+        line.line = lines.get(&line.function_id).copied().unwrap_or(0);
+    }
+}
+
+/// Adds the file to the names that several functions of a scripting language share. Most classes have `__init__` and its like, so these
+/// always get it.
+pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
+    let texts = Texts { message, rewritten };
+    let text = |at: i64| {
+        str::from_utf8(Some(texts.get(profile.strings[at as usize])).filter(|it| it.len() <= TEXT_BYTES_MAX)?).ok()
+    };
+    let mut all = Vec::from_iter(profile.functions.iter().enumerate().filter_map(|(at, function)| {
+        let file = text(function.filename).filter(|file| is_script(file))?;
+        Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))
+    }));
+    all.sort_unstable();
+    let (mut names, mut bytes) = (Vec::new(), 0);
+    for namesakes in all.chunk_by(|one, other| one.0 == other.0) {
+        let (name, _, first_file, first_line, _) = namesakes[0];
+        let is_special = name.starts_with("__") && name.ends_with("__");
+        if !is_special && namesakes.iter().all(|it| (it.2, it.3) == (first_file, first_line)) {
+            continue;
+        }
+        for alike in namesakes.chunk_by(|one, other| one.1 == other.1) {
+            let files = Vec::from_iter(alike.chunk_by(|one, other| one.2 == other.2));
+            let are_distinct = |parts: &usize| {
+                Map::from_iter(files.iter().map(|it| (end_of(it[0].2, *parts), ()))).len() == files.len()
+            };
+            let parts = (1..=4).find(are_distinct).unwrap_or(usize::MAX);
+            for (own, &(_, _, file, line, at)) in files.iter().flat_map(|own| own.iter().map(move |it| (own, it))) {
+                let line = if own[0].3 == own[own.len() - 1].3 { String::new() } else { format!(":{line}") };
+                bytes += name.len() + file.len();
+                names.extend(
+                    (bytes <= NAMES_BYTES_MAX).then(|| (at, format!("{name} ({}{line})", end_of(file, parts)))),
+                );
+            }
+        }
+    }
+    for (at, name) in names {
+        if let Some(name) = add_text(&mut profile.strings, message, rewritten, &name) {
+            profile.functions[at].name = name.into();
+        }
+    }
+}
+
+/// The start of a path often differs between machines.
+fn end_of(path: &str, parts: usize) -> &str {
+    path.rmatch_indices(['/', '\\']).nth(parts - 1).map_or(path, |(at, _)| &path[at + 1..])
+}
