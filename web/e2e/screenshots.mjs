@@ -6,9 +6,8 @@ import { mkdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { launch } from './browser.mjs';
 import { front } from './dist.mjs';
-import { FLAGS, seedFindings } from './findings.mjs';
 import { seed } from './seed.mjs';
-import { startServer } from './server.mjs';
+import { startDemo } from './server.mjs';
 
 const args = process.argv.slice(2).filter((arg) => !arg.startsWith('--'));
 const server = args[0] ?? 'http://127.0.0.1:4040';
@@ -18,7 +17,7 @@ const base = 'service=shop%2Fcheckout&type=process_cpu%3Acpu%3Ananoseconds%3Acpu
 const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.4.0%22';
 
 export const SHOTS = [
-  { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 564, hasFindings: true },
+  { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 610, hasFindings: true },
   { name: 'leak-dark', scheme: 'dark', query: '', height: 720, hasFindings: true, before: async (page) => { await page.getByRole('link', { name: /^sessions/ }).click(); await page.locator('.flame-scroll canvas').first().waitFor(); } },
   { name: 'labels-dark', scheme: 'dark', query: base, before: async (page) => { await page.keyboard.press('v'); await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor(); } },
   { name: 'explore-light', scheme: 'light', query: base },
@@ -43,10 +42,7 @@ if (browser) {
   let fleet;
   for (const { name, scheme, query, width = 1280, height = 800, before, hasFindings } of SHOTS) {
     if (only && !name.includes(only)) continue;
-    if (hasFindings && !fleet) {
-      fleet = await startServer({ flags: FLAGS });
-      await seedFindings(fleet.url, Date.now());
-    }
+    if (hasFindings) fleet ??= await startDemo();
     const at = !hasFindings ? url : url === server ? fleet.url : await front(fleet.url);
     const page = await browser.newPage({ viewport: { width, height }, colorScheme: scheme, deviceScaleFactor: width < 500 ? 2 : 1 });
     page.on('console', (message) => message.type() === 'error' && console.log(name, message.text()));

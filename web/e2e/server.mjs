@@ -7,6 +7,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
+import { createInterface } from 'node:readline';
 import { STEP_TIMEOUT_MS } from './timeouts.mjs';
 
 /** How much of a server's output is kept for error messages. */
@@ -88,4 +89,15 @@ export async function startServer({ port, flags = [], files = {} } = {}) {
     running = await start();
   };
   return { url, folder, restart, log: () => running.log(), stop: () => running.end().then(remove) };
+}
+
+/** Starts `flamelake demo` with `folder` for its temporary files. */
+export async function startDemo(folder = tmpdir()) {
+  const child = spawn(binary(), ['demo', '--no-browser'], { cwd: folder, env: { ...process.env, TMPDIR: folder }, stdio: ['ignore', 'pipe', 'inherit'] });
+  const closed = once(child, 'exit');
+  process.on('exit', () => child.kill());
+  for await (const line of createInterface(child.stdout)) {
+    if (line.startsWith('http://')) return { url: new URL(line).origin, stop: () => (child.kill(), closed) };
+  }
+  throw new Error('the demo printed no address');
 }

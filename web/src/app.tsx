@@ -2,7 +2,7 @@
 
 import { lazy, Suspense, useCallback, useEffect, useMemo, useRef, useState } from 'react';
 import { cancelAll, useActivities } from './data/activity';
-import { longestRange, services, stats } from './data/api';
+import { heatmap, longestRange, rpc, services, stats } from './data/api';
 import { useToken } from './data/auth';
 import { useFindingsOf } from './data/findings';
 import { kindsOf, NO_KINDS } from './data/kinds';
@@ -41,10 +41,10 @@ import { Help } from './views/help';
 import { Services, ServiceSearch } from './views/services';
 import { Spans } from './views/spans';
 import { Upload } from './views/upload';
-import { Welcome } from './views/welcome';
 
 // Few visits open these views, so the first view does not load them.
 const Cardinality = lazy(async () => ({ default: (await import('./views/cardinality')).Cardinality }));
+const Welcome = lazy(async () => ({ default: (await import('./views/welcome')).Welcome }));
 const Usage = lazy(() => import('./views/usage'));
 
 export const VIEWS: { value: View; text: string }[] = [
@@ -55,9 +55,13 @@ export const VIEWS: { value: View; text: string }[] = [
   { value: 'spans', text: 'Spans' },
   { value: 'functions', text: 'Functions' },
   { value: 'files', text: 'Files' },
-  { value: 'cardinality', text: 'Cardinality' },
+  { value: 'cardinality', text: 'Label counts' },
   { value: 'usage', text: 'Usage' },
 ];
+/** These are in a menu, unless one is open, or the service has spans. */
+const RARE_VIEWS: View[] = ['heatmap', 'spans', 'cardinality', 'usage'];
+/** Only this last part of the range is searched for spans, because that reads samples. */
+const SPANS_SECONDS = 300;
 const TOAST_MS = 2500;
 const LETTER_MS = 25;
 const NO_NAMES: string[] = [];
@@ -170,6 +174,15 @@ export function App() {
   };
   const current = isList || state.view === 'finding' ? 'services' : state.view;
   const refused = known.error && barred(known.code, known.error);
+  const spans = useQuery('', isFleet || isStandalone || isUnread || state.service === ALL || !ids?.includes(state.type) ? null : `has spans|${state.tenant}|${state.service}|${state.type}`, async (signal) => {
+    const slots = await heatmap({ type: state.type, selector: kindsSelector, start: range.end - SPANS_SECONDS * 1000, end: range.end }, SPANS_SECONDS, true, { tenant: state.tenant, signal });
+    return slots.some(({ counts }) => counts.some(Boolean));
+  });
+  const isOnTop = (view: View) => view === current || !RARE_VIEWS.includes(view) || (view === 'spans' && !isFleet && spans.data === true);
+  const banner = useQuery('', state.tenant.includes('|') ? null : `banner|${state.tenant}`, async (signal) => {
+    const { settings } = await rpc<{ settings?: { name: string; value?: string }[] }>('settings.v1.SettingsService/Get', {}, { tenant: state.tenant, signal });
+    return settings?.find(({ name }) => name === 'banner')?.value ?? '';
+  });
   const content = (
     <>
       <a className="skip" href="#content">Skip to the profile</a>
@@ -179,21 +192,23 @@ export function App() {
           <span>Flamelake</span>
         </a>
         <nav aria-label="Views">
-          {VIEWS.map((view, i) => (
+          {VIEWS.map((view, i) => isOnTop(view.value) && (
             <button type="button" key={view.value} aria-current={current === view.value ? 'page' : undefined} aria-keyshortcuts={String(i)} onClick={(event) => show(view.value, event.detail > 0)}>
               {view.text}
             </button>
           ))}
+          <ViewMenu view={current} views={VIEWS.filter(({ value }) => !isOnTop(value))} show={show} />
         </nav>
-        <ViewMenu view={current} show={show} />
+        <ViewMenu view={current} views={VIEWS} show={show} />
         <span className="spacer" />
         <RefusalsMark />
-        <Access />
+        <Access isAsked={Boolean(refused || barred(longest.code, ''))} />
         <button type="button" className="button quiet" aria-label="Upload files" aria-keyshortcuts="u" title="Upload files (u)" onClick={() => setDialog('upload')}><Icon name="upload" /></button>
         <button type="button" className="button quiet" aria-label="Copy a link to what is shown" aria-keyshortcuts="y" title="Copy link (y)" onClick={share}><Icon name="link" /></button>
         <button type="button" className="button quiet" aria-label={theme === 'dark' ? 'Light theme' : 'Dark theme'} aria-keyshortcuts="d" title="Dark or light (d)" onClick={toggleTheme}><Icon name={theme === 'dark' ? 'sun' : 'moon'} /></button>
         <button type="button" className="button quiet" aria-label="Keys" aria-keyshortcuts="?" title="Keys (?)" onClick={() => setDialog('help')}><Icon name="help" /></button>
       </header>
+      {banner.data && !banner.stale && <p className="banner" role="note">{banner.data}</p>}
       <IgnoredNotice />
       {isFiles ? (
         <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
@@ -262,7 +277,7 @@ export function App() {
                 <RefusedHint service={state.service} />
               </Notice>
             ) : empty ? (
-              <Welcome upload={() => setDialog('upload')} />
+              <Suspense><Welcome upload={() => setDialog('upload')} /></Suspense>
             ) : isList ? (
               <Services />
             ) : state.view === 'compare' ? (
@@ -326,22 +341,22 @@ function Refresh({ now, refresh, isLive }: { now: number; refresh: () => void; i
 }
 
 /** The views where there is no room for them side by side. */
-function ViewMenu({ view, show }: { view: View; show: (view: View) => void }) {
-  const current = VIEWS.find((each) => each.value === view)?.text ?? '';
+function ViewMenu({ view, views, show }: { view: View; views: typeof VIEWS; show: (view: View) => void }) {
+  const current = views.find((each) => each.value === view)?.text;
   return (
     <Popover
-      label={`View: ${current}`}
-      className="button quiet views"
+      label={current ? `View: ${current}` : 'More views'}
+      className={current ? 'button quiet views' : 'button quiet'}
       button={
         <>
-          <span>{current}</span>
+          <span>{current ?? 'More'}</span>
           <Icon name="chevron" />
         </>
       }
     >
       {(close) => (
         <div className="choices">
-          {VIEWS.map((each) => (
+          {views.map((each) => (
             <button
               type="button"
               key={each.value}

@@ -1,12 +1,12 @@
 // Tenants and tokens.
 
 import { expect, test, uiOf } from '../fixtures.mjs';
-import { drawn, expectAccessible, functionNames, RENDERED, state } from '../page.mjs';
+import { drawn, expectAccessible, functionNames, RENDERED, SHOP, state } from '../page.mjs';
 import { pprof, push } from '../seed.mjs';
 import { generateToken, startServer } from '../server.mjs';
 
 test('switches the tenant, keeps it in the address and remembers it', async ({ open }) => {
-  const page = await open();
+  const page = await open(`${SHOP}&tenant=anonymous`);
   await drawn(page);
   const choose = async (tenant) => {
     await page.getByRole('button', { name: /^Tenant/ }).click();

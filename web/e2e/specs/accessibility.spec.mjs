@@ -75,6 +75,7 @@ test('axe finds nothing serious', { tag: '@chromium' }, async ({ open, server })
   await page.getByRole('dialog', { name: 'Upload profiles' }).waitFor();
   await expectAccessible(page, 'upload');
   await page.keyboard.press('Escape');
+  await page.goto(`/?${SHOP}&tenant=anonymous`);
   await page.getByRole('button', { name: /^Tenant/ }).click();
   await expectAccessible(page, 'tenant and token');
   await page.goto(`/?${SHOP}&pane=trend`);

@@ -31,7 +31,7 @@ test('says which functions changed beyond the noise', async ({ open }) => {
   await page.getByRole('button', { name: 'Markdown' }).click();
   await page.getByText('Copied as Markdown').first().waitFor();
   expect(await page.evaluate(() => navigator.clipboard.readText())).toMatch(/^### \d+ of \d+ functions changed[\s\S]*\| `regexp\.\(\*machine\)\.backtrack` \|/);
-  await page.getByLabel('Smallest change').selectOption({ label: '≥ 1 pp' });
+  await page.getByLabel('Smallest change').selectOption({ label: '≥ 1 % of the total' });
   await page.waitForURL(/least=1/);
   await page.getByText(/by 1 percentage point or more beyond/).first().waitFor();
   await settled(page);

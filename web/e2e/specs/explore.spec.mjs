@@ -85,7 +85,7 @@ test('a link shows the same to somebody else', async ({ open }) => {
   const other = await open(page.url().split('?')[1]);
   await drawn(other);
   await expect(other.locator('#search')).toHaveValue('pq');
-  await expect(other.getByRole('radio', { name: 'Flame', exact: true })).toHaveAttribute('aria-checked', 'true');
+  await expect(other.getByRole('radio', { name: 'Up', exact: true })).toHaveAttribute('aria-checked', 'true');
   await expect(other.locator('.table-row.marked')).toHaveCount(1);
   expect(other.url()).toBe(page.url());
   await other.context().close();
@@ -114,7 +114,7 @@ test('exports PNG, SVG, folded stacks and pprof', async ({ open }) => {
   expect(file.name).toBe('shop-checkout-cpu.pb.gz');
   expect(gunzipSync(file.bytes).toString()).toContain('regexp.(*machine).backtrack');
   // Of callers and callees too: one picture, as high as both.
-  await page.getByRole('radio', { name: 'Sandwich' }).click();
+  await page.getByRole('radio', { name: 'Callers' }).click();
   await page.getByText('Callees of').first().waitFor();
   await drawn(page);
   await page.waitForFunction(() => [...document.querySelectorAll('.half canvas')].every((each) => each.height > 50));

@@ -2,6 +2,7 @@
 
 import { useReducer } from 'react';
 import { createRoot } from 'react-dom/client';
+import { useActivities } from '../data/activity';
 import { useToken } from '../data/auth';
 import { forget } from '../data/use-query';
 import '../styles/all.css';
@@ -20,6 +21,7 @@ function Admin() {
   const [theme, toggleTheme] = useTheme();
   const [, render] = useReducer((count: number) => count + 1, 0);
   useToken();
+  const busy = useActivities().length > 0;
   const params = new URLSearchParams(location.search);
   const tenant = params.get('tenant');
   const current = VIEWS.find(({ name }) => name === params.get('view')) ?? VIEWS[0];
@@ -34,7 +36,7 @@ function Admin() {
         <button type="button" className="button quiet" aria-label="Refresh" onClick={() => { forget(); render(); }}><Icon name="refresh" /></button>
         <button type="button" className="button quiet" aria-label={theme === 'dark' ? 'Light theme' : 'Dark theme'} onClick={toggleTheme}><Icon name={theme === 'dark' ? 'sun' : 'moon'} /></button>
       </header>
-      <main>
+      <main aria-busy={busy}>
         <h1 className={tenant ? undefined : 'sr-only'}>{tenant || 'Operate Flamelake'}</h1>
         {tenant ? <Tenant tenant={tenant} month={params.get('month') ?? ''} /> : <current.View />}
       </main>

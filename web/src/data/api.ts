@@ -325,9 +325,11 @@ export interface AdHocGraph extends AdHocFile {
   unit: string;
   type: string;
   types: string[];
+  notes?: string[];
 }
 
 interface WireFile {
+  notes?: string[];
   id?: string;
   name?: string;
   uploadedAt?: string | number;
@@ -347,7 +349,7 @@ export async function files(call: Call): Promise<AdHocFile[]> {
 export async function file(id: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<AdHocGraph> {
   const answer = checkFiltered(await rpc<WireFile>(`${ADHOC}/Get`, { id, profileType: type || undefined, stacks, maxNodes }, call), stacks);
   const { tree, unit } = fromFlamebearer(answer.flamebearerProfile ?? '{}');
-  return { ...fileOf(answer), tree, unit, type: answer.profileType ?? '', types: answer.profileTypes ?? [] };
+  return { ...fileOf(answer), tree, unit, notes: answer.notes, type: answer.profileType ?? '', types: answer.profileTypes ?? [] };
 }
 
 /** What was uploaded, byte for byte. */

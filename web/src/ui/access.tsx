@@ -9,9 +9,11 @@ import { Icon } from './icons';
 import { Notice } from './notice';
 import { Popover } from './popover';
 
-export function Access() {
+/** A server without tenants and tokens never asks who the user is, so the button is hidden. */
+export function Access({ isAsked }: { isAsked: boolean }) {
   const { state } = usePage();
   const token = useToken();
+  if (!isAsked && !state.tenant && !token && !person()) return null;
   return (
     <Popover
       id="tenant"
@@ -129,7 +131,7 @@ export function barred(code: string, message: string): ReactNode {
     case TOKEN_NEEDED:
       return (
         <Notice title="This server requires a token" action={action}>
-          Ask the operator for a token with the right <code>query</code> (<code>flamelake token</code> draws them). {message}
+          Ask the operator for a token with the right <code>query</code>. {message}
         </Notice>
       );
     case SIGN_IN_NEEDED:

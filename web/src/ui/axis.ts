@@ -19,7 +19,7 @@ export function axisCaption(unit: string, typeId: string): string {
   return unit === 'count' ? name : `${name}/s`;
 }
 
-/** Times on an axis, with their date where it is not clear from what stands before. */
+/** Times on an axis, with their date, and over days with their weekday, where it is not clear from what stands before. */
 export function axisTimes(times: readonly number[], range: Instants, now = Date.now()): string[] {
   const several = range.end - range.start > DAY_MS || localDate(range.start) !== localDate(range.end) || localDate(range.end) !== localDate(now);
   const seconds = times.length > 1 && times[1] - times[0] < 6e4;
@@ -27,6 +27,7 @@ export function axisTimes(times: readonly number[], range: Instants, now = Date.
     const day = localDate(time);
     const text = localTime(time, seconds ? 0 : 1e12);
     if (!several || (i > 0 && localDate(times[i - 1]) === day)) return text;
-    return text === '00:00' ? day.slice(5) : `${day.slice(5)} ${text}`;
+    const name = `${range.end - range.start > DAY_MS ? `${new Date(day).toUTCString().slice(0, 3)} ` : ''}${day.slice(5)}`;
+    return text === '00:00' ? name : `${name} ${text}`;
   });
 }

@@ -5,7 +5,7 @@ import type { Note } from '../data/readings';
 /** Each list says by itself how many rows it leaves out. */
 const OF_LISTS = 'rows_left_out';
 /** These notes explain a complete result. All others mean that data is missing. */
-const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration', 'sampled'];
+const HARMLESS = ['partial_coverage', 'mix_changed', 'no_duration', 'sampled', 'estimated_stacks'];
 
 /** Requests that are a second apart name different times for the same cut. */
 const identify = ({ kind, text }: Note): string => (kind === 'range_cut' ? text.replace(/\d{4}-\S+Z/, '') : text);

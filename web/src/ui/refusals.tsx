@@ -70,7 +70,7 @@ export function RefusalsDialog({ close }: { close: () => void }) {
   return (
     <Dialog title="Refused pushes" close={close}>
       <div className="refusals">
-        <p className="muted">{recent.length ? 'Of the last hour, newest first. Each distributor remembers its last 100.' : 'The server refused nothing in the last hour.'}</p>
+        <p className="muted">{recent.length ? 'The latest refusals of the last hour, newest first.' : 'The server refused nothing in the last hour.'}</p>
         <ul>
           {recent.map((each) => (
             <li key={`${each.service_name}|${each.reason}|${each.outcome}`}>

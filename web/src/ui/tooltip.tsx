@@ -68,7 +68,7 @@ export function Tooltip({ tree, node, unit, place, x, y }: Props) {
           <dd>{formatShare(sides.rightTotal[node], sides.rightTicks)}</dd>
           <dt>Change</dt>
           <dd>{relative(tree, node)}</dd>
-          <dd>{formatChange(points(tree, node))} pp</dd>
+          <dd>{formatChange(points(tree, node))} % of all</dd>
         </dl>
       ) : (
         <dl>

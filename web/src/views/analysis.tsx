@@ -69,7 +69,7 @@ const PANES: { value: Pane; text: string; title: string }[] = [
   { value: 'both', text: 'Both', title: 'Table and flame graph' },
   { value: 'flame', text: 'Graph', title: 'Flame graph' },
   { value: 'table', text: 'Table', title: 'Table' },
-  { value: 'sandwich', text: 'Sandwich', title: 'Callers and callees of one function' },
+  { value: 'sandwich', text: 'Callers', title: 'Callers and callees of one function' },
 ];
 
 const LINES = { value: 'lines' as Pane, text: 'Lines', title: 'The cost of each line of one function' };
@@ -390,8 +390,8 @@ function Options({ recursive, diff, nodes }: { recursive: boolean; diff: boolean
         label="Direction"
         value={state.orientation}
         options={[
-          { value: 'icicle', text: 'Icicle', title: 'Root on top' },
-          { value: 'flame', text: 'Flame', title: 'Root at the bottom' },
+          { value: 'icicle', text: 'Down', title: 'Root on top' },
+          { value: 'flame', text: 'Up', title: 'Root at the bottom' },
         ]}
         choose={(orientation) => update({ orientation }, 'replace')}
       />

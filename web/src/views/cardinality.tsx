@@ -34,7 +34,7 @@ export function Cardinality({ children }: { children: ReactNode }) {
   const refused = query.error && barred(query.code, query.error);
   if (refused) return refused;
   return (
-    <section className={query.stale ? 'card cardinality stale' : 'card cardinality'} aria-label="Cardinality">
+    <section className={query.stale ? 'card cardinality stale' : 'card cardinality'} aria-label="Label counts">
       <div className="card-head ranking-head">
         <h1>Labels by their number of values</h1>
         <span className="muted">pushed in the last 5 to 10 minutes</span>

@@ -72,7 +72,7 @@ export function Changes({ left, right, result: answer, open }: Props) {
         <select className="input small" aria-label="Smallest change" title="In percentage points of the baseline’s total" value={least} onChange={(event) => update({ least: Number(event.target.value) }, 'replace')}>
           {LEAST.map((each) => (
             <option key={each} value={each}>
-              {each ? `≥ ${each} pp` : 'any change'}
+              {each ? `≥ ${each} % of the total` : 'any change'}
             </option>
           ))}
         </select>

@@ -188,7 +188,7 @@ function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; 
   const each = found ? perWhat(found) : '';
   const factor = 1 / (1 + (found?.workChange ?? 0)) - 1;
   const adjusted = Math.abs(factor) < 0.005 ? '' : `: the comparison is scaled by ${formatRelative(factor)}`;
-  const mix = found?.notes.some(({ kind }) => kind === 'mix_changed') ? '. Only the colours and Changes allow for the different mix of work' : '';
+  const mix = found?.notes.some(({ kind }) => kind === 'mix_changed') ? '. Only the colours and Changes allow for some kinds of requests being more frequent' : '';
   const meaning = { work: `Cost${each} for the same work${adjusted}${mix}`, value: `Cost${each} as measured, including more or less work`, share: 'Share of each side’s total' }[scale];
   return (
     <p className="legend-diff scale-legend">

@@ -13,6 +13,7 @@ import type { Theme } from '../flame/color';
 import { isCut, isEmpty } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
+import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
 import { StackTerms } from '../ui/stack-filter';
@@ -112,6 +113,7 @@ export function Files({ theme, upload, barred }: Props) {
                     <span className="spacer" />
                     {data.tree.sides ? <DiffLegend /> : <span className="muted">{when(state.file)}</span>}
                   </div>
+                  {!state.against && <Notes notes={one.data?.notes?.map((text) => ({ kind: 'file', text }))} />}
                   {isComing ? null : thread ? (
                     <Analysis key={state.thread} tree={thread.tree} unit={thread.unit} theme={theme} title={`${title} · ${thread.name}`} name={fileName(title, thread.name)} stale={false} isOrdered />
                   ) : (

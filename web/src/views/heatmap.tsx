@@ -72,9 +72,9 @@ export function Heatmap({ theme }: { theme: Theme }) {
       </section>
       <HeatNotes />
       {exemplars.length > 0 && (
-        <section className="card" aria-label="Exemplars">
+        <section className="card" aria-label="Single profiles">
           <div className="card-head">
-            <h2>Exemplars</h2>
+            <h2>Single profiles</h2>
             <span className="muted">{cell ? 'in the selected cell' : 'the largest'}</span>
             <span className="spacer" />
             {cell && (
@@ -83,7 +83,7 @@ export function Heatmap({ theme }: { theme: Theme }) {
               </button>
             )}
           </div>
-          <div className="scroll-x" tabIndex={0} role="region" aria-label="Exemplars, scrolls sideways">
+          <div className="scroll-x" tabIndex={0} role="region" aria-label="Single profiles, scrolls sideways">
             <table className="exemplars">
               <thead>
                 <tr>

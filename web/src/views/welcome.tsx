@@ -1,12 +1,15 @@
 // A server without profiles: how the first one is sent.
 
-import { useState } from 'react';
+import { useEffect, useState } from 'react';
+import { stats } from '../data/api';
 import { copy } from '../data/share';
 import { usePage } from '../data/state';
 import { recentTenants } from '../data/auth';
 import { OF_SERVICE } from '../data/url';
 import { Icon } from '../ui/icons';
 import { RefusedHint } from '../ui/refusals';
+
+const POLL_MS = 2000;
 
 /** Commands by way of sending. `URL` is where the page came from. */
 export function commands(url: string, tenant: string): { name: string; text: string }[] {
@@ -37,6 +40,22 @@ export function commands(url: string, tenant: string): { name: string; text: str
       name: 'Java',
       text: `# the agent: io.pyroscope:agent on Maven Central\nexport PYROSCOPE_APPLICATION_NAME=my-app\nexport PYROSCOPE_SERVER_ADDRESS=${url}${tenant ? `\nexport PYROSCOPE_TENANT_ID=${tenant}` : ''}\njava -javaagent:pyroscope.jar -jar app.jar`,
     },
+    {
+      name: 'Node.js',
+      text: `// npm install @pyroscope/nodejs\nconst Pyroscope = require('@pyroscope/nodejs')\n\nPyroscope.init({ appName: 'my-app', serverAddress: '${url}'${tenant ? `, tenantID: '${tenant}'` : ''} })\nPyroscope.start()`,
+    },
+    {
+      name: 'Ruby',
+      text: `# gem install pyroscope\nrequire 'pyroscope'\n\nPyroscope.configure do |config|\n  config.application_name = 'my-app'\n  config.server_address = '${url}'${tenant ? `\n  config.tenant_id = '${tenant}'` : ''}\nend`,
+    },
+    {
+      name: 'Rust, C',
+      text: `perf record -e cpu-clock -F 99 --call-graph dwarf ./my-app\nperf script | flamelake push - --label service_name=my-app ${server}`,
+    },
+    {
+      name: '.NET, PHP',
+      text: `# with Datadog's profiler installed\nexport DD_PROFILING_ENABLED=1 DD_SERVICE=my-app\nexport DD_TRACE_AGENT_URL='${tenant ? url.replace('//', `//${tenant}:TOKEN@`) : url}'`,
+    },
   ];
 }
 
@@ -44,8 +63,17 @@ export function Welcome({ upload }: { upload: () => void }) {
   const { state, update, refresh, notify } = usePage();
   const others = recentTenants().filter((each) => each !== state.tenant);
   // With the path below which a proxy shows the server.
-  const all = commands(new URL('.', location.href).href.slice(0, -1), state.tenant);
+  const all = commands(new URL('.', location.href).href.slice(0, -1), /^[\w.-]*$/.test(state.tenant) ? state.tenant : 'TENANT');
   const [chosen, choose] = useState(0);
+  useEffect(() => {
+    const ending = new AbortController();
+    const look = () => stats({ tenant: state.tenant, signal: ending.signal }).then(({ ingested }) => ingested && refresh(), () => undefined);
+    const timer = setInterval(() => !document.hidden && void look(), POLL_MS);
+    return () => {
+      clearInterval(timer);
+      ending.abort();
+    };
+  }, [state.tenant, refresh]);
   return (
     <section className="welcome" aria-label="Send the first profile">
       {state.tenant && (
@@ -65,7 +93,7 @@ export function Welcome({ upload }: { upload: () => void }) {
         </div>
       )}
       {state.tenant ? <h2>If this tenant is new, send the first profile</h2> : <h1>Send the first profile</h1>}
-      <p className="muted">This server has no profiles{state.tenant ? ` for tenant ${state.tenant}` : ''} in the range yet. Any Pyroscope SDK works; so does one command.</p>
+      <p className="muted">This server has no profiles{state.tenant ? ` for tenant ${state.tenant}` : ''} yet. This page shows the first one when it arrives. To look around with example data, run <code>flamelake demo</code>.</p>
       <RefusedHint />
       <div className="tabs" role="tablist" aria-label="Ways to send">
         {all.map((each, i) => (

@@ -1,0 +1,54 @@
+// What a new user sees: the demo, and the first profile on an empty server.
+
+import { execFileSync } from 'node:child_process';
+import { mkdirSync, readdirSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
+import { expect, test } from '../fixtures.mjs';
+import { binary, startDemo, startServer } from '../server.mjs';
+
+const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
+
+test('the demo leads to the line of its regression in two clicks, and leaves nothing', async ({ open }, { outputDir }) => {
+  test.slow();
+  mkdirSync(outputDir, { recursive: true });
+  const demo = await startDemo(outputDir);
+  try {
+    const page = await open('from=now-6h', { at: demo.url, realTime: true });
+    await expect(page.getByRole('note')).toContainText('generated example data');
+    await expect(page.locator('.finding .badge')).toHaveText(['Regression', 'Outlier', 'Advice', 'Leak']);
+    await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
+    await page.getByRole('radio', { name: 'Lines' }).click();
+    await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['71', '71', '87']);
+    await expect(page.getByRole('navigation', { name: 'Views' }).getByRole('button')).toHaveText(['Services', 'Explore', 'Compare', 'Functions', 'Files', 'More']);
+    await expect(page.locator('#tenant')).toHaveCount(0);
+    await page.close();
+  } finally {
+    await demo.stop();
+  }
+  expect(readdirSync(outputDir)).toEqual([]);
+});
+
+test('an empty server notices its first profile, and gives advice on it and on a file', async ({ open }) => {
+  const { url, stop } = await startServer();
+  try {
+    const page = await open('', { at: url, realTime: true });
+    await expect(page.locator('.command')).toContainText(url);
+    execFileSync(binary(), ['push', '--now', EXAMPLE, '--label', 'service_name=shop', '--url', url]);
+    await expect(page.locator('.finding')).toContainText(/compiles regular expressions.*main.search/);
+    await page.keyboard.press('u');
+    await page.locator('input[type=file]').setInputFiles(EXAMPLE);
+    await page.locator('dialog button[type=submit]').click();
+    await expect(page.locator('.notes')).toContainText(/The program compiles regular expressions.*main.search/);
+    await page.close();
+  } finally {
+    await stop();
+  }
+});
+
+test('a service with spans has their view at the top', async ({ open }) => {
+  const views = (await open()).getByRole('navigation', { name: 'Views' });
+  await expect(views.getByRole('button', { name: 'Spans' })).toBeVisible();
+  await views.getByRole('button', { name: 'More views' }).click();
+  await views.getByRole('button', { name: 'Heatmap' }).click();
+  await expect(views.page()).toHaveURL(/view=heatmap/);
+});
