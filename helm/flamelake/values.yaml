@@ -282,6 +282,7 @@ ingress:
   className: ""
   annotations: {}
   labels: {}
+  # Paths with dots are ImplementationSpecific if className is empty or names nginx. Set className for any other controller.
   pathType: Prefix
   hosts: []
   tls: []
@@ -293,7 +294,7 @@ ingress:
   # If true, /metrics and all other paths of the public port are reachable too.
   exposeAll: false
 
-# For the Gateway API: an HTTPRoute for HTTP and Connect, and a GRPCRoute for gRPC (cleartext HTTP/2 to the pods).
+# For the Gateway API: one HTTPRoute. With `grpc`, it sends gRPC to the pods as cleartext HTTP/2.
 route:
   enabled: false
   annotations: {}

@@ -150,6 +150,9 @@ def routes(**more):
     ingress = [(each["path"], each["pathType"] == "Exact", each["backend"]["service"]["name"])
                for one in of(objects, "Ingress") for each in one["spec"]["rules"][0]["http"]["paths"]]
     rules = of(objects, "HTTPRoute")[0]["spec"]["rules"]
+    assert not of(objects, "GRPCRoute") and sum(rule["backendRefs"][0]["port"] == 4042 and "headers" in rule["matches"][0] for rule in rules) == 3
+    assert all(("." in each["path"]) == (each["pathType"] == "ImplementationSpecific")
+               for one in of(objects, "Ingress") for each in one["spec"]["rules"][0]["http"]["paths"]), "ingress-nginx refuses a Prefix with a dot"
     assert len(rules) <= 16 and all(len(rule["matches"]) <= 8 for rule in rules), "more than a gateway takes"
     gateway = [(match["path"]["value"], match["path"]["type"] == "Exact", rule["backendRefs"][0]["name"]) for rule in rules for match in rule["matches"]]
     return ingress, gateway
@@ -375,10 +378,11 @@ def images_are_where_releases_are():
     home = yaml.safe_load((CHART / "Chart.yaml").read_text())["home"].removeprefix("https://github.com/")
     pushed = re.search(r'IMAGE: "(.*)"', workflow)[1].replace("${{ github.repository }}", home)
     image = lambda **own: of(render(values={"flamelake": {"image": own}}), "StatefulSet")[0]["spec"]["template"]["spec"]["containers"][0]["image"]
-    assert image() == f"{pushed}:0.1.0", image()
-    assert image(repository="registry.example/a/flamelake") == "registry.example/a/flamelake:0.1.0"
+    version = subprocess.check_output([ROOT / "scripts/release/version.sh"], text=True).strip()
+    assert image() == f"{pushed}:{version}", image()
+    assert image(repository="registry.example/a/flamelake") == f"registry.example/a/flamelake:{version}"
     assert image(repository="localhost/flamelake", tag="x") == "localhost/flamelake:x"
-    assert image(registry="r:5000", repository="flamelake") == "r:5000/flamelake:0.1.0"
+    assert image(registry="r:5000", repository="flamelake") == f"r:5000/flamelake:{version}"
 
 
 def egress(**values):
@@ -400,6 +404,8 @@ def a_network_policy_knows_what_is_configured():
     found, _ = egress(storage=minio, flamelake={"structuredConfig": {
         "tracing": {"otlp_endpoint": "http://collector:4317"}, "recording-rules": {"remote-write-url": "http://prometheus:9090/api/v1/write"}}})
     assert {(None, 4317), (None, 9090)} <= found, found
+    found, _ = egress(storage=minio, flamelake={"structuredConfig": {"findings": {"webhook_url_file": "/hook", "prometheus-url": "http://p:7"}}})
+    assert {(None, 443), (None, 9093), (None, 7)} <= found, found
     found, _ = egress(storage=minio, networkPolicy={"enabled": True, "storage": {"ports": [9001]}, "etcd": {"ports": [1]}})
     assert {port for address, port in found if address is None} == {53, 9001, 1}, "what is given counts"
     # Identities: keys come from addresses of the node, or from the provider.
@@ -811,7 +817,12 @@ def main():
     refused("place of the backup", {"backup": {"enabled": True}}, "values-microservices.yaml")
     refused("readable in the CronJob", {"backup": {"enabled": True, "to": {"s3.secret-access-key": "x"}}}, "values-microservices.yaml")
     refused("bucketName", {"storage": {"backend": "s3"}})
-    refused("use existingSecret", {"flamelake": {"structuredConfig": {"storage": {"s3": {"secret-access-key": "canary"}}}}})
+    for key in (CHART / "files/secret-keys.txt").read_text().split():
+        nested = "https://hooks.example/secret"
+        for level in reversed(key.split(".")):
+            nested = {level: nested}
+        refused("use existingSecret", {"flamelake": {"structuredConfig": nested}})
+    refused("use existingSecret", {"flamelake": {"extraArgs": {"ring.etcd.password": "x"}}})
     refused("autoscaler", {"flamelake": {"components": {"ingester": {"autoscaling": {"enabled": True}}}}}, "values-microservices.yaml")
     refused("kind must be StatefulSet", {"flamelake": {"components": {"querier": {"persistence": {"enabled": True}}}}}, "values-microservices.yaml")
     refused("authProxy speaks plain text", {"authProxy": {"enabled": True, "existingSecret": {"name": "users"}}, "flamelake": {"multitenancyEnabled": True},

@@ -5,6 +5,7 @@ import json
 import pathlib
 import re
 import sys
+import tomllib
 from collections.abc import Iterator, Sequence
 from typing import Any
 
@@ -26,7 +27,7 @@ TYPES = {
 
 def keys() -> Iterator[tuple[str, str, str | None]]:
     """(key, type, short name of the limit or None) of every row of the page."""
-    for line in (ROOT / "docs/configuration.md").read_text().splitlines():
+    for line in (ROOT / "docs/configuration.md").read_text().partition("\n## Server\n")[2].splitlines():
         row = re.match(r"\| `([a-z0-9.-]+)` \| ([\w ]+) \|", line)
         if row:
             limit = re.search(r"Also `limits\.(\w+)`", line)
@@ -191,12 +192,18 @@ def schema() -> dict[str, Any]:
 
 
 def main() -> None:
-    text = json.dumps(schema(), indent=1) + "\n"
-    if "--check" in sys.argv:
-        if TARGET.read_text() != text:
-            sys.exit("values.schema.json is behind docs/configuration.md: run scripts/generate/chart-schema.py")
-        return
-    TARGET.write_text(text)
+    version = tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"]
+    chart = TARGET.with_name("Chart.yaml")
+    secrets = {name for key, kind, short in keys() if kind == "secret" for name in (key, short and f"limits.{short.replace('_', '-')}") if name}
+    for path, text in {
+        TARGET: json.dumps(schema(), indent=1) + "\n",
+        chart: re.sub(r"^(version|appVersion): .*", rf"\1: {version}", chart.read_text(), flags=re.M),
+        TARGET.with_name("files") / "secret-keys.txt": "\n".join(sorted(secrets)) + "\n",
+    }.items():
+        if "--check" not in sys.argv:
+            path.write_text(text)
+        elif path.read_text() != text:
+            sys.exit(f"{path.name} is behind docs/configuration.md or Cargo.toml: run scripts/generate/chart-schema.py")
 
 
 if __name__ == "__main__":

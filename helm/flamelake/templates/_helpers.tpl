@@ -195,10 +195,34 @@ unless `own` has its own. */}}
 {{- if and $w.autoscaling.enabled (or (hasPrefix "ingester" $name) (eq $name "write") (eq $name "all")) }}{{ fail (printf "%s must not be scaled by an autoscaler: taking an ingester away has an order (docs/operations/cluster.md#scaling)" $name) }}{{ end -}}
 {{- if and $w.persistence.enabled (ne $w.kind "StatefulSet") }}{{ fail (printf "%s has a disk (persistence.enabled), so its kind must be StatefulSet" $name) }}{{ end -}}
 {{- end -}}
-{{- range $path := list "storage.s3.secret-access-key" "storage.gcs.service-account" "storage.azure.account-key" "ring.etcd.password" -}}
-{{- $at := $config -}}
-{{- range $key := splitList "." $path }}{{ if kindIs "map" $at }}{{ $at = get $at $key }}{{ else }}{{ $at = "" }}{{ end }}{{ end -}}
-{{- if and $at (not (hasPrefix "${" (toString $at))) }}{{ fail (printf "flamelake.structuredConfig.%s would lie in a ConfigMap: use existingSecret" $path) }}{{ end -}}
+{{- include "flamelake.refuseSecrets" (dict "root" . "place" "flamelake.structuredConfig" "path" "" "value" $config) -}}
+{{- range $tenant, $limits := .Values.flamelake.tenantOverrides -}}
+{{- include "flamelake.refuseSecrets" (dict "root" $ "place" (printf "flamelake.tenantOverrides.%s" $tenant) "path" "limits" "value" $limits) -}}
+{{- end -}}
+{{- range $_, $w := fromYaml (include "flamelake.workloads" .) -}}
+{{- include "flamelake.refuseSecrets" (dict "root" $ "place" "extraArgs" "path" "" "value" $w.extraArgs) -}}
+{{- end -}}
+{{- end }}
+
+{{/* Fails for a secret key of the server with a plain value. A variable holds no secret, and neither does the bare address of an Alertmanager or a
+Prometheus. Called with {root, place, path, value}. */}}
+{{- define "flamelake.refuseSecrets" -}}
+{{- if kindIs "map" .value -}}
+{{- range $key, $value := .value -}}
+{{- include "flamelake.refuseSecrets" (dict "root" $.root "place" $.place "path" (printf "%s.%s" $.path $key | trimPrefix "." | replace "_" "-") "value" $value) -}}
+{{- end -}}
+{{- else if and .value .path (has .path (.root.Files.Lines "files/secret-keys.txt")) (not (regexMatch `\$[{(]|^(https?://[^/@? ]+(/api/v2/alerts)?/? *)+$` (toString .value))) -}}
+{{- fail (printf "%s: %s would be readable in the manifest: use existingSecret, %s-file with a mounted Secret, or a variable from one" .place .path .path) -}}
+{{- end -}}
+{{- end }}
+
+{{/* One entry of an Ingress. ingress-nginx refuses dots in paths of the type Prefix. Other controllers need /* for a prefix of the type
+ImplementationSpecific, so an unnamed controller gets both forms. Called with {root, path, service, port}. */}}
+{{- define "flamelake.ingressPath" -}}
+{{- $own := .root.Values.ingress -}}
+{{- $isLoose := and (contains "." .path) (or (not $own.className) (contains "nginx" $own.className)) -}}
+{{- range $path := ternary (list .path (printf "%s*" .path)) (list .path) (and $isLoose (not $own.className) (hasSuffix "/" .path)) }}
+- {path: {{ quote $path }}, pathType: {{ ternary "ImplementationSpecific" $own.pathType $isLoose }}, backend: {service: {name: {{ $.service }}, port: {name: {{ $.port }}}}}}
 {{- end -}}
 {{- end }}
 

@@ -12,7 +12,7 @@
 {{- $args := concat (list "admin" "backup") $own.tenants (list "--config.file=/etc/flamelake/config/flamelake.yaml") }}
 {{- range $key, $value := .Values.flamelake.extraArgs }}{{ $args = append $args (printf "--%s=%v" $key $value) }}{{ end }}
 {{- range $key, $value := $own.to }}
-{{- if regexMatch "(secret.access.key|account.key|service.account)$" $key }}
+{{- if has (printf "storage.%s" $key | replace "_" "-") ($.Files.Lines "files/secret-keys.txt") }}
 {{- fail (printf "backup.to.%s would be readable in the CronJob: put it into the file of backup.existingSecret" $key) }}
 {{- end }}
 {{- $args = append $args (printf "--backup.%s=%v" $key $value) }}

@@ -18,7 +18,16 @@
 {{- range splitList "," (include "flamelake.etcdEndpoints" .) }}{{ $etcdPorts = append $etcdPorts (include "flamelake.port" (dict "url" . "default" "2379") | int) | uniq }}{{ end }}
 {{- end }}
 {{- /* Whatever else the configuration makes the server call: traces, remote write, findings, sign-on, debuginfod, GitHub, own profiles. */}}
-{{- $calls := list (dig "tracing" "otlp-endpoint" "" $config) (dig "recording-rules" "remote-write-url" "" $config) (dig "findings" "webhook-url" "" $config) (dig "findings" "prometheus-url" "" $config) (dig "auth" "oidc" "issuer-url" "" $config) (dig "self-profiling" "push-url" "" $config) }}
+{{- $calls := list (dig "tracing" "otlp-endpoint" "" $config) (dig "recording-rules" "remote-write-url" "" $config) (dig "auth" "oidc" "issuer-url" "" $config) (dig "self-profiling" "push-url" "" $config) }}
+{{- /* The chart cannot read an address in a file or a variable, so it opens the usual ports. Add any other to extraEgress. */}}
+{{- range $section := concat (list (dig "findings" dict $config) (dig "limits" dict $config)) (values .Values.flamelake.tenantOverrides) }}
+{{- range $key, $urls := $section }}
+{{- if and $urls (regexMatch "(webhook|prometheus).url(.file)?$" $key) }}
+{{- $usual := ternary ":80 :443 :9093" ":80 :443 :9090" (contains "webhook" $key) }}
+{{- $calls = concat $calls (splitList " " (ternary $usual $urls (or (hasSuffix "file" $key) (hasPrefix "${" $urls)))) | sortAlpha }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $debuginfod := dig "symbolizer" "debuginfod-urls" list $config }}
 {{- $calls = concat $calls (ternary $debuginfod (splitList "," (toString $debuginfod)) (kindIs "slice" $debuginfod)) }}
 {{- if dig "vcs" "github" "client-id" "" $config }}{{ $calls = append $calls (dig "vcs" "github" "url" "https://github.com" $config) }}{{ end }}

@@ -4,7 +4,8 @@
 {{- $proxy := printf "%s-auth-proxy" $full }}
 {{- $push := ternary $proxy (include "flamelake.pushService" .) .Values.authProxy.enabled }}
 {{- $query := ternary $proxy (include "flamelake.queryService" .) .Values.authProxy.enabled }}
-{{- $pushPaths := list "/push.v1.PusherService/" "/ingest" "/pyroscope/ingest" "/otlp/" "/v1development/" "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/" "/debuginfo.v1alpha1.DebuginfoService/" "/api/v1/discarded" "/api/v1/costs" "/api/v1/cardinality" }}
+{{- $pushPaths := list "/push.v1.PusherService/" "/ingest" "/pyroscope/ingest" "/otlp/" "/v1development/" "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/" "/debuginfo.v1alpha1.DebuginfoService/" "/api/v1/discarded" "/api/v1/costs" "/api/v1/cardinality"
+  "/profiling/" "/info" "/v0.4/traces" "/v0.5/traces" "/v0.6/stats" "/v0.7/config" "/v1.0/traces" "/telemetry/" }}
 {{- /* All that users call. The rest is for those who run the server: /metrics, /healthz. */}}
 {{- $queryPaths := list "/querier.v1.QuerierService/" "/pyroscope/" "/prometheus/" "/api/v1/" "/mcp" "/settings.v1.SettingsService/" "/settings.v1.RecordingRulesService/"
   "/adhocprofiles.v1.AdHocProfileService/" "/vcs.v1.VCSService/" "/capabilities.v1.FeatureFlagsService/" "/status.v1.StatusService/" "/version.v1.Version/"
@@ -43,14 +44,14 @@ spec:
         paths:
           {{- range $path := $pushPaths }}
           {{- if not (and $hasGrpc (has $path $grpcPaths)) }}
-          - {path: {{ $path }}, pathType: {{ $.Values.ingress.pathType }}, backend: {service: {name: {{ $push }}, port: {name: http}}}}
+          {{- include "flamelake.ingressPath" (dict "root" $ "path" $path "service" $push "port" "http") | trim | nindent 10 }}
           {{- end }}
           {{- end }}
           {{- if $.Values.ingress.exposeAll }}
           - {path: /, pathType: {{ $.Values.ingress.pathType }}, backend: {service: {name: {{ $query }}, port: {name: http}}}}
           {{- else }}
           {{- range $path := $queryPaths }}
-          - {path: {{ $path }}, pathType: {{ $.Values.ingress.pathType }}, backend: {service: {name: {{ $query }}, port: {name: http}}}}
+          {{- include "flamelake.ingressPath" (dict "root" $ "path" $path "service" $query "port" "http") | trim | nindent 10 }}
           {{- end }}
           - {path: /, pathType: Exact, backend: {service: {name: {{ $query }}, port: {name: http}}}}
           {{- end }}
@@ -80,7 +81,7 @@ spec:
       http:
         paths:
           {{- range $path := $grpcPaths }}
-          - {path: {{ $path }}, pathType: {{ $.Values.ingress.pathType }}, backend: {service: {name: {{ ternary $push $query (has $path $pushPaths) }}, port: {name: h2c}}}}
+          {{- include "flamelake.ingressPath" (dict "root" $ "path" $path "service" (ternary $push $query (has $path $pushPaths)) "port" "h2c") | trim | nindent 10 }}
           {{- end }}
     {{- end }}
 {{- end }}
@@ -123,27 +124,16 @@ spec:
       backendRefs: [{name: {{ $query }}, port: {{ $port }}}]
     {{- end }}
     {{- end }}
-{{- if and .Values.route.grpc (not .Values.authProxy.enabled) }}
----
-apiVersion: gateway.networking.k8s.io/v1
-kind: GRPCRoute
-metadata:
-  name: {{ $full }}-grpc
-  namespace: {{ .Release.Namespace }}
-  labels: {{- include "flamelake.labels" . | nindent 4 }}
-spec:
-  parentRefs: {{- toYaml .Values.route.parentRefs | nindent 4 }}
-  {{- with .Values.route.hostnames }}
-  hostnames: {{- toYaml . | nindent 4 }}
-  {{- end }}
-  rules:
+    {{- if and .Values.route.grpc (not .Values.authProxy.enabled) }}
+    {{- /* A GRPCRoute may not share its host names with an HTTPRoute, and Connect has the same paths. So the content type decides. */}}
+    {{- range $path := list (first $pushPaths) (first $grpcPaths) (first $queryPaths) }}
     - matches:
-        - method: {service: push.v1.PusherService}
-        - method: {service: opentelemetry.proto.collector.profiles.v1development.ProfilesService}
-      backendRefs: [{name: {{ $push }}, port: 4042}]
-    - matches: [{method: {service: querier.v1.QuerierService}}]
-      backendRefs: [{name: {{ $query }}, port: 4042}]
-{{- end }}
+        {{- range $type := list "application/grpc" "application/grpc+proto" }}
+        - {path: {type: PathPrefix, value: {{ trimSuffix "/" $path }}}, headers: [{name: content-type, value: {{ $type }}}]}
+        {{- end }}
+      backendRefs: [{name: {{ ternary $push $query (has $path $pushPaths) }}, port: 4042}]
+    {{- end }}
+    {{- end }}
 {{- end }}
 {{- if .Values.authProxy.enabled }}
 ---
@@ -181,7 +171,7 @@ data:
           proxy_set_header X-Scope-OrgID $remote_user; proxy_set_header Authorization "";
           proxy_pass http://{{ include "flamelake.pushService" . }}:{{ $port }};
         }
-        location ~ ^/(ingest|pyroscope/ingest|otlp|v1development|api/v1/discarded|api/v1/costs|api/v1/cardinality) {
+        location ~ ^/(ingest|pyroscope/ingest|profiling|otlp|v1development|api/v1/discarded|api/v1/costs|api/v1/cardinality) {
           proxy_set_header X-Scope-OrgID $remote_user; proxy_set_header Authorization "";
           proxy_pass http://{{ include "flamelake.pushService" . }}:{{ $port }};
         }
