@@ -84,6 +84,7 @@ chart-test: build ## Test the chart, the alerts, the dashboards and the links of
 
 docs-test: build ## Run every command of the documentation on a real server, the quick start from a clean clone; check keys and links. DOCS_BUILD=1 builds there too.
 	scripts/lib/install-tools.sh recipes
+	scripts/generate/commands-page.py --check
 	python3 scripts/check/docs-check.py
 	python3 scripts/check/runbooks-check.py
 	python3 scripts/check/links-check.py
@@ -104,9 +105,12 @@ sim: tools ## Play SEEDS (default 10000) simulated stories of faults; SEED=n pla
 	cargo build $(CARGO_FLAGS) --workspace --bin flamelake-sim
 	$(CARGO_TARGET_DIR)/release/flamelake-sim
 
-docs: build ## Rewrite what is generated: the pages of keys and metrics, the chart's schema, dashboards.
+docs: build ## Rewrite what is generated: the reference pages, the chart's schema and version, dashboards.
+	@scripts/lib/install-tools.sh check
 	UPDATE_GOLDEN=1 cargo test $(CARGO_FLAGS) --workspace --test command_line the_page_of_keys
 	scripts/generate/metrics-page.py
+	scripts/generate/commands-page.py
+	scripts/generate/api-page.py
 	scripts/generate/chart-schema.py
 	scripts/generate/dashboards.py
 

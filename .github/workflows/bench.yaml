@@ -13,7 +13,7 @@ jobs:
     timeout-minutes: 180
     permissions: {contents: read, pull-requests: write}
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with: {fetch-depth: 0}
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2

@@ -13,7 +13,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
       - run: make chart-test
@@ -25,12 +25,12 @@ jobs:
       fail-fast: false
       matrix: {values: [values.yaml, values-trial.yaml]}
     steps:
-      - uses: actions/checkout@v4
-      - uses: azure/setup-helm@v4
+      - uses: actions/checkout@v6
+      - uses: azure/setup-helm@v5
       - uses: helm/kind-action@v1
         with: {cluster_name: flamelake}
-      - run: docker build --file deploy/docker/Dockerfile --tag ghcr.io/flamelake/flamelake:0.1.0 .
-      - run: kind load docker-image ghcr.io/flamelake/flamelake:0.1.0 --name flamelake
+      - run: docker build --file deploy/docker/Dockerfile --tag "ghcr.io/flamelake/flamelake:$(scripts/release/version.sh)" .
+      - run: kind load docker-image "ghcr.io/flamelake/flamelake:$(scripts/release/version.sh)" --name flamelake
       - run: helm install flamelake helm/flamelake --values "helm/flamelake/${{ matrix.values }}" --wait --timeout 10m
       - run: helm test flamelake --timeout 5m
       - run: helm upgrade flamelake helm/flamelake --values "helm/flamelake/${{ matrix.values }}" --set flamelake.log.level=debug --wait --timeout 15m

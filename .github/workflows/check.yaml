@@ -13,19 +13,16 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 60
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal --component clippy,rustfmt && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
       - run: make check
-      - run: python3 scripts/check/links-check.py
-      - run: python3 scripts/release/release-notes.py --check
   audit:
-    # Advisories change without a commit, so this may fail where the code has not changed. Their database (github.com/rustsec/advisory-db) could
-    # not be reached where this was written: `cargo deny check advisories` has not been run there, bans, licences and sources have (make check).
+    # Advisories change without a commit, so this may fail where the code has not changed.
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
       - run: cargo install cargo-deny --locked --version 0.20.2

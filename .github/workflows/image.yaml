@@ -14,17 +14,17 @@ jobs:
     permissions: {contents: read, packages: write, id-token: write}
     env: {IMAGE: "ghcr.io/${{ github.repository }}"}
     steps:
-      - uses: actions/checkout@v4
-      - uses: docker/setup-qemu-action@v3
-      - uses: docker/setup-buildx-action@v3
-      - uses: docker/login-action@v3
+      - uses: actions/checkout@v6
+      - uses: docker/setup-qemu-action@v4
+      - uses: docker/setup-buildx-action@v4
+      - uses: docker/login-action@v4
         with: {registry: ghcr.io, username: "${{ github.actor }}", password: "${{ secrets.GITHUB_TOKEN }}"}
       - id: names
         # v1.2.3 as the release is called, 1.2.3 as the chart of a checkout asks for it.
         env: {VERSION: "${{ inputs.version || 'main' }}"}
         run: echo "tags=$IMAGE:$VERSION,$IMAGE:${VERSION#v}" >> "$GITHUB_OUTPUT"
       - id: build
-        uses: docker/build-push-action@v6
+        uses: docker/build-push-action@v7
         with:
           context: .
           file: deploy/docker/Dockerfile
@@ -35,16 +35,7 @@ jobs:
           tags: ${{ steps.names.outputs.tags }}
           cache-from: type=gha
           cache-to: type=gha,mode=max
+      - run: scripts/check/image-files.sh docker "$IMAGE@${{ steps.build.outputs.digest }}"
+      - run: docker run --rm --read-only --cap-drop ALL --security-opt no-new-privileges "$IMAGE@${{ steps.build.outputs.digest }}" --version
       - uses: sigstore/cosign-installer@v3
       - run: cosign sign --yes "$IMAGE@${{ steps.build.outputs.digest }}"
-      - name: The image runs as nobody in particular, and starts
-        run: |
-          test "$(docker inspect --format '{{.Config.User}}' "$(docker pull --quiet "$IMAGE@${{ steps.build.outputs.digest }}")")" = 65532:65532
-          docker run --rm --read-only --cap-drop ALL --security-opt no-new-privileges "$IMAGE@${{ steps.build.outputs.digest }}" --version
-      - name: No file of it gives rights to whoever runs it, and the server cannot write its own program
-        run: |
-          docker create --name look "$IMAGE@${{ steps.build.outputs.digest }}"
-          docker export look | tar --list --verbose --numeric-owner --file=- > files
-          ! grep -E '^-(..[sS]|.....[sS])' files
-          grep -E '^-rwxr-xr-x 0/0 .* usr/bin/flamelake$' files
-          grep -E '^-rw-r--r-- 0/0 .* usr/share/doc/flamelake/flamelake\.cdx\.json$' files

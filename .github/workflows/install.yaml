@@ -12,23 +12,16 @@ jobs:
   install:
     strategy:
       fail-fast: false
-      matrix: {runner: [ubuntu-22.04, ubuntu-22.04-arm]}
+      matrix: {runner: [ubuntu-24.04, ubuntu-24.04-arm]}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
       - uses: Swatinem/rust-cache@v2
       - run: make server
       - run: scripts/release/package.sh dist
       - run: scripts/check/install-test.py archive deb cargo
-      - name: The package installs, starts nothing by itself, and its service serves
-        run: |
-          sudo apt-get install --yes ./dist/*.deb
-          ! systemctl is-active flamelake
-          sudo systemctl enable --now flamelake
-          timeout 60 sh -c 'until flamelake canary --once --wait 1s; do sleep 1; done'
-          sudo apt-get remove --yes flamelake
-          ! systemctl is-active flamelake
-      - uses: actions/upload-artifact@v4
+      - run: sudo scripts/check/deb-test.sh ./dist/*.deb
+      - uses: actions/upload-artifact@v7
         with: {name: "packages-${{ matrix.runner }}", path: dist}

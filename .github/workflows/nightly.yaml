@@ -11,15 +11,15 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 150
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         # The test of upgrades builds the last release.
         with: {fetch-depth: 0}
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
-      - uses: actions/setup-java@v4
+      - uses: actions/setup-java@v5
         with: {distribution: temurin, java-version: "21"}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - uses: Swatinem/rust-cache@v2
       - run: sudo apt-get update && sudo apt-get install --yes prometheus-alertmanager
       - run: make test-real

@@ -7,31 +7,31 @@ name: release
 on:
   push: {tags: ["v[0-9]+.[0-9]+.[0-9]+*"]}
 permissions: {contents: read}
-env: {CARGO_TERM_COLOR: always, CARGO_TARGET_DIR: "${{ github.workspace }}/target"}
+env: {CARGO_TERM_COLOR: always}
 jobs:
   binary:
     strategy:
       matrix:
         include:
-          - {runner: ubuntu-22.04, arch: amd64}
-          - {runner: ubuntu-22.04-arm, arch: arm64}
+          - {runner: ubuntu-24.04, arch: amd64}
+          - {runner: ubuntu-24.04-arm, arch: arm64}
     runs-on: ${{ matrix.runner }}
+    # The runner's own glibc is too new. build.sh checks that the binary runs on 2.35.
+    container: rust:1.95-bookworm
+    env: {CARGO_TARGET_DIR: /tmp/target}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
-      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - name: The tag is the version
-        run: test "v$(cargo metadata --no-deps --format-version 1 | jq --raw-output '.packages[] | select(.name == "flamelake") | .version')" = "$GITHUB_REF_NAME"
-      - run: make build
-      - name: The web UI of `cargo install` is that of this release
-        run: scripts/release/web-snapshot.sh --check
-      - run: scripts/release/package.sh dist
-      - run: scripts/check/install-test.py archive deb
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with: {node-version: "24"}
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - run: scripts/release/build.sh dist "$GITHUB_REF_NAME"
       - name: The vector instructions of this architecture write the same frames
         run: cargo test --release --locked -p flamelake-pprof
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with: {name: "binary-${{ matrix.arch }}", path: dist, if-no-files-found: error}
   image:
+    needs: binary
     uses: ./.github/workflows/image.yaml
     permissions: {contents: read, packages: write, id-token: write}
     with: {version: "${{ github.ref_name }}"}
@@ -41,14 +41,12 @@ jobs:
     timeout-minutes: 15
     permissions: {contents: write, id-token: write}
     steps:
-      - uses: actions/checkout@v4
-      - uses: azure/setup-helm@v4
-      - uses: actions/download-artifact@v4
-        with: {path: assets, merge-multiple: true}
-      - name: The notes of this version are in CHANGELOG.md
-        run: python3 scripts/release/release-notes.py "${GITHUB_REF_NAME#v}" > notes.md
-      - run: helm package helm/flamelake --version "${GITHUB_REF_NAME#v}" --app-version "$GITHUB_REF_NAME" --destination assets
-      - run: cd assets && sha256sum -- * > SHA256SUMS
+      - uses: actions/checkout@v6
+      - uses: azure/setup-helm@v5
+      - uses: actions/download-artifact@v8
+        # The build of the image uploads a record too, which this action cannot unpack.
+        with: {pattern: "binary-*", path: assets, merge-multiple: true}
+      - run: scripts/release/assemble.sh assets > notes.md
       - uses: sigstore/cosign-installer@v3
       - run: cd assets && cosign sign-blob --yes --bundle SHA256SUMS.sigstore.json SHA256SUMS
       - env: {GH_TOKEN: "${{ github.token }}"}

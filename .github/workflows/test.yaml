@@ -16,13 +16,13 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with: {go-version: "1.26"}
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@v3
       - uses: Swatinem/rust-cache@v2
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with: {path: ~/.cache/flamelake/bin, key: "tools-${{ runner.os }}-${{ runner.arch }}-${{ hashFiles('scripts/lib/install-tools.sh') }}"}
       # At night everything runs on the build that is released.
       - run: make ${{ github.event_name == 'schedule' && 'test-release' || 'test' }}

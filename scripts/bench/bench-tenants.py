@@ -120,6 +120,17 @@ def compact(cluster: Cluster) -> None:
         time.sleep(0.5)
 
 
+def measure_list(cluster: Cluster, load: Load) -> None:
+    """Prints what the first list of all tenants costs."""
+    pattern = "object_storage_request_seconds_count"
+    before, began = metric(cluster, ["front"], pattern), time.monotonic()
+    status, text = exercised.ask(cluster.url("front") + "/api/v1/admin/tenants")
+    seconds, requests = time.monotonic() - began, metric(cluster, ["front"], pattern) - before
+    print(f"The list of {len(load.tenants):,} tenants takes {seconds:.2f} s and {requests:.0f} requests to the bucket.")
+    if status != 200 or len(json.loads(text)["tenants"]) != len(load.tenants):
+        load.failures.append(f"the list of tenants is not complete: {status} {text[:200]}")
+
+
 def measure(tenants: int) -> tuple[dict[str, float], list[str]]:
     """Returns the costs per tenant, and the requests that failed."""
     with tempfile.TemporaryDirectory() as folder, FolderCluster(folder, ROLES, FLAGS) as cluster:
@@ -137,6 +148,7 @@ def measure(tenants: int) -> tuple[dict[str, float], list[str]]:
         load.for_each(load.query)
         compact(cluster)
         costs = {name: (used - before[name]) / tenants for name, used in usage(cluster).items()}
+        measure_list(cluster, load)
         return {**costs, "calls of a query to ingesters": calls / tenants}, load.failures
 
 

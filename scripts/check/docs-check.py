@@ -25,17 +25,23 @@ ROOT = exercised.ROOT
 RUNBOOKS = ROOT / "docs/runbooks"
 # Names of other machines in examples.
 HOSTS = "127.0.0.1 localhost flamelake pyroscope shop querier collector\n"
-# The recipes of docs/agents.md profile these programs, and each flame graph must then show their function `checkout`.
+# The recipes of docs/agents.md profile these programs, whose function `checkout` uses 0.2 cores. It must show that within 25 %, or a sum.
 RECIPES = ROOT / "scripts/check/recipes"
 BEFORE_RECIPES = f"""set -e
-cp {RECIPES}/* .
+kill $!
+cp {RECIPES}/shop.* {RECIPES}/Shop.java .
+go build -o shop-go shop.go
+./shop-go &
 cc -O2 -g -o shop shop.c
 javac Shop.java
 jar --create --file shop.jar --main-class Shop Shop.class
 """
-AFTER_RECIPES = """for service in shop-java shop-native shop-python shop-node; do
-  flamelake flamegraph $service > graph.txt
-  grep -q checkout graph.txt || { echo "$service has no function checkout"; cat graph.txt; exit 1; }
+AFTER_RECIPES = """for service in shop-go shop-java shop-native shop-python shop-node; do
+  flamelake top $service --cumulative --output json 2>/dev/null | python3 -c '
+import json, sys
+row = next(row for row in json.load(sys.stdin) if "checkout" in row["function"])
+print("recipe:", sys.argv[1], row["total_reading"], row["reading_unit"])
+assert row["measure"] == "sum" or 0.15 <= row["total_reading"] <= 0.25' $service
 done
 """
 IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']
@@ -187,6 +193,7 @@ def main() -> None:
         faults = [] if path.name == "CHANGELOG.md" else list(key_faults(path, keys))
         if can_run and blocks(text) and RUNBOOKS not in path.parents:
             code, output = run(path)
+            print(*re.findall(r"^recipe: .*\n", output, re.M), sep="", end="")
             ran += len(blocks(text))
             if code:
                 faults.append(f"its blocks end with {code}:\n{output[-1500:]}")

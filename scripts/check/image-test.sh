@@ -14,15 +14,7 @@ if [ -z "${IMAGE:-}" ]; then
 fi
 
 echo "image-test: who it runs as, and the modes of its files"
-[ "$(podman image inspect --format '{{.Config.User}}' "$image")" = 65532:65532 ] || fail "the image does not name its user by number"
-podman create --name "$name" "$image" >/dev/null
-podman export "$name" | tar --list --verbose --numeric-owner --file=- > "$scratch/files"
-remove
-! grep -E '^-(..[sS]|.....[sS])' "$scratch/files" || fail "these files give rights to whoever runs them"
-! grep -E ' (usr/)?bin/(sh|bash|dash|busybox)$' "$scratch/files" || fail "the image has a shell"
-grep -qE '^-rwxr-xr-x 0/0 .* usr/bin/flamelake$' "$scratch/files" || fail "/usr/bin/flamelake is not root's program"
-grep -qE '^-rw-r--r-- 0/0 .* usr/share/doc/flamelake/flamelake\.cdx\.json$' "$scratch/files" || fail "the SBOM is missing"
-grep -qE '^drwxr-xr-x 65532/65532 .* data/$' "$scratch/files" || fail "/data is not the server's"
+scripts/check/image-files.sh podman "$image"
 
 # No network but its own loopback: whatever it needs is in the image. Its own command line is the client.
 start() {

@@ -11,6 +11,7 @@ import subprocess
 import sys
 import tempfile
 import time
+import tomllib
 import urllib.error
 import urllib.request
 
@@ -101,6 +102,19 @@ def main_job(binary: pathlib.Path, flags: list[str], folder: pathlib.Path) -> No
     assert code == 0, f"the server ends with {code}"
 
 
+def demo(binary: pathlib.Path, folder: pathlib.Path) -> str:
+    version = run(binary, "--version", folder=folder).strip()
+    assert version.split()[1] == tomllib.loads((ROOT / "Cargo.toml").read_text())["workspace"]["package"]["version"], version
+    with subprocess.Popen([binary, "demo", "--no-browser"], cwd=folder, env={"TMPDIR": str(folder)}, stdout=subprocess.PIPE, text=True) as process:
+        try:
+            url = next(line for line in process.stdout or [] if line.startswith("http://")).split("/?")[0]
+            assert "ApplyDiscounts" in run(binary, "findings", "--url", url, folder=folder), "the demo lacks its regression"
+            assert "<script" in exercised.ask(f"{url}/admin")[1], "the web UI is of an earlier release"
+        finally:
+            process.terminate()
+    return version
+
+
 def main() -> None:
     ways = {"archive": archive, "deb": deb, "cargo": cargo}
     for name in sys.argv[1:] or ["archive", "deb"]:
@@ -108,7 +122,8 @@ def main() -> None:
             folder = pathlib.Path(scratch)
             binary, flags = ways[name](folder)
             main_job(binary, flags, folder)
-        print(f"install-test: {name}: a profile was pushed and read back, and the web UI is there", flush=True)
+            version = demo(binary, folder)
+        print(f"install-test: {name}: {version} stores a profile, and has the web UI and the demo", flush=True)
 
 
 if __name__ == "__main__":

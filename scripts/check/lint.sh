@@ -8,7 +8,13 @@ mapfile -t shell < <(git ls-files '*.sh' .ci/run)
 ruff check --quiet "${python[@]}"
 mypy --no-error-summary
 shellcheck "${shell[@]}"
+"${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}/actionlint" .github/workflows/*.yaml
 python3 scripts/check/words-check.py
+python3 scripts/check/links-check.py
+python3 scripts/check/manual-size.py
+python3 scripts/release/release-notes.py --check
+python3 scripts/generate/chart-schema.py --check
+python3 scripts/generate/api-page.py --check
 
 cd web
 if ! command -v npm >/dev/null; then

@@ -1,12 +1,12 @@
 #!/usr/bin/env bash
 # Packs the built server for the machine that runs this: a release archive and a Debian package, in the folder OUT (default: dist).
-# FLAMELAKE_BIN: the server. Needs dpkg-deb and fakeroot for the package. Same server and same commit, same bytes.
+# FLAMELAKE_BIN: the server. Needs dpkg-deb for the package. Same server and same commit, same bytes.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 out="${1:-dist}"
 binary="${FLAMELAKE_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}/release/flamelake}"
 [ -x "$binary" ] || { echo "package: $binary is missing: make build"; exit 1; }
-version="$(sed -n 's/^version = "\(.*\)"/\1/p' Cargo.toml | head -1)"
+version="$(scripts/release/version.sh)"
 case "$(uname -m)" in
   x86_64) arch=amd64 ;;
   aarch64) arch=arm64 ;;
@@ -30,7 +30,7 @@ tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH
 install -m 644 "$scratch/flamelake.cdx.json" "$out/flamelake-v$version-linux-$arch.cdx.json"
 echo "package: $archive"
 
-command -v dpkg-deb >/dev/null && command -v fakeroot >/dev/null || { echo "package: dpkg-deb or fakeroot is missing, there is no Debian package"; exit 1; }
+command -v dpkg-deb >/dev/null || { echo "package: the Debian package needs dpkg-deb"; exit 1; }
 root="$scratch/root"
 install -D -m 755 "$binary" "$root/usr/bin/flamelake"
 for unit in deploy/systemd/*.service; do install -D -m 644 "$unit" "$root/usr/lib/systemd/system/$(basename "$unit")"; done
@@ -63,5 +63,5 @@ Description: continuous-profiling database
  public API of Grafana Pyroscope.
 CONTROL
 find "$root" -exec touch --no-dereference --date="@$SOURCE_DATE_EPOCH" {} +
-fakeroot dpkg-deb --root-owner-group -Zxz --build "$root" "$out/flamelake_${version}_$arch.deb" >/dev/null
+dpkg-deb --root-owner-group -Zxz --build "$root" "$out/flamelake_${version}_$arch.deb" >/dev/null
 echo "package: $out/flamelake_${version}_$arch.deb"

@@ -8,8 +8,12 @@ public class Shop {
         return cart.toString().length();
     }
 
-    public static void main(String[] arguments) {
+    public static void main(String[] arguments) throws InterruptedException {
         Random random = new Random(1);
-        for (long end = System.nanoTime() + 2_000_000_000L; System.nanoTime() < end; ) checkout(random);
+        // A fifth of a core.
+        for (int step = 0; step < 20; step++) {
+            for (long end = System.nanoTime() + 100_000_000L; System.nanoTime() < end; ) checkout(random);
+            Thread.sleep(400);
+        }
     }
 }

@@ -15,5 +15,9 @@ __attribute__((noinline)) int checkout(void) {
 }
 
 int main(void) {
-    while (clock() < CLOCKS_PER_SEC) checkout();
+    // A fifth of a core.
+    for (int step = 1; step <= 8; step++) {
+        while (clock() < step * CLOCKS_PER_SEC / 10) checkout();
+        nanosleep(&(struct timespec){0, 400000000}, NULL);
+    }
 }

@@ -6,4 +6,9 @@ function checkout() {
   return format('%o', cart.slice(0, 50)).length + JSON.stringify(cart).length;
 }
 
-for (const end = Date.now() + 1000; Date.now() < end; ) checkout();
+// A fifth of the time.
+function work(steps) {
+  for (const end = Date.now() + 100; Date.now() < end; ) checkout();
+  setTimeout(() => steps > 1 && work(steps - 1), 400);
+}
+work(10);

@@ -11,5 +11,9 @@ def checkout() -> int:
     return len(json.dumps({"cart": cart, "total": str(total)}, indent=1))
 
 
-while time.process_time() < 1.5:
-    checkout()
+# A fifth of a core for ten seconds.
+began, used = time.monotonic(), time.process_time()
+for step in range(1, 21):
+    while time.process_time() - used < step * 0.1:
+        checkout()
+    time.sleep(max(0, began + step * 0.5 - time.monotonic()))

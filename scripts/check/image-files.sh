@@ -1,0 +1,13 @@
+#!/usr/bin/env bash
+# Checks the user of an image, and the modes of its files. Usage: image-files.sh docker|podman IMAGE
+set -euo pipefail
+fail() { echo "image-files: $*"; exit 1; }
+container="$("$1" create "$2")"
+files="$("$1" export "$container" | tar --list --verbose --numeric-owner --file=-)"
+"$1" rm --volumes "$container" >/dev/null
+[ "$("$1" image inspect --format '{{.Config.User}}' "$2")" = 65532:65532 ] || fail "the image does not name its user by number"
+! grep -E '^-(..[sS]|.....[sS])' <<<"$files" || fail "these files give rights to whoever runs them"
+! grep -E ' (usr/)?bin/(sh|bash|dash|busybox)$' <<<"$files" || fail "the image has a shell"
+grep -qE '^-rwxr-xr-x 0/0 .* usr/bin/flamelake$' <<<"$files" || fail "/usr/bin/flamelake is not root's program"
+grep -qE '^-rw-r--r-- 0/0 .* usr/share/doc/flamelake/flamelake\.cdx\.json$' <<<"$files" || fail "the SBOM is missing"
+grep -qE '^drwxr-xr-x 65532/65532 .* data/$' <<<"$files" || fail "/data is not the server's"
