@@ -11,15 +11,15 @@ groups:
           runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/runbooks/processes.md#flamelakedown
       - alert: FlamelakePushErrors
         expr: |-
-          sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*", status_code=~"5.."}[5m]))
-            / sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m])) > 0.01
+          sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*", status_code=~"5.."}[5m]))
+            / sum by (namespace) (rate(flamelake_request_duration_seconds_count{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m])) > 0.01
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: 'More than 1 % of pushes fail with a server error. Profiles are lost when agents stop retrying.'
           runbook_url: https://github.com/flamelake/flamelake/blob/main/docs/runbooks/pushes.md#flamelakepusherrors
       - alert: FlamelakePushSlow
-        expr: histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_request_duration_seconds_bucket{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m]))) > 2.5
+        expr: histogram_quantile(0.99, sum by (namespace, le) (rate(flamelake_request_duration_seconds_bucket{route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|/otlp/v1development/profiles|/v1development/profiles|/opentelemetry.*"}[5m]))) > 2.5
         for: 15m
         labels: {severity: warning}
         annotations:

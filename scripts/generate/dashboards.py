@@ -9,7 +9,7 @@ from typing import Any
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 FOLDER = ROOT / "deploy/dashboards"
 N = '{namespace=~"$namespace"'
-PUSHES = 'route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|.*v1development.*"'
+PUSHES = 'route=~"/push.v1.PusherService/Push|/ingest|/pyroscope/ingest|/profiling/v1/input|.*v1development.*"'
 QUERIES = 'route=~"/querier.v1.*|/pyroscope/(render|render-diff|label-values|label-names)"'
 JOB = 'job=~".*flamelake"'
 FIVES = 'status_code=~"5.."'

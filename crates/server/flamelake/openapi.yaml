@@ -1369,6 +1369,11 @@ paths:
       tags: ["Datadog"]
       summary: "Accepts and drops the request"
       responses: *responses
+  /debugger/v1/diagnostics:
+    post:
+      tags: ["Datadog"]
+      summary: "Accepts and drops the request"
+      responses: *responses
   /v0.7/config:
     post:
       tags: ["Datadog"]

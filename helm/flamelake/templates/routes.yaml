@@ -5,7 +5,7 @@
 {{- $push := ternary $proxy (include "flamelake.pushService" .) .Values.authProxy.enabled }}
 {{- $query := ternary $proxy (include "flamelake.queryService" .) .Values.authProxy.enabled }}
 {{- $pushPaths := list "/push.v1.PusherService/" "/ingest" "/pyroscope/ingest" "/otlp/" "/v1development/" "/opentelemetry.proto.collector.profiles.v1development.ProfilesService/" "/debuginfo.v1alpha1.DebuginfoService/" "/api/v1/discarded" "/api/v1/costs" "/api/v1/cardinality"
-  "/profiling/" "/info" "/v0.4/traces" "/v0.5/traces" "/v0.6/stats" "/v0.7/config" "/v1.0/traces" "/telemetry/" }}
+  "/profiling/" "/info" "/v0.4/traces" "/v0.5/traces" "/v0.6/stats" "/v0.7/config" "/v1.0/traces" "/telemetry/" "/debugger/" }}
 {{- /* All that users call. The rest is for those who run the server: /metrics, /healthz. */}}
 {{- $queryPaths := list "/querier.v1.QuerierService/" "/pyroscope/" "/prometheus/" "/api/v1/" "/mcp" "/settings.v1.SettingsService/" "/settings.v1.RecordingRulesService/"
   "/adhocprofiles.v1.AdHocProfileService/" "/vcs.v1.VCSService/" "/capabilities.v1.FeatureFlagsService/" "/status.v1.StatusService/" "/version.v1.Version/"
@@ -171,7 +171,7 @@ data:
           proxy_set_header X-Scope-OrgID $remote_user; proxy_set_header Authorization "";
           proxy_pass http://{{ include "flamelake.pushService" . }}:{{ $port }};
         }
-        location ~ ^/(ingest|pyroscope/ingest|profiling|otlp|v1development|api/v1/discarded|api/v1/costs|api/v1/cardinality) {
+        location ~ ^/(ingest|pyroscope/ingest|profiling|info|v0[.]|v1[.]0|telemetry|debugger|otlp|v1development|api/v1/discarded|api/v1/costs|api/v1/cardinality) {
           proxy_set_header X-Scope-OrgID $remote_user; proxy_set_header Authorization "";
           proxy_pass http://{{ include "flamelake.pushService" . }}:{{ $port }};
         }

@@ -26,6 +26,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/v0.5/traces", Access::Open),
     ("/v0.6/stats", Access::Open),
     ("/v0.7/config", Access::Open),
+    ("/debugger/v1/diagnostics", Access::Open),
     ("/v1.0/traces", Access::Open),
     ("/telemetry/proxy/api/v2/apmtelemetry", Access::Open),
     // Users come here to get a session.

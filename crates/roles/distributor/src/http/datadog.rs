@@ -18,16 +18,15 @@ pub(super) fn routes(ingest: MethodRouter) -> Router {
         super::discard(&mut body).await;
         Json(json!({"rate_by_service": {}}))
     });
+    let endpoints = ["/v0.4/traces", "/v0.5/traces", "/profiling/v1/input", "/debugger/v1/diagnostics"];
     Router::new()
         .route("/profiling/v1/input", ingest.layer(map_request(name)))
-        .route(
-            "/info",
-            get(async || Json(json!({"endpoints": ["/v0.4/traces", "/v0.5/traces", "/profiling/v1/input"]}))),
-        )
+        .route("/info", get(async move || Json(json!({"endpoints": endpoints}))))
         .route("/v0.4/traces", ignore.clone())
         .route("/v0.5/traces", ignore.clone())
         .route("/v0.6/stats", ignore.clone())
         .route("/v0.7/config", ignore.clone())
+        .route("/debugger/v1/diagnostics", ignore.clone())
         .route("/v1.0/traces", ignore.clone())
         .route("/telemetry/proxy/api/v2/apmtelemetry", ignore)
 }
