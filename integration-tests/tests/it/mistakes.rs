@@ -93,7 +93,8 @@ fn blocks(server: &Server) -> anyhow::Result<usize> {
 async fn several_days_old(clock: &ShiftedClock, checkpoint_every: u32) -> anyhow::Result<Server> {
     let checkpoints = format!("catalog.checkpoint-every={checkpoint_every}");
     let merges = ["compactor.compaction-interval=200ms", "compactor.window-grace=30m", &checkpoints];
-    let mut server = Server::prepare(clock.options().flags(merges))?;
+    // With a longer retention, days would be merged into a week, depending on the weekday.
+    let mut server = Server::prepare(clock.options().flags(merges).flag("retention-period=20d"))?;
     for ago in (2..=6).rev() {
         clock.shift(-ago)?;
         server.launch().await?;

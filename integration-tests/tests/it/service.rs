@@ -390,6 +390,32 @@ async fn days_pass_for_tokens_usage_and_uploaded_files() -> anyhow::Result<()> {
 }
 
 #[tokio::test]
+async fn usage_is_counted_although_nobody_reads_it() -> anyhow::Result<()> {
+    let Some(clock) = ShiftedClock::new("usage_is_counted")? else { return Ok(()) };
+    let folder = tempfile::tempdir()?;
+    let mut server = Server::start(clock.options()).await?;
+    let shell = prepare(folder.path())?.0.at(&server.url());
+    shell.run(&push(0, "shop"))?;
+    server.stop().await?;
+    clock.shift(3)?;
+    server.launch().await?;
+    let statement = || {
+        files(&server.data().join("admin/usage")).ok()?.into_iter().find(|it| it.extension() == Some("json".as_ref()))
+    };
+    until("the daily count", async || Ok(statement().is_some())).await?;
+    let path = statement().context("a statement")?;
+    let month = path.iter().flat_map(|part| part.to_str()?.get(..7)).rfind(|part| part.starts_with("20"));
+    server.stop().await?;
+    for lost in ["admin/meters", "tenants"] {
+        std::fs::remove_dir_all(server.data().join(lost))?;
+    }
+    server.launch().await?;
+    let bill = shell.admin(&format!("usage --month {}", month.context("a month")?))?;
+    ensure!(bill[0]["profiles"] == 1, "{bill}");
+    Ok(())
+}
+
+#[tokio::test]
 async fn several_tenants_are_grouped_and_filtered_by_their_label() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
     // Both have a process with the same labels. One is profiled all the time, and the other for a sixth of it.

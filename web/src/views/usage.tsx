@@ -75,7 +75,7 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
         <select className="input" aria-label="Month" value={total.month} onChange={(event) => chooseMonth(event.target.value)}>
           {[...new Set([...listMonths(), total.month])].map((each) => <option key={each}>{each}</option>)}
         </select>
-        <span className="muted">Days are in UTC. Profiles and stored bytes are counted exactly once a day.</span>
+        <span className="muted">Days are in UTC. An exact count of profiles and stored bytes is made each day.</span>
       </SortedTable>
       {total.limits && (
         <SortedTable title="Limits" rows={total.limits.filter(({ name, source }) => showsAll || source !== 'default' || USUAL_LIMITS.includes(name))} columns={LIMITS} empty="">

@@ -140,7 +140,7 @@ fn location_words(profile: &Profile, id: u64) -> String {
 
 fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u8; 16]) {
     let (mut labels, mut span, mut trace) = (Vec::new(), 0, [0; 16]);
-    // Of several ids, the last one counts. Numbers follow texts, in the order of their first use.
+    // The last of several ids counts. Numbers follow texts, in the order of their first use.
     let all = || profile.sample.iter().flat_map(|sample| &sample.label);
     let mut sorted = Vec::from_iter(&sample.label);
     sorted.sort_by_key(|it| (it.key, all().position(|first| it.str == 0 && first == *it), it.str));
