@@ -44,6 +44,7 @@ print("recipe:", sys.argv[1], row["total_reading"], row["reading_unit"])
 assert row["measure"] == "sum" or 0.15 <= row["total_reading"] <= 0.25' $service
 done
 """
+READY = "for _ in $(seq 240); do command curl -sf http://127.0.0.1:{port}/ready >/dev/null && break; sleep 0.5; done\n"
 IN_A_NETWORK = ["unshare", "--net", "--mount", "sh", "-c", 'ip link set lo up && mount --bind "$0" /etc/hosts && exec "$@"']
 
 
@@ -123,15 +124,20 @@ def page_script(path: pathlib.Path) -> str:
 
 def with_server(script: str) -> str:
     """For pages that suppose a server, what is stored in it, and a program `shop` with pprof at port 6060 (this very one, at work)."""
-    ready = "for _ in $(seq 240); do command curl -sf http://127.0.0.1:{port}/ready >/dev/null && break; sleep 0.5; done\n"
     push = f"flamelake push --now --label service_name=shop {exercised.PROFILE}"
-    return ("flamelake --storage.filesystem.dir=data --log.level=error >server.log 2>&1 &\n" + ready.format(port=4040) +
+    return ("flamelake --storage.filesystem.dir=data --log.level=error >server.log 2>&1 &\n" + READY.format(port=4040) +
             f"{push} --label version=1 >/dev/null\n{push} --label version=2 >/dev/null\n"
             "mkdir build && cp $(command -v bash) build/shop\n"
             f"printf 'main;a 1\\nmain;b 2\\n' > stacks.folded\n"
             "flamelake --storage.filesystem.dir=shop-data --server.http-listen-port=6060 --server.grpc-listen-port=0 --auth.open-admin=true --log.level=error >shop.log 2>&1 &\n"
-            + ready.format(port=6060) +
+            + READY.format(port=6060) +
             f"(while {push} --url http://127.0.0.1:6060; do :; done) >/dev/null 2>&1 &\n" + script)
+
+
+def with_operator(script: str) -> str:
+    """Starts the server as docs/operations/tenants.md does."""
+    return ("flamelake token --for '*' --right admin --name operator >drawn\nexport FLAMELAKE_TOKEN=$(head -1 drawn)\ntail -1 drawn >tokens\n"
+            "flamelake --auth.multitenancy-enabled=true --auth.tokens-file=tokens >server.log 2>&1 &\n" + READY.format(port=4040) + script)
 
 
 def environment(folder: str) -> tuple[dict[str, str], pathlib.Path]:
@@ -179,7 +185,7 @@ def run(path: pathlib.Path) -> tuple[str | int, str]:
         script = page_script(path)
         if path == ROOT / "docs/agents.md":
             script = BEFORE_RECIPES + script + AFTER_RECIPES
-        return bash(with_server(script), env, work)
+        return bash((with_operator if path.name == "tenants.md" else with_server)(script), env, work)
 
 
 def main() -> None:

@@ -2,10 +2,11 @@
 import java.util.*;
 
 public class Shop {
+    // It only computes, because the JDK's sampler misses time in the JVM's own routines, such as copying arrays.
     static int checkout(Random random) {
-        TreeMap<String, Integer> cart = new TreeMap<>();
-        for (int item = 0; item < 5000; item++) cart.merge(String.format("item-%d", random.nextInt(2000)), 1, Integer::sum);
-        return cart.toString().length();
+        int total = 0;
+        for (int item = 0; item < 50_000; item++) total += random.nextInt(2000);
+        return total;
     }
 
     public static void main(String[] arguments) throws InterruptedException {
