@@ -15,7 +15,7 @@ use flamelake_analysis::reading::{Measure, Note};
 use flamelake_analysis::watch::{self, HISTORY_MS};
 use flamelake_model::StatusError;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::{Charge, QueryMemory};
 
 use self::side::SideReader;
 use crate::Querier;
@@ -40,17 +40,16 @@ impl Querier {
         in_budget(|| Box::pin(self.read_and_compare(caller, sides, options))).await
     }
 
-    /// The queries run one at a time, so that a comparison needs no more working memory than its largest query.
     async fn read_and_compare(
         &self,
         caller: &Caller,
         inputs: [&[FunctionSeriesInput]; 2],
         options: CompareOptions,
     ) -> Result<Answer<Comparison>, StatusError> {
-        let mut before = Box::pin(SideReader::read_coverage(self, caller, inputs[0])).await?;
-        let mut after = Box::pin(SideReader::read_coverage(self, caller, inputs[1])).await?;
+        let (mut before, mut after) =
+            read_both(inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, caller, ranges)))).await?;
         let unit = common_unit(&before, &after)?;
-        let ((mut baseline, old), (mut candidate, new)) = (before.read_whole().await?, after.read_whole().await?);
+        let ((mut baseline, old), (mut candidate, new)) = read_both([before.read_whole(), after.read_whole()]).await?;
         (baseline.name, candidate.name) =
             (name(&before.selector, &after.selector), name(&after.selector, &before.selector));
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
@@ -105,6 +104,16 @@ impl Querier {
         [before.op(), after.op()] == [MatchOp::Equal; 2]
             && before.name() == after.name()
             && self.limits_of(tenant).findings_version_labels.iter().any(|name| name == after.name())
+    }
+}
+
+/// In frugal mode the sides take turns, so that a comparison needs no more working memory than its largest query.
+async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) -> Result<(T, T), StatusError> {
+    let [before, after] = sides.map(Box::pin);
+    if QueryMemory::current().is_frugal() {
+        Ok((before.await?, after.await?))
+    } else {
+        futures::try_join!(before, after)
     }
 }
 

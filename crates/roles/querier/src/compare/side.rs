@@ -17,7 +17,8 @@ use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{DAY_MS, StatusError, TimeRange, TimestampMs};
-use flamelake_runtime::query_memory::Charge;
+use flamelake_runtime::query_memory::{Charge, QueryMemory};
+use futures::future::try_join_all;
 
 use super::slices::cut_slices;
 use crate::Querier;
@@ -29,6 +30,8 @@ use crate::service::{Answer, Caller, merge_excluded};
 
 /// A smaller tree is added in about the time that a change of threads takes.
 const QUICK_NODES_MAX: usize = 4000;
+/// Rows that are read together wait for the bucket together. A query that is short of memory reads them one by one.
+const ROWS_AT_ONCE: usize = 6;
 
 /// The profiles of one range that weigh alike.
 #[derive(Clone)]
@@ -63,7 +66,7 @@ pub(super) struct SideReader<'a> {
     lives: BTreeMap<u64, (i64, i64)>,
     /// The times that have profiles, each with the milliseconds for which these hold.
     spans: Vec<(i64, i64, i64)>,
-    /// The memory of the last tree.
+    /// The memory of the whole tree.
     charge: Charge,
 }
 
@@ -187,7 +190,8 @@ impl<'a> SideReader<'a> {
         let mut side = Observations { reading: self.reading.clone(), processes, ..Observations::default() };
         let (mut tree, mut values) = (WeightedTree::default(), 0.0);
         for WeightGroup { selection, filter, weight, factor, .. } in self.weight_groups.clone() {
-            let part = self.read_tree(selection, filter).await?;
+            let answer = self.read_tree(selection, filter).await?;
+            let part = self.accept(answer);
             values += factor * part.total() as f64;
             self.charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
             tree = off_reactor(move || {
@@ -207,7 +211,8 @@ impl<'a> SideReader<'a> {
     }
 
     /// Adds a row for each slice of time.
-    pub(super) async fn read_slices(&mut self, mut table: Table, row: Row) -> Result<Table, StatusError> {
+    pub(super) async fn read_slices(&mut self, table: Table, row: Row) -> Result<Table, StatusError> {
+        let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
             let inside = |(first_ms, last_ms, held_ms): &(i64, i64, i64)| {
                 *held_ms as f64 * (to_ms.min(*last_ms) - from_ms.max(*first_ms) + 1).max(0) as f64
@@ -215,18 +220,19 @@ impl<'a> SideReader<'a> {
             };
             let process_ms = self.spans.iter().map(inside).sum::<f64>() as i64;
             let groups = self.weight_groups.iter().filter_map(|group| group.within(from_ms, to_ms)).collect();
-            table = self.add_row(table, row, groups, process_ms).await?;
+            rows.push((groups, process_ms));
         }
-        Ok(table)
+        self.add_rows(table, row, &rows).await
     }
 
     /// Adds a row for each of the processes with these fingerprints.
     pub(super) async fn read_processes(
         &mut self,
-        mut table: Table,
+        table: Table,
         row: Row,
         chosen: BTreeSet<u64>,
     ) -> Result<Table, StatusError> {
+        let mut rows = Vec::new();
         for fingerprint in chosen {
             // Whole days let the longest rollups answer.
             let (first_ms, last_ms) = self.lives[&fingerprint];
@@ -237,37 +243,47 @@ impl<'a> SideReader<'a> {
                 .iter()
                 .filter_map(|group| group.of_process(fingerprint)?.within(from_ms, to_ms))
                 .collect();
-            table = self.add_row(table, row, groups, 0).await?;
+            rows.push((groups, 0));
+        }
+        self.add_rows(table, row, &rows).await
+    }
+
+    /// Each row has its profiles, and the time for which its processes ran. Noise depends on the number of samples, so rows are not weighted.
+    async fn add_rows(
+        &mut self,
+        mut table: Table,
+        row: Row,
+        rows: &[(Vec<WeightGroup>, i64)],
+    ) -> Result<Table, StatusError> {
+        self.charge.set(0).await;
+        for some in rows.chunks(if QueryMemory::current().is_frugal() { 1 } else { ROWS_AT_ONCE }) {
+            let read = try_join_all(some.iter().map(|(groups, _)| self.read_parts(groups))).await?;
+            for ((parts, _charge), &(_, process_ms)) in read.into_iter().zip(some) {
+                let mut parts = Vec::from_iter(parts.into_iter().map(|part| self.accept(part)));
+                let is_quick = parts.iter().map(Tree::len).sum::<usize>() <= QUICK_NODES_MAX;
+                let add = move || {
+                    let mut tree = parts.pop().unwrap_or_default();
+                    parts.iter().for_each(|part| tree.merge(part));
+                    table.add(row, &tree, process_ms);
+                    table
+                };
+                table = if is_quick { add() } else { off_reactor(add).await? };
+            }
         }
         Ok(table)
     }
 
-    /// Noise depends on the number of samples, so rows are not weighted.
-    async fn add_row(
-        &mut self,
-        mut table: Table,
-        row: Row,
-        groups: Vec<WeightGroup>,
-        process_ms: i64,
-    ) -> Result<Table, StatusError> {
-        let mut parts = Vec::new();
-        for WeightGroup { selection, filter, .. } in groups {
-            parts.push(self.read_tree(selection, filter).await?);
-            self.charge.set(3 * parts.iter().map(Tree::memory_bytes).sum::<usize>()).await;
+    async fn read_parts(&self, groups: &[WeightGroup]) -> Result<(Vec<Answer<Tree>>, Charge), StatusError> {
+        let (mut parts, mut charge) = (Vec::new(), Charge::empty());
+        for group in groups {
+            parts.push(self.read_tree(group.selection.clone(), group.filter.clone()).await?);
+            charge.set(3 * parts.iter().map(|part| part.value.memory_bytes()).sum::<usize>()).await;
         }
-        let is_quick = parts.iter().map(Tree::len).sum::<usize>() <= QUICK_NODES_MAX;
-        let add = move || {
-            let mut tree = parts.pop().unwrap_or_default();
-            parts.iter().for_each(|part| tree.merge(part));
-            table.add(row, &tree, process_ms);
-            table
-        };
-        if is_quick { Ok(add()) } else { off_reactor(add).await }
+        Ok((parts, charge))
     }
 
-    async fn read_tree(&mut self, selection: Selection, filter: SampleFilter) -> Result<Tree, StatusError> {
-        let answer = self.querier.execute(self.caller, PartialQuery::Tree { selection, filter }).await?;
-        Ok(self.accept(answer))
+    async fn read_tree(&self, selection: Selection, filter: SampleFilter) -> Result<Answer<Tree>, StatusError> {
+        self.querier.execute(self.caller, PartialQuery::Tree { selection, filter }).await
     }
 
     /// Returns the value of an answer, and remembers what it has left out.
