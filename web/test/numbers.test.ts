@@ -215,5 +215,6 @@ describe('times', () => {
     expect(axisTimes([at('2027-01-15T08:00'), at('2027-01-15T09:00')], { start: at('2027-01-15T07:30'), end: now }, now)).toEqual(['08:00', '09:00']);
     expect(axisTimes([at('2027-01-14T18:00'), at('2027-01-15T00:00'), at('2027-01-15T06:00')], { start: at('2027-01-14T12:00'), end: now }, now)).toEqual(['01-14 18:00', '01-15', '06:00']);
     expect(axisTimes([at('2027-01-13T18:00')], { start: at('2027-01-13T17:00'), end: at('2027-01-13T19:00') }, now)).toEqual(['01-13 18:00']);
+    expect(axisTimes([at('2027-01-13T00:00'), at('2027-01-14T00:00')], { start: at('2027-01-12T17:00'), end: now }, now)).toEqual(['Wed 01-13', 'Thu 01-14']);
   });
 });

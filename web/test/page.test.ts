@@ -192,7 +192,7 @@ describe('what changed', () => {
 describe('first steps', () => {
   it('name this server and the tenant', () => {
     for (const { text } of commands('http://x:4040', 'team-a')) {
-      expect(text).toContain('http://x:4040');
+      expect(text).toMatch(/http:\/\/(team-a:TOKEN@)?x:4040/);
       expect(text).toContain('team-a');
     }
     expect(commands('http://x:4040', '').some(({ text }) => /tenant/i.test(text))).toBe(false);
