@@ -18,7 +18,7 @@ SECTIONS = {
 }
 HEAD = """# Metrics
 
-`scripts/generate/metrics-page.py` generates this page from a running server. `--check` fails if the page is outdated.
+This page is generated from a running server. `make docs` updates it.
 
 Every process serves its metrics at `/metrics` for Prometheus, on the public port and on the admin port. A process has the metrics of its roles. Counters with labels appear when they first count.
 Names are stable: a metric that will be removed is announced in the release notes one minor version earlier.
