@@ -3,6 +3,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, PER_WORKER, test as base, uiOf } from '../fixtures.mjs';
+import { isFirefox } from '../firefox.mjs';
 import { expectAccessible } from '../page.mjs';
 import { pprof, push } from '../seed.mjs';
 import { generateToken, startServer } from '../server.mjs';
@@ -42,7 +43,8 @@ for (const colorScheme of ['light', 'dark']) {
     const check = async (name) => {
       await expect(page.locator('main img')).toHaveCount(0);
       await expectAccessible(page, name);
-      await page.screenshot({ path: info.outputPath(`${name}.png`) });
+      // In Firefox, a screenshot injects a style that the page's policy refuses.
+      if (!isFirefox(page)) await page.screenshot({ path: info.outputPath(`${name}.png`) });
     };
     await page.goto(`${server.ui}/admin`);
     for (const [said, token] of [['a token is needed', server.token], ['lacks the right admin', server.root]]) {
@@ -73,7 +75,7 @@ for (const colorScheme of ['light', 'dark']) {
 
 test('shows a tenant its usage, and several tenants together', async ({ open, server }) => {
   const page = await open(null, { viewport: { width: 360, height: 740 } });
-  await page.addInitScript((token) => sessionStorage.setItem('flamelake.token', token), server.token);
+  await page.addInitScript((token) => location.protocol === 'http:' && sessionStorage.setItem('flamelake.token', token), server.token);
   await page.goto(`${server.ui}/?tenant=acme&view=usage`);
   await expect(rowsOf(page, 'Usage').getByRole('cell').nth(1)).toHaveText('2');
   await expect(rowsOf(page, 'Limits').filter({ hasText: 'max_stored_bytes' })).toContainText('1GiB');

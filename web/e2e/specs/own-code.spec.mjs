@@ -2,10 +2,12 @@
 
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
+import { fileURLToPath } from 'node:url';
 import { expect, test as base, PER_WORKER, provideServer } from '../fixtures.mjs';
 import { download, drawn, expectAccessible, functionNames, settled } from '../page.mjs';
 
-const PROFILE = '../docs/examples/shop.pb.gz';
+const PROFILE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
+const SOURCE = fileURLToPath(new URL('../../../scripts/generate/example-profile.go', import.meta.url));
 const push = (url) => execFileSync(process.env.FLAMELAKE_BIN, ['push', PROFILE, '--now', '--label', 'service_name=shop', '--url', url]);
 const test = base.extend({ server: [({}, use) => provideServer(push, use), PER_WORKER] });
 
@@ -21,7 +23,7 @@ test('a service opens with its own code, and two clicks show the lines', async (
   const file = page.getByLabel('Open the source file');
   await file.setInputFiles({ name: 'other.go', mimeType: 'text/plain', buffer: Buffer.from('package main\n') });
   await page.getByText('The file does not fit the profile').waitFor();
-  await file.setInputFiles('../scripts/generate/example-profile.go');
+  await file.setInputFiles(SOURCE);
   await expect(page.getByRole('row').filter({ hasText: 'regexp.MustCompile' })).toContainText('cores');
   await expectAccessible(page, 'lines');
   await page.getByRole('button', { name: 'List all functions' }).click();
