@@ -139,7 +139,7 @@ async fn the_lines_of_the_documentation_work() -> anyhow::Result<()> {
     std::fs::copy(file("docs/formats/block.sql"), block.join("block.sql"))?;
     let bin = python.parent().unwrap_or(Path::new("")).display();
     let path = format!("{bin}:{}", std::env::var("PATH").unwrap_or_default());
-    for (lines, cwd) in [(printed("docs/quick-start.md")?, &folder), (printed("docs/formats/block.sql")?, &block)] {
+    for (lines, cwd) in [(printed("docs/sql.md")?, &folder), (printed("docs/formats/block.sql")?, &block)] {
         ensure!(!lines.is_empty(), "no line with duckdb for {}", cwd.display());
         for line in lines {
             let output = Command::new("bash").args(["-ec", &line]).env("PATH", &path).current_dir(cwd).output()?;
