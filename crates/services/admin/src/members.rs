@@ -96,7 +96,13 @@ impl Admin {
         if is_behind() && (self.deps.directory.refresh().await.is_err() || is_behind()) {
             self.copy_directory().await;
         }
-        if is_behind() { Err(StatusError::unavailable("this member cannot read the newest directory")) } else { Ok(()) }
+        if is_behind() {
+            Err(StatusError::unavailable(
+                "this member cannot read the newest directory: check its access to the bucket",
+            ))
+        } else {
+            Ok(())
+        }
     }
 
     /// Changes the directory, and has the members read it. One that does not answer finds the change by itself.

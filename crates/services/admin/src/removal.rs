@@ -82,7 +82,7 @@ impl Admin {
     /// Returns how many there were.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
-        // The state is confirmed after the listing, so no key belongs to a new tenant of the same name.
+        // Members refuse to forget a tenant that is not erased. They check that after the listing, so no key belongs to a new tenant of the same name.
         self.deps.directory.refresh().await?;
         self.require(Question::Forget(tenant.to_string())).await?;
         // Blocks without their catalog would look like a loss, and be repaired.

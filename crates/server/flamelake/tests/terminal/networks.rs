@@ -21,6 +21,7 @@ fn program(answer: fn(&str) -> (u16, Vec<u8>)) -> (String, Receiver<String>) {
                 BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
             let path = head.split(' ').nth(1).unwrap_or_default();
             let (_, (status, body)) = (sender.send(path.to_owned()), answer(path));
+            // The pause is the timeout of the proxy. An error that comes at once does not count as one.
             if status == 504 {
                 std::thread::sleep(Duration::from_millis(1100));
             }
