@@ -156,7 +156,7 @@ fn queries() -> Vec<PartialQuery> {
 }
 
 #[test]
-fn questions_survive() {
+fn queries_survive() {
     for query in queries() {
         let request = IngesterQuery {
             tenant: TenantId::parse("t").unwrap(),
@@ -339,13 +339,13 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
 
 /// Such a release skips the fields that it does not know.
 #[test]
-fn an_earlier_release_reads_new_questions_as_ones_with_the_same_rows() {
+fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
     let as_before = |mut asked: PartialQuery| {
         asked.filter_mut().unwrap().stacks = None;
         let mut sent = query::v1::PartialQuery::from(&asked);
-        match sent.question.as_mut().unwrap() {
-            query::v1::partial_query::Question::Tree(tree) => tree.whole = None,
-            query::v1::partial_query::Question::FunctionSeries(series) => series.as_sums = false,
+        match sent.kind.as_mut().unwrap() {
+            query::v1::partial_query::Kind::Tree(tree) => tree.whole = None,
+            query::v1::partial_query::Kind::FunctionSeries(series) => series.as_sums = false,
             other => panic!("{other:?}"),
         }
         let read = PartialQuery::try_from(sent).unwrap();
@@ -376,7 +376,7 @@ fn an_answer_counts_only_whole() {
 }
 
 #[test]
-fn malformed_questions_are_refused() {
+fn malformed_queries_are_refused() {
     let filter = SampleFilter { stacks: None, ..filter() };
     let good = query::v1::PartialQuery::from(&PartialQuery::Tree { selection: selection(), filter });
     let refused = |change: fn(&mut query::v1::PartialQuery)| {
@@ -386,7 +386,7 @@ fn malformed_questions_are_refused() {
     };
     let codes = [
         refused(|bad| bad.selection = None),
-        refused(|bad| bad.question = None),
+        refused(|bad| bad.kind = None),
         refused(|bad| bad.filter.as_mut().unwrap().trace_ids[0].truncate(3)),
         refused(|bad| bad.selection.as_mut().unwrap().matchers[0].op = 77),
         refused(|bad| bad.selection.as_mut().unwrap().matchers[2].value = "(".to_owned()),

@@ -68,7 +68,7 @@ impl Compactor {
         if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
             return Some(tasks.swap_remove(at));
         }
-        // Later jobs wait for this one. Its compactor may be stuck, or may have set one of its blocks aside without telling anyone.
+        // Later jobs wait for this one. Its compactor may be stuck, or may have excluded one of its blocks without telling anyone.
         let (first, now) = (tasks.into_iter().next()?, self.deps.clock.monotonic());
         let first_block = first.job.blocks[0];
         let since = wait.filter(|wait| wait.first_block == first_block).map_or(now, |wait| wait.since);

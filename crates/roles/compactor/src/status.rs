@@ -36,7 +36,8 @@ pub struct CompactorStatus {
     /// The same for the last round of retention and sweeping.
     pub last_cleanup_round_ms: i64,
     /// The blocks that are excluded from merging.
-    pub set_aside: Vec<ExcludedBlock>,
+    #[serde(rename = "set_aside")]
+    pub excluded: Vec<ExcludedBlock>,
 }
 
 impl Compactor {
@@ -52,7 +53,7 @@ impl Compactor {
             merges: self.active_merges.all(),
             last_merge_round_ms: round("merge"),
             last_cleanup_round_ms: round("cleanup"),
-            set_aside: excluded.iter().flat_map(of_tenant).collect(),
+            excluded: excluded.iter().flat_map(of_tenant).collect(),
         }
     }
 }
@@ -70,17 +71,17 @@ pub fn compactor_service(compactor: Arc<Compactor>) -> CompactorServiceServer<Co
 impl CompactorService for CompactorRpc {
     async fn status(&self, request: Request<v1::StatusRequest>) -> Result<Response<v1::StatusResponse>, Status> {
         peer::accept(request)?;
-        let CompactorStatus { merges, last_merge_round_ms, last_cleanup_round_ms, set_aside } = self.0.status();
+        let CompactorStatus { merges, last_merge_round_ms, last_cleanup_round_ms, excluded } = self.0.status();
         let merge = |merge: MergeStatus| {
             let MergeStatus { tenant, level, blocks, since_ms } = merge;
             v1::Merge { tenant, level, blocks, since_ms }
         };
-        let excluded = |ExcludedBlock { tenant, block }: ExcludedBlock| v1::SetAside { tenant, block };
+        let block = |ExcludedBlock { tenant, block }: ExcludedBlock| v1::ExcludedBlock { tenant, block };
         Ok(Response::new(v1::StatusResponse {
             merges: merges.into_iter().map(merge).collect(),
             last_merge_round_ms,
             last_cleanup_round_ms,
-            set_aside: set_aside.into_iter().map(excluded).collect(),
+            excluded: excluded.into_iter().map(block).collect(),
         }))
     }
 }

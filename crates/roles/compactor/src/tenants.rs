@@ -65,8 +65,8 @@ impl Compactor {
 /// Reports the size of the owned tenants, or only of those with a limit on it.
 #[async_trait::async_trait]
 impl Respondent for Compactor {
-    async fn answer(&self, question: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (only_limited, mut sizes) = (from_json::<bool>(question)?, self.agenda.sizes());
+    async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
+        let (only_limited, mut sizes) = (from_json::<bool>(request)?, self.agenda.sizes());
         sizes.retain(|(tenant, _)| {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
                 && self.deps.ownership.owns(tenant)

@@ -33,9 +33,9 @@ enum Report {
 
 #[async_trait]
 impl Respondent for Distributor {
-    /// Has one entry for each tenant of the question.
-    async fn answer(&self, question: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (report, names): (Report, Vec<String>) = from_json(question)?;
+    /// Has one entry for each tenant of the request.
+    async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
+        let (report, names): (Report, Vec<String>) = from_json(request)?;
         let tenants = names.iter().flat_map(|name| TenantId::parse(name));
         let sample =
             |tenant: TenantId| self.series.sample(&tenant, PushLimits::from(&*self.limits.for_tenant(&tenant)).series);

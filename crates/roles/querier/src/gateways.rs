@@ -41,7 +41,7 @@ pub struct ShardedGateways {
 struct Request {
     tenant: TenantId,
     query: PartialQuery,
-    set_missing_aside: bool,
+    exclude_missing: bool,
 }
 
 /// The blocks that are requested from one store-gateway.
@@ -192,7 +192,7 @@ impl ShardedGateways {
             tenant: request.tenant.clone(),
             blocks: blocks.clone(),
             query: request.query.clone(),
-            set_missing_aside: request.set_missing_aside,
+            exclude_missing: request.exclude_missing,
         };
         query.query.limit_whole_trees(|bytes| bytes / calls);
         let part = charged(member.api.query(query)).await.inspect_err(|error| {
@@ -245,7 +245,7 @@ impl std::fmt::Debug for ShardedGateways {
 #[async_trait]
 impl StoreGatewayApi for ShardedGateways {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
-        let StoreGatewayQuery { tenant, mut blocks, query, set_missing_aside } = request;
+        let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing } = request;
         // With partial results, a query waits for no member.
         if !self.partial {
             self.members.until_readable().await;
@@ -253,7 +253,7 @@ impl StoreGatewayApi for ShardedGateways {
         // A block that is named twice could go to two store-gateways, and would then count twice.
         blocks.sort_unstable();
         blocks.dedup();
-        let request = Request { tenant, query, set_missing_aside };
+        let request = Request { tenant, query, exclude_missing };
         let Answers { parts, unanswered } = self.query_blocks(&request, &blocks, Attempts::default()).await?;
         let mut parts: Vec<_> = parts.into_iter().map(|(part, _)| part).collect();
         for note in unanswered {

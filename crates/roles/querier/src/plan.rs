@@ -74,8 +74,8 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// If `set_missing_aside` is true, a live block with a missing file is treated as damaged rather than moved.
-    pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, set_missing_aside: bool) -> Self {
+    /// If `exclude_missing` is true, a live block with a missing file is treated as damaged rather than moved.
+    pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, exclude_missing: bool) -> Self {
         let filter = BlockFilter::new(query);
         let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
         let mut summarised = Vec::new();
@@ -103,7 +103,7 @@ impl Plan {
                         tenant: tenant.clone(),
                         blocks: Vec::new(),
                         query: require_labels(query, &lost),
-                        set_missing_aside,
+                        exclude_missing,
                     };
                     narrowed.get_or_insert_with(new).blocks.push(ulid.to_string());
                 } else {
@@ -123,7 +123,7 @@ impl Plan {
             tenant: tenant.clone(),
             blocks,
             query: query.clone(),
-            set_missing_aside,
+            exclude_missing,
         });
         let rows = filter.estimate_rows(state);
         Self { ingesters, marked: MarkedIngesters::of(state), gateways, narrowed, known, rows, summarised }

@@ -1,5 +1,5 @@
 //! Keeps the part of recent answers that merged days and weeks gave. A range that moves still covers the same blocks whole, so only its
-//! ends are read again. It also keeps the sums of services over such blocks, from which other questions are answered.
+//! ends are read again. It also keeps the sums of services over such blocks, from which other queries are answered.
 //!
 //! A block never changes, and a delete replaces it with another. So no entry can be outdated.
 
@@ -39,8 +39,8 @@ enum Entry {
     Sum(Arc<ServiceSum>),
 }
 
-/// What a query asks of some of its blocks.
-pub(crate) struct Question {
+/// The part of a query that reads some of its blocks, and whose answer can be kept.
+pub(crate) struct Subquery {
     key: Key,
     /// The part of the query's range in which the blocks have profiles.
     range: TimeRange,
@@ -48,7 +48,7 @@ pub(crate) struct Question {
     timestamp: Option<TimestampMs>,
 }
 
-impl Question {
+impl Subquery {
     fn new(tenant: &TenantId, blocks: Vec<Ulid>, range: TimeRange, mut query: PartialQuery) -> Option<Self> {
         let mut timestamp = None;
         match &mut query {
@@ -125,7 +125,7 @@ impl AnswerCache {
 
     /// Chooses the blocks that the range covers whole. Without any, it takes those that the range cuts at round times, as the slices
     /// of a comparison do.
-    pub(crate) fn choose(&self, tenant: &TenantId, blocks: &[Ulid], query: &PartialQuery) -> Option<Question> {
+    pub(crate) fn choose(&self, tenant: &TenantId, blocks: &[Ulid], query: &PartialQuery) -> Option<Subquery> {
         let (from, to) = (query.rows().0.to_ms(), query.rows().1.to_ms());
         let spans = self.spans.lock();
         let mut known: Vec<_> =
@@ -144,34 +144,34 @@ impl AnswerCache {
         }
         let times = || known.iter().flat_map(|(_, span)| *span);
         let range = TimeRange::new(times().min()?.max(from), times().max()?.min(to)).ok()?;
-        Question::new(tenant, known.iter().map(|(block, _)| *block).collect(), range, query.clone())
+        Subquery::new(tenant, known.iter().map(|(block, _)| *block).collect(), range, query.clone())
     }
 
-    pub(crate) async fn get(&self, question: &Question) -> Option<PartialAnswer> {
-        let Entry::Answer(answer) = self.answers.get(&question.key).await? else { return None };
+    pub(crate) async fn get(&self, subquery: &Subquery) -> Option<PartialAnswer> {
+        let Entry::Answer(answer) = self.answers.get(&subquery.key).await? else { return None };
         let mut answer = PartialAnswer::clone(&answer);
-        if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut answer.result, question.timestamp) {
+        if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut answer.result, subquery.timestamp) {
             series.functions.iter_mut().flat_map(|it| &mut it.points).for_each(|point| point.timestamp = timestamp);
             series.totals.iter_mut().flat_map(|it| &mut it.points).for_each(|point| point.timestamp = timestamp);
         }
         Some(answer)
     }
 
-    /// Prepares the sum from which a question is best answered, if there is one.
-    pub(crate) fn plan_sum(&self, question: &Question, query: &PartialQuery) -> Option<ServiceSumBuilder> {
-        let is_worth = question.blocks().len() >= TREES_MIN;
-        ServiceSumBuilder::new(query, question.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
+    /// Prepares the sum from which a subquery is best answered, if there is one.
+    pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSumBuilder> {
+        let is_worth = subquery.blocks().len() >= TREES_MIN;
+        ServiceSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
     /// Returns the kept sum, or else that of `build`, which also says whether it has all rows. The requests of a page arrive together,
     /// so only one builds a sum at a time.
     pub(crate) async fn sum(
         &self,
-        question: &Question,
+        subquery: &Subquery,
         builder: &ServiceSumBuilder,
         build: impl Future<Output = Result<(ServiceSum, bool), StatusError>>,
     ) -> Result<Arc<ServiceSum>, StatusError> {
-        let (key, mut found) = ((question.key.0.clone(), question.key.1.clone(), describe(builder.query())), None);
+        let (key, mut found) = ((subquery.key.0.clone(), subquery.key.1.clone(), describe(builder.query())), None);
         let get_or_build = |kept: Option<moka::Entry<Key, Entry>>| async {
             if let Some(Entry::Sum(sum)) = kept.map(moka::Entry::into_value) {
                 found = Some(sum);
@@ -189,7 +189,7 @@ impl AnswerCache {
     /// Keeps an answer if it is complete and small enough. Returns it in the form in which it is kept.
     pub(crate) async fn insert(
         &self,
-        question: Question,
+        subquery: Subquery,
         mut answer: PartialAnswer,
     ) -> Result<PartialAnswer, StatusError> {
         if !answer.stats.excluded.is_empty() {
@@ -208,7 +208,7 @@ impl AnswerCache {
             other => other,
         };
         if held_bytes(&answer) <= self.answer_bytes_max {
-            self.answers.insert(question.key, Entry::Answer(Arc::new(answer.clone()))).await;
+            self.answers.insert(subquery.key, Entry::Answer(Arc::new(answer.clone()))).await;
             self.answers.run_pending_tasks().await;
         }
         Ok(answer)

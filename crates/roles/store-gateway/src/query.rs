@@ -15,7 +15,7 @@ use futures::FutureExt as _;
 use tokio::task::JoinSet;
 use tracing::{Instrument, warn};
 
-use crate::answer_cache::Question;
+use crate::answer_cache::Subquery;
 use crate::error::StoreGatewayError;
 use crate::read_budget::Reservation;
 use crate::shared::Shared;
@@ -35,8 +35,8 @@ enum BlockAnswer {
 
 pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_coded(&error))?;
-    let StoreGatewayQuery { tenant, query, set_missing_aside, .. } = request;
-    let read = BlockRead { shared: Arc::clone(shared), tenant, query: Arc::new(query), set_missing_aside, sum: None };
+    let StoreGatewayQuery { tenant, query, exclude_missing, .. } = request;
+    let read = BlockRead { shared: Arc::clone(shared), tenant, query: Arc::new(query), exclude_missing, sum: None };
     let attempt = || async {
         match QueryMemory::current().is_frugal() {
             true => Box::pin(read_sequentially(&read, &blocks)).await?.finish().await,
@@ -54,7 +54,7 @@ struct BlockRead {
     shared: Arc<Shared>,
     tenant: TenantId,
     query: Arc<PartialQuery>,
-    set_missing_aside: bool,
+    exclude_missing: bool,
     /// If set, the rows go here. The blocks then answer only for what does not fit.
     sum: Option<Arc<ServiceSumBuilder>>,
 }
@@ -62,39 +62,39 @@ struct BlockRead {
 /// Takes what it can from the cache of answers, and reads the other blocks.
 async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
     let cache = &read.shared.answers;
-    let Some(question) = cache.choose(&read.tenant, blocks, &read.query) else {
+    let Some(subquery) = cache.choose(&read.tenant, blocks, &read.query) else {
         return read_concurrently(read, blocks).await;
     };
     let others: Vec<Ulid> =
-        blocks.iter().copied().filter(|block| question.blocks().binary_search(block).is_err()).collect();
-    let of_question = async {
+        blocks.iter().copied().filter(|block| subquery.blocks().binary_search(block).is_err()).collect();
+    let of_subquery = async {
         let mut parts = Parts::default();
-        if let Some(answer) = cache.get(&question).await {
+        if let Some(answer) = cache.get(&subquery).await {
             parts.push(answer).await;
         } else {
-            let answer = Box::pin(read_question(read, &question)).await?.finish().await?;
-            parts.push(cache.insert(question, answer).await?).await;
+            let answer = Box::pin(read_subquery(read, &subquery)).await?.finish().await?;
+            parts.push(cache.insert(subquery, answer).await?).await;
         }
         Ok(parts)
     };
-    let (parts, total) = futures::try_join!(Box::pin(of_question), Box::pin(read_concurrently(read, &others)))?;
+    let (parts, total) = futures::try_join!(Box::pin(of_subquery), Box::pin(read_concurrently(read, &others)))?;
     total.add(parts).await
 }
 
-/// Answers a question from the sum of its service if there is one, and otherwise from each block.
-async fn read_question(read: &BlockRead, question: &Question) -> Result<Total, StatusError> {
+/// Answers a subquery from the sum of its service if there is one, and otherwise from each block.
+async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Total, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
-    let Some(builder) = shared.answers.plan_sum(question, query).map(Arc::new) else {
-        return read_concurrently(read, question.blocks()).await;
+    let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
+        return read_concurrently(read, subquery.blocks()).await;
     };
     let mut total = Total::new(query);
     let build = async {
-        total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, question.blocks())
+        total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
         let (sum, is_whole) = builder.finish();
         Ok((sum, is_whole && total.is_complete()))
     };
-    let sum = shared.answers.sum(question, &builder, Box::pin(build)).await?;
+    let sum = shared.answers.sum(subquery, &builder, Box::pin(build)).await?;
     let (_charge, mut parts) = (Charge::of(sum.memory_bytes()).await, Parts::default());
     match shared.cores.share(tenant.clone(), sum.answer(query)).await {
         Ok(answer) => parts.push(answer).await,
@@ -199,10 +199,10 @@ impl BlockRead {
     /// Decides what a failed block read means. Returns the note with which the block is excluded from the answer, or the error that fails
     /// the query.
     async fn exclude(&self, block: Ulid, error: SourceError) -> Result<String, StatusError> {
-        let Self { shared, tenant, set_missing_aside, .. } = self;
+        let Self { shared, tenant, exclude_missing, .. } = self;
         match error {
             SourceError::Status(status) => Err(status),
-            SourceError::Damaged { name, reason, missing: true } if !set_missing_aside => {
+            SourceError::Damaged { name, reason, missing: true } if !exclude_missing => {
                 shared.metrics.blocks_missing.inc();
                 shared.cache.forget(tenant, block).await;
                 Err(StatusError::from_coded(&StoreGatewayError::Missing { block: name, reason }))

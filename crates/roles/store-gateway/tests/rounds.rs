@@ -150,7 +150,7 @@ impl World {
             tenant: TenantId::anonymous(),
             blocks: self.blocks.clone(),
             query: query.clone(),
-            set_missing_aside: false,
+            exclude_missing: false,
         };
         let answer = gateway.query(request).await.unwrap();
         assert!(answer.stats.excluded.is_empty(), "{:?}", answer.stats);

@@ -25,7 +25,7 @@ pub struct RingInquiries {
     ring: RingHandle,
     own_id: MemberId,
     peers: Peers,
-    /// They ask questions too, so a strong reference would make a cycle.
+    /// They send requests too, so a strong reference would make a cycle.
     respondents: Mutex<BTreeMap<u32, Weak<dyn Respondent>>>,
 }
 
@@ -45,24 +45,23 @@ impl RingInquiries {
         InquiryServiceServer::from_arc(self)
     }
 
-    async fn answer(&self, topic: u32, question: &[u8]) -> Option<Result<Vec<u8>, StatusError>> {
+    async fn answer(&self, topic: u32, request: &[u8]) -> Option<Result<Vec<u8>, StatusError>> {
         let respondent = self.respondents.lock().get(&topic)?.upgrade()?;
-        Some(respondent.answer(question).await)
+        Some(respondent.answer(request).await)
     }
 
-    async fn call(&self, member: &Member, topic: Topic, question: Vec<u8>) -> Result<Vec<u8>, StatusError> {
+    async fn call(&self, member: &Member, topic: Topic, request: Vec<u8>) -> Result<Vec<u8>, StatusError> {
         let mut client =
             InquiryServiceClient::new(self.peers.channel(&member.address)?).max_decoding_message_size(ANSWER_BYTES_MAX);
-        let answer = client
-            .ask(peer::request(v1::AskRequest { topic: topic as u32, json: question.into() }, CALL_TIMEOUT))
-            .await;
+        let answer =
+            client.ask(peer::request(v1::AskRequest { topic: topic as u32, json: request.into() }, CALL_TIMEOUT)).await;
         Ok(answer.map_err(|status| peer::call_error(member.id.as_str(), &status))?.into_inner().json.into())
     }
 }
 
 #[async_trait]
 impl Inquiries for RingInquiries {
-    async fn ask_in_json(&self, topic: Topic, question: Vec<u8>) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
+    async fn ask_in_json(&self, topic: Topic, request: Vec<u8>) -> Vec<(String, Result<Vec<u8>, StatusError>)> {
         let role = match topic {
             Topic::Admin => None,
             Topic::Pushes => Some(Role::Distributor),
@@ -72,8 +71,8 @@ impl Inquiries for RingInquiries {
         let mut others = Vec::from_iter(snapshot.members().iter().filter(|seen| seen.healthy).map(|seen| &seen.member));
         self.peers.keep_only(|address| others.iter().any(|member| member.address == address));
         others.retain(|member| member.id != self.own_id && role.is_none_or(|role| member.roles.contains(&role)));
-        let calls = join_all(others.iter().map(|member| self.call(member, topic, question.clone())));
-        let (own, answers) = futures::join!(self.answer(topic as u32, &question), calls);
+        let calls = join_all(others.iter().map(|member| self.call(member, topic, request.clone())));
+        let (own, answers) = futures::join!(self.answer(topic as u32, &request), calls);
         others
             .iter()
             .map(|member| member.id.to_string())

@@ -11,7 +11,7 @@ use crate::records::Change;
 const FORMAT: u32 = 1;
 const FOLDER: &str = "admin/changes/";
 /// Has a recent version. It is stored among the profiles, so it shows the loss of the whole folder to a process that has just started.
-const WITNESS: &str = "tenants/@directory";
+const VERSION_MARKER: &str = "tenants/@directory";
 pub(crate) const REQUESTS_AT_ONCE: usize = 64;
 
 pub(crate) fn to_status(error: impl Coded + std::error::Error) -> StatusError {
@@ -52,9 +52,9 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
 
 /// Takes one request if `known` is the newest version.
 pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<News, StatusError> {
-    let witnessed = match known {
+    let marked = match known {
         Some(version) => version,
-        None => match bucket.get(WITNESS).await {
+        None => match bucket.get(VERSION_MARKER).await {
             Err(StorageError::NotFound { .. }) => 0,
             read => serde_json::from_slice::<u32>(&read.map_err(to_status)?).map_or(1, u64::from),
         },
@@ -62,7 +62,7 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
     let listed = bucket.list_after(FOLDER, known.map(key).as_deref()).await.map_err(to_status)?;
     let mut versions = Vec::from_iter(listed.iter().filter_map(|entry| version_of(&entry.key)));
     versions.sort_unstable();
-    let mut news = News { last_version: versions.iter().copied().fold(witnessed, u64::max), ..News::default() };
+    let mut news = News { last_version: versions.iter().copied().fold(marked, u64::max), ..News::default() };
     let mut needed = news.last_version;
     'reading: for some in versions.rchunks(REQUESTS_AT_ONCE) {
         for found in join_all(some.iter().rev().map(|version| read(bucket, *version))).await {
@@ -95,8 +95,11 @@ pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool,
     Ok(read(bucket, change.version).await?.id == change.id)
 }
 
-pub(crate) async fn write_witness(bucket: &Bucket, version: u64) -> Result<(), StatusError> {
-    let written =
-        if version == 0 { bucket.delete(WITNESS).await } else { bucket.put(WITNESS, to_json(&version).into()).await };
+pub(crate) async fn write_version_marker(bucket: &Bucket, version: u64) -> Result<(), StatusError> {
+    let written = if version == 0 {
+        bucket.delete(VERSION_MARKER).await
+    } else {
+        bucket.put(VERSION_MARKER, to_json(&version).into()).await
+    };
     written.map_err(to_status)
 }

@@ -109,7 +109,7 @@ impl DirectoryCopy {
     /// Notes this version outside of `admin/`, as a server does after a change.
     #[boxed]
     pub async fn write_version(&self, bucket: &Bucket) -> Result<(), StatusError> {
-        changes::write_witness(bucket, self.version).await
+        changes::write_version_marker(bucket, self.version).await
     }
 
     /// Replaces a tenant's record with a newer one.
@@ -195,7 +195,7 @@ impl DirectoryCopy {
         };
         let directory = Directory::without_server(bucket, clock)?;
         match directory.append(BY_RESTORE, action, change).await? {
-            true => directory.write_witness().await,
+            true => directory.write_version_marker().await,
             false => Err(StatusError::unavailable(
                 "a server or another restore changes the directory: stop it, and try again",
             )),

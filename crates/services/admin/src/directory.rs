@@ -22,8 +22,8 @@ const ATTEMPTS_MAX: u32 = 64;
 /// A snapshot follows after this many changes, or after one for each [`RECORDS_PER_CHANGE`] records if that is more.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
-/// A change that follows another within this time leaves the witness to the background, because some stores allow one overwrite a second.
-const WITNESS_PAUSE_MS: i64 = 2000;
+/// A change that follows another within this time leaves the version marker to the background, because some stores allow one overwrite a second.
+const MARKER_PAUSE_MS: i64 = 2000;
 /// In a token, this stands for all tenants. Earlier releases also accepted it as the name of one.
 pub(crate) const ALL_TENANTS: &str = "*";
 
@@ -38,8 +38,8 @@ pub struct Directory {
     pub(crate) visits: Mutex<Visits>,
     /// Held while this process writes, so that its own requests do not race.
     writing: tokio::sync::Mutex<()>,
-    /// Whether this process has stored a change since it last wrote the witness.
-    is_witness_due: AtomicBool,
+    /// Whether this process has stored a change since it last wrote the version marker.
+    is_marker_due: AtomicBool,
 }
 
 #[derive(Debug, Default)]
@@ -81,8 +81,8 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
 impl Directory {
     /// It refuses all tenants until it has been read. With `requires_creation`, it goes on refusing those that it does not have.
     pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, requires_creation: bool) -> Arc<Self> {
-        let (state, visits, writing, is_witness_due) = Default::default();
-        Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing, is_witness_due })
+        let (state, visits, writing, is_marker_due) = Default::default();
+        Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing, is_marker_due })
     }
 
     /// For commands that read or change the records, and apply no limits.
@@ -216,27 +216,27 @@ impl Directory {
     pub(crate) async fn append(&self, by: &str, action: &str, change: Change) -> Result<bool, StatusError> {
         let (id, at_ms) = (format!("{:032x}", self.clock.random()), self.now_ms());
         let mut change = Change { id, at_ms, by: by.to_owned(), action: action.to_owned(), ..change };
-        let is_in_burst = (at_ms - self.state.read().changed_at_ms).abs() < WITNESS_PAUSE_MS;
+        let is_in_burst = (at_ms - self.state.read().changed_at_ms).abs() < MARKER_PAUSE_MS;
         let is_stored = changes::append(&self.bucket, &mut change).await?;
         if is_stored {
             info!(audit = "directory", by, action, version = change.version, "the directory was changed");
             self.apply(&mut self.state.write(), change);
-            self.is_witness_due.store(true, Ordering::Release);
+            self.is_marker_due.store(true, Ordering::Release);
             if !is_in_burst {
                 // The background repeats it, and reports a failure.
-                self.write_witness().await.ok();
+                self.write_version_marker().await.ok();
             }
         }
         Ok(is_stored)
     }
 
     /// Notes the current version outside of `admin/`, if this process has changed it.
-    pub(crate) async fn write_witness(&self) -> Result<(), StatusError> {
-        if !self.is_witness_due.swap(false, Ordering::AcqRel) {
+    pub(crate) async fn write_version_marker(&self) -> Result<(), StatusError> {
+        if !self.is_marker_due.swap(false, Ordering::AcqRel) {
             return Ok(());
         }
-        let written = changes::write_witness(&self.bucket, self.version().unwrap_or(0)).await;
-        written.inspect_err(|_| self.is_witness_due.store(true, Ordering::Release))
+        let written = changes::write_version_marker(&self.bucket, self.version().unwrap_or(0)).await;
+        written.inspect_err(|_| self.is_marker_due.store(true, Ordering::Release))
     }
 
     /// Stores a snapshot of what this process knows and can still read. Returns what was wrong.

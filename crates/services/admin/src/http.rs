@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::changes;
-use crate::members::Question;
+use crate::members::MemberRequest;
 use crate::records::TenantState;
 use crate::service::Admin;
 use crate::tenants::{TenantRow, Writing};
@@ -249,6 +249,6 @@ async fn list_changes(State(admin): Service, Query(params): Query<Params>) -> An
 async fn repair(State(admin): Service, Extension(by): Extension<Actor>) -> Answer {
     admin.copy_directory().await;
     let damage = admin.deps.directory.repair(&by.0).await?;
-    admin.ask::<()>(Question::CatchUp(admin.deps.directory.version())).await;
+    admin.ask::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;
     Ok(Json(json!({"repaired": damage})))
 }

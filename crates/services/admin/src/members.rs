@@ -17,7 +17,7 @@ use crate::service::Admin;
 use crate::visits::{RefusedSender, Visits};
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Question {
+pub(crate) enum MemberRequest {
     /// Fails unless the member reaches this version of the directory.
     CatchUp(Option<u64>),
     /// The whole directory, if it is newer than this.
@@ -44,18 +44,18 @@ pub(crate) struct Health {
 
 #[async_trait]
 impl Respondent for Admin {
-    async fn answer(&self, question: &[u8]) -> Result<Vec<u8>, StatusError> {
+    async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let directory = &self.deps.directory;
-        Ok(match from_json(question)? {
-            Question::CatchUp(version) => to_json(&self.catch_up(version).await?),
-            Question::Snapshot(known) => {
+        Ok(match from_json(request)? {
+            MemberRequest::CatchUp(version) => to_json(&self.catch_up(version).await?),
+            MemberRequest::Snapshot(known) => {
                 directory.state.read().check()?;
                 to_json(&(directory.version() > known).then(|| directory.snapshot()))
             }
-            Question::Meters(tenant) => to_json(&(&self.run_id, self.read_own_meters(tenant.as_deref()))),
-            Question::TokenUses => to_json(&directory.visits.lock().uses),
-            Question::RefusedSenders => to_json(&directory.visits.lock().list_refused(self.now_ms())),
-            Question::Health => {
+            MemberRequest::Meters(tenant) => to_json(&(&self.run_id, self.read_own_meters(tenant.as_deref()))),
+            MemberRequest::TokenUses => to_json(&directory.visits.lock().uses),
+            MemberRequest::RefusedSenders => to_json(&directory.visits.lock().list_refused(self.now_ms())),
+            MemberRequest::Health => {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
                 let (version, runbook) = (BuildInfo::current().to_string(), DIRECTORY_RUNBOOK.to_owned());
                 to_json(&Health {
@@ -66,7 +66,7 @@ impl Respondent for Admin {
                     knows_lives: true,
                 })
             }
-            Question::Forget(tenant) => to_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?),
+            MemberRequest::Forget(tenant) => to_json(&self.forget(&TenantId::parse(&tenant).map_err(to_status)?)?),
         })
     }
 }
@@ -75,13 +75,13 @@ const DIRECTORY_RUNBOOK: &str = "storage.md#flamelakedirectoryunreadable";
 
 impl Admin {
     /// Returns the answers of the members that give one.
-    pub(crate) async fn ask<A: DeserializeOwned>(&self, question: Question) -> Vec<A> {
-        self.deps.members.ask(Topic::Admin, &question).await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
+    pub(crate) async fn ask<A: DeserializeOwned>(&self, request: MemberRequest) -> Vec<A> {
+        self.deps.members.ask(Topic::Admin, &request).await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
     }
 
     /// Fails unless every healthy member agrees.
-    pub(crate) async fn require(&self, question: Question) -> Result<(), StatusError> {
-        self.deps.members.ask(Topic::Admin, &question).await.into_iter().try_for_each(|(_, answer)| answer)
+    pub(crate) async fn require(&self, request: MemberRequest) -> Result<(), StatusError> {
+        self.deps.members.ask(Topic::Admin, &request).await.into_iter().try_for_each(|(_, answer)| answer)
     }
 
     /// Reads the directory from the bucket, or else from other members.
@@ -95,7 +95,8 @@ impl Admin {
 
     pub(crate) async fn copy_directory(&self) {
         let directory = &self.deps.directory;
-        for snapshot in self.ask::<Option<Change>>(Question::Snapshot(directory.version())).await.into_iter().flatten()
+        for snapshot in
+            self.ask::<Option<Change>>(MemberRequest::Snapshot(directory.version())).await.into_iter().flatten()
         {
             directory.apply(&mut directory.state.write(), snapshot);
             directory.limits.lives().mark_complete();
@@ -124,7 +125,7 @@ impl Admin {
         decide: &(dyn Fn(&State) -> Result<Records, StatusError> + Sync),
     ) -> Result<(), StatusError> {
         // Such a member would apply the default retention, and let suspended tenants in.
-        let answers = self.deps.members.ask::<Health>(Topic::Admin, &Question::Health).await;
+        let answers = self.deps.members.ask::<Health>(Topic::Admin, &MemberRequest::Health).await;
         if let Some((member, _)) =
             answers.iter().find(|(_, it)| it.as_ref().is_err_and(|it| it.code == ErrorCode::Unimplemented))
         {
@@ -149,7 +150,7 @@ impl Admin {
             }
         };
         self.deps.directory.change(by, action, &decide_for_all).await?;
-        self.ask::<()>(Question::CatchUp(self.deps.directory.version())).await;
+        self.ask::<()>(MemberRequest::CatchUp(self.deps.directory.version())).await;
         Ok(())
     }
 
@@ -170,7 +171,7 @@ impl Admin {
 
     pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedSender> {
         let mut all = Visits::default();
-        self.ask::<Vec<RefusedSender>>(Question::RefusedSenders)
+        self.ask::<Vec<RefusedSender>>(MemberRequest::RefusedSenders)
             .await
             .into_iter()
             .flatten()
@@ -181,7 +182,8 @@ impl Admin {
     /// Adds to each member of the ring's report what it says about itself.
     pub(crate) async fn describe_members(&self, mut ring: serde_json::Value) -> serde_json::Value {
         let version = self.deps.directory.version();
-        let mut answers = BTreeMap::from_iter(self.deps.members.ask::<Health>(Topic::Admin, &Question::Health).await);
+        let mut answers =
+            BTreeMap::from_iter(self.deps.members.ask::<Health>(Topic::Admin, &MemberRequest::Health).await);
         let unwell = |problem: String| Health {
             problem,
             runbook: "members.md#flamelakememberunhealthy".to_owned(),

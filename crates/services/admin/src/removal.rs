@@ -8,7 +8,7 @@ use tracing::warn;
 
 use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
-use crate::members::Question;
+use crate::members::MemberRequest;
 use crate::records::{Records, TenantRecord, TenantState, TokenRecord};
 use crate::service::Admin;
 
@@ -53,7 +53,7 @@ impl Admin {
         else {
             return Ok(());
         };
-        self.require(Question::CatchUp(self.deps.directory.version())).await?;
+        self.require(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         if removal.objects.is_none() {
             self.close_books(tenant).await?;
         }
@@ -96,7 +96,7 @@ impl Admin {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
         // Members refuse to forget a tenant that is not erased. They check that after the listing, so no key belongs to a new tenant of the same name.
         self.deps.directory.refresh().await?;
-        self.require(Question::Forget(tenant.to_string())).await?;
+        self.require(MemberRequest::Forget(tenant.to_string())).await?;
         // Blocks without their catalog would look like a loss, and be repaired.
         let (blocks, others): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| key.split('/').nth(2) == Some("blocks"));

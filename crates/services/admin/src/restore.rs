@@ -61,7 +61,7 @@ impl RestoredTenant {
             Ok(Records { tenants: [(tenant.to_string(), record)].into(), ..Records::default() })
         };
         directory.change(BY_RESTORE, &format!("tenant {tenant}: {action}"), &decide).await?;
-        directory.write_witness().await?;
+        directory.write_version_marker().await?;
         Self::of(directory, tenant)
     }
 

@@ -22,7 +22,7 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(3);
 /// A process that is killed loses the counts of this time.
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
-const WITNESS_INTERVAL: Duration = Duration::from_secs(5);
+const MARKER_INTERVAL: Duration = Duration::from_secs(5);
 const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const TENANTS_AT_ONCE: usize = 4;
 
@@ -50,7 +50,7 @@ impl Admin {
             let work = async {
                 futures::join!(
                     self.keep_following(),
-                    self.keep_witnessing(),
+                    self.keep_version_marker(),
                     self.keep_sizes(),
                     self.keep_saving(&mut saved),
                     self.keep_erasing(),
@@ -58,12 +58,12 @@ impl Admin {
                 )
             };
             stop.run_until_cancelled(work).await;
-            let (meters, witness) = futures::join!(
+            let (meters, marker) = futures::join!(
                 self.within_patience(self.save_meters(&mut saved)),
-                self.within_patience(self.deps.directory.write_witness())
+                self.within_patience(self.deps.directory.write_version_marker())
             );
             self.report("meters", meters);
-            self.report("directory", witness);
+            self.report("directory", marker);
         })
     }
 
@@ -106,10 +106,10 @@ impl Admin {
         }
     }
 
-    async fn keep_witnessing(&self) {
+    async fn keep_version_marker(&self) {
         loop {
-            self.sleep(WITNESS_INTERVAL).await;
-            self.report("directory", self.deps.directory.write_witness().await);
+            self.sleep(MARKER_INTERVAL).await;
+            self.report("directory", self.deps.directory.write_version_marker().await);
         }
     }
 

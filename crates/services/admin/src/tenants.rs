@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
-use crate::members::Question;
+use crate::members::MemberRequest;
 use crate::records::{Records, Removal, TenantRecord, TenantState};
 use crate::service::Admin;
 
@@ -209,7 +209,7 @@ impl Admin {
         }
         if creates && self.deps.directory.state_of(tenant) == Ok(TenantState::Removed) {
             // A member that has missed the receipt would count the new tenant's pushes for the removed one.
-            self.require(Question::CatchUp(self.deps.directory.version())).await?;
+            self.require(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         }
         let edit = |record: &mut TenantRecord| {
             match record.state {

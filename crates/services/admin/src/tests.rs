@@ -59,7 +59,7 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
     for _ in 0..70 {
         add_a_day(&running).await;
     }
-    running.write_witness().await.unwrap();
+    running.write_version_marker().await.unwrap();
     let keys = Vec::from_iter(bucket.list("admin/").await.unwrap().into_iter().map(|entry| entry.key));
     let is_closed = async || {
         let fresh = open(&bucket);
@@ -87,7 +87,7 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
 }
 
 #[tokio::test]
-async fn a_burst_of_changes_overwrites_the_witness_once() {
+async fn a_burst_of_changes_overwrites_the_version_marker_once() {
     let (bucket, clock) = (Bucket::in_memory(), flamelake_testkit::FakeClock::at_unix_nanos(1 << 60));
     let directory = Directory::new(
         bucket.clone(),
@@ -99,7 +99,7 @@ async fn a_burst_of_changes_overwrites_the_witness_once() {
         add_a_day(&directory).await;
     }
     assert_eq!(bucket.get("tenants/@directory").await.unwrap(), "1");
-    directory.write_witness().await.unwrap();
+    directory.write_version_marker().await.unwrap();
     assert_eq!(bucket.get("tenants/@directory").await.unwrap(), "100");
 }
 

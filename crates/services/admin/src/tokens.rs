@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::directory::{ALL_TENANTS, State, parse_grant};
-use crate::members::Question;
+use crate::members::MemberRequest;
 use crate::records::{Records, TenantState, TokenRecord};
 use crate::service::Admin;
 use crate::visits::{Uses, merge_uses};
@@ -171,7 +171,7 @@ impl Admin {
     /// Lists the tokens of the API and of the file, or those that may act for one tenant.
     pub(crate) async fn list_tokens(&self, own: &OwnTenants, tenant: Option<&str>) -> Result<Vec<Value>, StatusError> {
         let mut uses = self.read_uses(&self.bucket.list(USES_FOLDER).await.map_err(to_status)?).await?;
-        self.ask(Question::TokenUses).await.into_iter().for_each(|more| merge_uses(&mut uses, more));
+        self.ask(MemberRequest::TokenUses).await.into_iter().for_each(|more| merge_uses(&mut uses, more));
         let state = self.deps.directory.state.read();
         state.check()?;
         let is_wanted = |tenants: &[String]| {

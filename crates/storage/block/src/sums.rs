@@ -20,8 +20,8 @@ pub enum Pushers {
     /// Pools, each under its first series.
     Pools,
     /// Each series that is in no pool.
-    Loose,
-    /// Each series that is in one.
+    Unpooled,
+    /// Each series that is in a pool.
     Pooled,
 }
 
@@ -34,9 +34,9 @@ pub(crate) const SECTIONS: [Section; 8] = [
     (Pushers::Pools, HOUR_MS),
     (Pushers::Pools, 5 * MINUTE_MS),
     (Pushers::Pools, MINUTE_MS),
-    (Pushers::Loose, HOUR_MS),
+    (Pushers::Unpooled, HOUR_MS),
     (Pushers::Pooled, HOUR_MS),
-    (Pushers::Loose, 5 * MINUTE_MS),
+    (Pushers::Unpooled, 5 * MINUTE_MS),
     (Pushers::Pooled, 5 * MINUTE_MS),
 ];
 
@@ -66,7 +66,7 @@ pub struct Cells {
 
 /// The sums that a query can use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SumNeeds {
+pub enum UsableSums {
     /// The pushes of each series.
     Pushes(Cells),
     /// The same, but pools in place of their members.
@@ -143,15 +143,15 @@ impl Cells {
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
         let pools = (may_pool && is_long).then(|| plan(&[Pushers::Pools])).flatten();
         let others = match pools {
-            Some(_) if stored().all(|section| section.0 != Pushers::Loose) => Some(PushPlan::default()),
-            Some(_) => plan(&[Pushers::Loose]),
-            None => plan(&[Pushers::Loose, Pushers::Pooled]),
+            Some(_) if stored().all(|section| section.0 != Pushers::Unpooled) => Some(PushPlan::default()),
+            Some(_) => plan(&[Pushers::Unpooled]),
+            None => plan(&[Pushers::Unpooled, Pushers::Pooled]),
         };
         (pools, others.unwrap_or_else(PushPlan::of_profiles))
     }
 }
 
-impl SumNeeds {
+impl UsableSums {
     /// The sections of `pushes` that are read of a partition, and whether its single profiles are.
     pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<Section>, bool) {
         match self {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader, Needs, ReadAhead, SampleNeeds, SamplePlan};
-use flamelake_block::sums::SumNeeds;
+use flamelake_block::sums::UsableSums;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::DotKind;
 use flamelake_model::query::{PartialQuery, SampleFilter};
@@ -146,7 +146,7 @@ impl BlockPlan {
         let selected = select(&PartitionSubset::new(reader, parts), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
-        if let Some(SumNeeds::Stacks(cells)) = sums {
+        if let Some(UsableSums::Stacks(cells)) = sums {
             return Ok(reader.plan_services(&wanted, cells).await?);
         }
         Ok(reader.plan_samples(&wanted, filter.from, filter.to, samples).boxed().await?)

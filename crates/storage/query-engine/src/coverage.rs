@@ -7,7 +7,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
-use flamelake_block::sums::{Cells, PushPlan, PushRow, Pushers, SumNeeds};
+use flamelake_block::sums::{Cells, PushPlan, PushRow, Pushers, UsableSums};
 use flamelake_model::coverage::{
     Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, add_push, find_summary, join_summaries,
 };
@@ -97,7 +97,7 @@ impl<'a> Scan<'a> {
         let (mut pools, mut plan) = (single.clone(), PushPlan::of_profiles());
         if let Some(block) = filter.sums.and(source.sums()) {
             let of_pools;
-            let may_pool = matches!(filter.sums, Some(SumNeeds::Pools(_)));
+            let may_pool = matches!(filter.sums, Some(UsableSums::Pools(_)));
             (of_pools, plan) = single.cells().plan_pushes(&block.meta().partitions[partition.part as usize], may_pool);
             if let Some(of_pools) = of_pools {
                 pools.add_pools(block.pushes(partition.part as u16, (Pushers::Members, 0)).await?, new_labels);

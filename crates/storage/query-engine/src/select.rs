@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{Cells, SumNeeds};
+use flamelake_block::sums::{Cells, UsableSums};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, Selection};
 use flamelake_model::rows::SeriesEntry;
@@ -34,7 +34,7 @@ pub(crate) struct SeriesFilter<'a> {
     sample_labels: Option<&'a SampleLabels>,
     processes: Option<&'a ProcessFilter>,
     /// Which of a block's sums can answer the query.
-    pub(crate) sums: Option<SumNeeds>,
+    pub(crate) sums: Option<UsableSums>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
@@ -57,7 +57,7 @@ impl<'a> SeriesFilter<'a> {
         Self { sums: filter.choose_sums(query), ..filter }
     }
 
-    fn choose_sums(&self, query: &PartialQuery) -> Option<SumNeeds> {
+    fn choose_sums(&self, query: &PartialQuery) -> Option<UsableSums> {
         self.type_id.as_ref().filter(|_| !self.stripped && IdMatcher::all_of(&self.selection.selector).is_empty())?;
         let cells = |cell_ms: i64| Cells::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
@@ -66,19 +66,19 @@ impl<'a> SeriesFilter<'a> {
         match query {
             PartialQuery::Coverage(query) if query.profile_ids.is_empty() => {
                 let is_pooled = query.may_pool && is_by_service(&query.group_by, label_name::SAMPLED_BY);
-                Some(if is_pooled { SumNeeds::Pools } else { SumNeeds::Pushes }(cells(query.cell_ms)))
+                Some(if is_pooled { UsableSums::Pools } else { UsableSums::Pushes }(cells(query.cell_ms)))
             }
             PartialQuery::Tree { filter, .. }
             | PartialQuery::TreeSet { filter, .. }
             | PartialQuery::FunctionSums { filter, .. }
             | PartialQuery::Pprof { filter, .. } => (self.selects_only_by_service()
                 && RowFilter::new(filter).accepts_all())
-            .then(|| SumNeeds::Stacks(cells(i64::MAX))),
+            .then(|| UsableSums::Stacks(cells(i64::MAX))),
             PartialQuery::FunctionSeries(query) if reads_rollups(query) && is_by_service(&query.group_by, "") => {
                 let (first, step_ms) = (query.selection.range.start(), query.step_ms);
                 let is_round = first.0.rem_euclid(step_ms) == step_ms - 1;
                 let cell_ms = if query.last_point() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
-                cell_ms.map(cells).map(SumNeeds::Stacks)
+                cell_ms.map(cells).map(UsableSums::Stacks)
             }
             _ => None,
         }

@@ -24,7 +24,7 @@ impl PprofBuilder {
 /// Returns `false`, and leaves it unchanged, if a builder must do it: for an empty or malformed profile, for a sample whose values add up
 /// to 0, and with `needs_names` for a location without a function.
 pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnce(Coverage) -> PprofMeta) -> bool {
-    let Ok(Some(Outline { coverage, coverage_bytes, strings })) = read_outline(encoded, needs_names) else {
+    let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
         return false;
     };
     let (meta, mut fields, mut count) = (meta(coverage), Vec::new(), strings);
@@ -38,16 +38,19 @@ pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnc
     true
 }
 
+/// What [`finish_encoded`] must know of a partial result.
 #[derive(Default)]
-struct Outline {
+struct TopLevelFields {
     coverage: Coverage,
+    /// Where the fields of `coverage` are in the message. They must be adjacent, because one splice replaces them.
     coverage_bytes: Range<usize>,
+    /// The length of the string table.
     strings: u64,
 }
 
 /// Reads the top level of what a [`Writer`] has written, and skips the stacks.
-fn read_outline(encoded: &[u8], needs_names: bool) -> Result<Option<Outline>, Fault> {
-    let (mut reader, mut outline, mut has_samples) = (Reader::new(encoded), Outline::default(), false);
+fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, Fault> {
+    let (mut reader, mut top_level, mut has_samples) = (Reader::new(encoded), TopLevelFields::default(), false);
     while !reader.is_empty() {
         let start = encoded.len() - reader.rest.len();
         match reader.tag()? {
@@ -68,12 +71,14 @@ fn read_outline(encoded: &[u8], needs_names: bool) -> Result<Option<Outline>, Fa
             }
             (number @ 3..=6, wire) => {
                 reader.message(wire)?;
-                outline.strings += u64::from(number == 6);
+                top_level.strings += u64::from(number == 6);
             }
-            (number @ (9 | 10 | 12), wire) if [0, start].contains(&outline.coverage_bytes.end) => {
-                let Outline {
-                    coverage: Coverage { time_nanos, duration_nanos, period }, coverage_bytes: bytes, ..
-                } = &mut outline;
+            (number @ (9 | 10 | 12), wire) if [0, start].contains(&top_level.coverage_bytes.end) => {
+                let TopLevelFields {
+                    coverage: Coverage { time_nanos, duration_nanos, period },
+                    coverage_bytes: bytes,
+                    ..
+                } = &mut top_level;
                 *match number {
                     9 => time_nanos,
                     10 => duration_nanos,
@@ -84,7 +89,7 @@ fn read_outline(encoded: &[u8], needs_names: bool) -> Result<Option<Outline>, Fa
             _ => return Ok(None),
         }
     }
-    Ok(has_samples.then_some(outline))
+    Ok(has_samples.then_some(top_level))
 }
 
 /// Writes the profile-level fields. `add_text` appends a string that is not empty to the string table, and returns its index.

@@ -242,7 +242,7 @@ impl From<QueryStats> for v1::QueryStats {
         Self {
             samples: stats.samples,
             profiles: stats.profiles,
-            set_aside: stats.excluded,
+            excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
         }
     }
@@ -253,7 +253,7 @@ impl From<v1::QueryStats> for QueryStats {
         Self {
             samples: stats.samples,
             profiles: stats.profiles,
-            excluded: stats.set_aside,
+            excluded: stats.excluded,
             ring_epoch: stats.ring_epoch,
         }
     }

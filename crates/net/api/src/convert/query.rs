@@ -19,7 +19,7 @@ use super::coverage::{decode_sample_labels, encode_sample_labels};
 use super::function_series::function_match;
 use crate::flamelake::query::v1;
 use crate::flamelake::query::v1::partial_query as kind;
-use crate::flamelake::query::v1::partial_query::Question;
+use crate::flamelake::query::v1::partial_query::Kind;
 use crate::flamelake::{ingester, storegateway};
 use crate::roles::{IngesterQuery, StoreGatewayQuery, Watermark};
 
@@ -27,73 +27,73 @@ impl From<&PartialQuery> for v1::PartialQuery {
     fn from(query: &PartialQuery) -> Self {
         let (by_id, in_one_bucket);
         let mut sent_selection = query.selection();
-        let (filter, question) = match query {
-            PartialQuery::LabelNames(_) => (None, Question::LabelNames(kind::LabelNames {})),
+        let (filter, kind) = match query {
+            PartialQuery::LabelNames(_) => (None, Kind::LabelNames(kind::LabelNames {})),
             PartialQuery::LabelValues { name, .. } => {
-                (None, Question::LabelValues(kind::LabelValues { name: name.clone() }))
+                (None, Kind::LabelValues(kind::LabelValues { name: name.clone() }))
             }
             PartialQuery::Series { label_names, .. } => {
-                (None, Question::Series(kind::Series { label_names: label_names.clone() }))
+                (None, Kind::Series(kind::Series { label_names: label_names.clone() }))
             }
-            PartialQuery::Tree { filter, .. } => (Some(filter), Question::Tree(kind::Tree::default())),
+            PartialQuery::Tree { filter, .. } => (Some(filter), Kind::Tree(kind::Tree::default())),
             PartialQuery::TreeSet { filter, demand, .. } => {
                 // An earlier release is quicker to send all nodes if it has no demand.
                 let is_all = demand.heaviest == usize::MAX && demand.whole.is_some();
                 let whole = demand.whole.as_ref().map(Into::into);
-                (Some(filter), Question::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
+                (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
             }
             PartialQuery::FunctionSums { selection, filter, functions } => {
                 let (selection, filter, functions) = (selection.clone(), filter.clone(), functions.clone());
                 let series = FunctionSeriesQuery { selection, filter, functions, group_by: Vec::new(), step_ms: 1 };
                 in_one_bucket = series.over_whole_range();
                 sent_selection = &in_one_bucket.selection;
-                let question = kind::FunctionSeries { as_sums: true, ..(&in_one_bucket).into() };
-                (Some(&in_one_bucket.filter), Question::FunctionSeries(question))
+                let details = kind::FunctionSeries { as_sums: true, ..(&in_one_bucket).into() };
+                (Some(&in_one_bucket.filter), Kind::FunctionSeries(details))
             }
             PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
                 let go_pgo = go_pgo.map(|pgo| kind::GoPgo {
                     keep_locations: pgo.keep_locations,
                     aggregate_callees: pgo.aggregate_callees,
                 });
-                (Some(filter), Question::Pprof(kind::Pprof { go_pgo, shown: shown.as_deref().map(Into::into) }))
+                (Some(filter), Kind::Pprof(kind::Pprof { go_pgo, shown: shown.as_deref().map(Into::into) }))
             }
             PartialQuery::TimeSeries(query) => {
-                let question = kind::TimeSeries {
+                let details = kind::TimeSeries {
                     group_by: query.group_by.clone(),
                     step_ms: query.step_ms,
                     individual_exemplars: query.exemplars == ExemplarKind::Individual,
                 };
-                (Some(&query.filter), Question::TimeSeries(question))
+                (Some(&query.filter), Kind::TimeSeries(details))
             }
             PartialQuery::FunctionSeries(query) => {
-                (Some(&query.filter), Question::FunctionSeries(kind::FunctionSeries::from(query)))
+                (Some(&query.filter), Kind::FunctionSeries(kind::FunctionSeries::from(query)))
             }
-            PartialQuery::Functions(query) => (None, Question::Functions(kind::Functions::from(query))),
+            PartialQuery::Functions(query) => (None, Kind::Functions(kind::Functions::from(query))),
             PartialQuery::Heatmap(query) => {
-                let question = kind::Heatmap {
+                let details = kind::Heatmap {
                     group_by: query.group_by.clone(),
                     step_ms: query.step_ms,
                     spans: query.kind == DotKind::Span,
                     labels: query.labels,
                 };
-                (None, Question::Heatmap(question))
+                (None, Kind::Heatmap(details))
             }
             PartialQuery::Coverage(query) => {
                 by_id = SampleFilter { profile_ids: query.profile_ids.clone(), ..SampleFilter::default() };
-                let question = kind::Coverage {
+                let details = kind::Coverage {
                     group_by: query.group_by.clone(),
                     cell_ms: query.cell_ms,
                     may_pool: query.may_pool,
                     sample_labels: encode_sample_labels(&query.sample_labels),
                 };
-                (Some(&by_id), Question::Coverage(question))
+                (Some(&by_id), Kind::Coverage(details))
             }
-            PartialQuery::TimeSpan(_) => (None, Question::TimeSpan(kind::TimeSpan {})),
+            PartialQuery::TimeSpan(_) => (None, Kind::TimeSpan(kind::TimeSpan {})),
         };
         let plain = Self {
             selection: Some(sent_selection.into()),
             filter: filter.map(v1::SampleFilter::from),
-            question: Some(question),
+            kind: Some(kind),
         };
         match query.stacks() {
             Some(stacks) => encode_filtered(plain, stacks),
@@ -113,7 +113,7 @@ fn encode_filtered(query: v1::PartialQuery, stacks: &StackFilter) -> v1::Partial
         corrections: stacks.corrections.iter().map(correction).collect(),
         labels: stacks.labels.clone(),
     };
-    v1::PartialQuery { selection, filter: None, question: Some(Question::Filtered(Box::new(filtered))) }
+    v1::PartialQuery { selection, filter: None, kind: Some(Kind::Filtered(Box::new(filtered))) }
 }
 
 fn decode_filtered(filtered: kind::Filtered) -> Result<PartialQuery, StatusError> {
@@ -135,53 +135,53 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
     fn try_from(query: v1::PartialQuery) -> Result<Self, StatusError> {
         let selection = Selection::try_from(query.selection.ok_or_else(|| missing("selection"))?)?;
         let filter = SampleFilter::try_from(query.filter.unwrap_or_default())?;
-        Ok(match query.question.ok_or_else(|| missing("question"))? {
-            Question::LabelNames(_) => Self::LabelNames(selection),
-            Question::LabelValues(kind::LabelValues { name }) => Self::LabelValues { selection, name },
-            Question::Series(kind::Series { label_names }) => Self::Series { selection, label_names },
-            Question::Tree(kind::Tree { demand: None, whole: None }) => Self::Tree { selection, filter },
-            Question::Tree(kind::Tree { demand, whole }) => {
+        Ok(match query.kind.ok_or_else(|| missing("kind"))? {
+            Kind::LabelNames(_) => Self::LabelNames(selection),
+            Kind::LabelValues(kind::LabelValues { name }) => Self::LabelValues { selection, name },
+            Kind::Series(kind::Series { label_names }) => Self::Series { selection, label_names },
+            Kind::Tree(kind::Tree { demand: None, whole: None }) => Self::Tree { selection, filter },
+            Kind::Tree(kind::Tree { demand, whole }) => {
                 let demand = demand.map(Demand::try_from).transpose()?.unwrap_or_default();
                 Self::TreeSet { selection, filter, demand: Demand { whole: whole.map(Into::into), ..demand } }
             }
-            Question::Pprof(kind::Pprof { go_pgo, shown }) => {
+            Kind::Pprof(kind::Pprof { go_pgo, shown }) => {
                 let go_pgo = go_pgo
                     .map(|pgo| GoPgo { keep_locations: pgo.keep_locations, aggregate_callees: pgo.aggregate_callees });
                 let shown = shown.map(flamelake_model::top_k::LocalTopK::try_from).transpose()?.map(Into::into);
                 Self::Pprof { selection, filter, go_pgo, shown }
             }
-            Question::TimeSeries(series) => {
+            Kind::TimeSeries(series) => {
                 check_step(series.step_ms)?;
                 let exemplars = if series.individual_exemplars { ExemplarKind::Individual } else { ExemplarKind::None };
                 let (group_by, step_ms) = (series.group_by, series.step_ms);
                 Self::TimeSeries(TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars })
             }
-            Question::FunctionSeries(kind::FunctionSeries { functions, as_sums: true, .. }) => Self::FunctionSums {
+            Kind::FunctionSeries(kind::FunctionSeries { functions, as_sums: true, .. }) => Self::FunctionSums {
                 selection: Selection { range: filter.within.ok_or_else(|| missing("range"))?, ..selection },
                 filter: SampleFilter { within: None, ..filter },
                 functions: function_match(functions)?,
             },
-            Question::FunctionSeries(kind::FunctionSeries { group_by, step_ms, functions, as_sums: false }) => {
+            Kind::FunctionSeries(kind::FunctionSeries { group_by, step_ms, functions, as_sums: false }) => {
                 check_step(step_ms)?;
                 let functions = function_match(functions)?;
                 Self::FunctionSeries(FunctionSeriesQuery { selection, filter, functions, group_by, step_ms })
             }
-            Question::Functions(kind::Functions { regex, limit }) => {
+            Kind::Functions(kind::Functions { regex, limit }) => {
                 let functions = FunctionRegex::new(&regex)?;
                 Self::Functions(FunctionIndexQuery { selection, functions, limit: limit as usize })
             }
-            Question::Heatmap(kind::Heatmap { group_by, step_ms, spans, labels }) => {
+            Kind::Heatmap(kind::Heatmap { group_by, step_ms, spans, labels }) => {
                 check_step(step_ms)?;
                 let kind = if spans { DotKind::Span } else { DotKind::Profile };
                 Self::Heatmap(HeatmapQuery { selection, group_by, step_ms, kind, labels })
             }
-            Question::Coverage(kind::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
+            Kind::Coverage(kind::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
                 check_step(cell_ms)?;
                 let (profile_ids, sample_labels) = (filter.profile_ids, decode_sample_labels(&sample_labels));
                 Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels, may_pool })
             }
-            Question::TimeSpan(_) => Self::TimeSpan(selection),
-            Question::Filtered(filtered) => decode_filtered(*filtered)?,
+            Kind::TimeSpan(_) => Self::TimeSpan(selection),
+            Kind::Filtered(filtered) => decode_filtered(*filtered)?,
         })
     }
 }
@@ -191,7 +191,7 @@ fn check_step(step_ms: i64) -> Result<(), StatusError> {
 }
 
 fn missing(what: &str) -> StatusError {
-    StatusError::invalid_argument(format!("the question has no {what}"))
+    StatusError::invalid_argument(format!("the query has no {what}"))
 }
 
 impl From<&Selection> for v1::Selection {
@@ -311,7 +311,7 @@ impl From<&StoreGatewayQuery> for storegateway::v1::QueryRequest {
             tenant: request.tenant.to_string(),
             blocks: request.blocks.clone(),
             query: Some((&request.query).into()),
-            set_missing_aside: request.set_missing_aside,
+            exclude_missing: request.exclude_missing,
         }
     }
 }
@@ -324,7 +324,7 @@ impl TryFrom<storegateway::v1::QueryRequest> for StoreGatewayQuery {
             tenant: tenant(&request.tenant)?,
             blocks: request.blocks,
             query: request.query.ok_or_else(|| missing("query"))?.try_into()?,
-            set_missing_aside: request.set_missing_aside,
+            exclude_missing: request.exclude_missing,
         })
     }
 }

@@ -15,7 +15,7 @@ pub struct StoreGatewayQuery {
     pub blocks: Vec<String>,
     /// If true, a block with a missing file counts as damaged and is excluded from the answer. If false, the query fails, because the rows
     /// may have moved to another block.
-    pub set_missing_aside: bool,
+    pub exclude_missing: bool,
     /// What to compute from the rows.
     pub query: PartialQuery,
 }
@@ -23,7 +23,7 @@ pub struct StoreGatewayQuery {
 /// Reads the rows of committed blocks.
 #[async_trait]
 pub trait StoreGatewayApi: Send + Sync {
-    /// Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing and `set_missing_aside` is false, the
+    /// Damaged blocks are excluded and listed in the statistics of the answer. If a file is missing and `exclude_missing` is false, the
     /// query fails with `not_found` and names the block. The caller then plans again.
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError>;
 }

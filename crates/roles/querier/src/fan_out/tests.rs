@@ -124,7 +124,7 @@ impl IngesterQueryApi for FakeSource {
 #[async_trait]
 impl StoreGatewayApi for FakeSource {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
-        let mode = if request.set_missing_aside { " or aside" } else { "" };
+        let mode = if request.exclude_missing { " or excluded" } else { "" };
         self.answer(format!("{} {}{mode}", request.tenant, request.blocks.join(",")))
     }
 }
@@ -245,7 +245,7 @@ async fn a_block_that_stays_missing_is_excluded() {
     assert_eq!(ask_on(versions, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
     assert_eq!(
         gateways.asked(),
-        [format!("t {}", ulid(1)), format!("t {}", ulid(2)), format!("t {} or aside", ulid(2))]
+        [format!("t {}", ulid(1)), format!("t {}", ulid(2)), format!("t {} or excluded", ulid(2))]
     );
 }
 

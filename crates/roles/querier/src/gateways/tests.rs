@@ -85,7 +85,7 @@ impl World {
             tenant: TenantId::parse("t").unwrap(),
             blocks: blocks.iter().map(u32::to_string).collect(),
             query: PartialQuery::LabelNames(Selection { profile_type: None, selector: Selector::all(), range }),
-            set_missing_aside: false,
+            exclude_missing: false,
         };
         let started = self.gateways.clock.monotonic();
         let outcome = match self.gateways.query(request).await {

@@ -108,7 +108,7 @@ async fn ask_ingesters(members: Arc<Members>) -> Result<(String, u64), StatusErr
 async fn ask_gateways(members: Arc<dyn StoreGateways>, blocks: &[&str]) -> Result<(String, u64), StatusError> {
     let blocks = blocks.iter().map(|block| (*block).to_owned()).collect();
     let request =
-        StoreGatewayQuery { tenant: TenantId::parse("t").unwrap(), blocks, query: query(), set_missing_aside: false };
+        StoreGatewayQuery { tenant: TenantId::parse("t").unwrap(), blocks, query: query(), exclude_missing: false };
     ShardedGateways::new(members, false, SystemClock::shared()).query(request).await.map(found)
 }
 
@@ -165,7 +165,7 @@ async fn partial_results_name_who_was_not_reached() {
         tenant: TenantId::parse("t").unwrap(),
         blocks: vec!["0".to_owned(), "1".to_owned()],
         query: query(),
-        set_missing_aside: false,
+        exclude_missing: false,
     };
     let gateways = ShardedGateways::new(members([("a", &[DOWN; 3])]), true, SystemClock::shared());
     let asked = gateways.query(request).await.unwrap();

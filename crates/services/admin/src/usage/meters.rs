@@ -12,7 +12,7 @@ use futures::future::try_join_all;
 use tracing::warn;
 
 use crate::changes::to_status;
-use crate::members::Question;
+use crate::members::MemberRequest;
 use crate::service::Admin;
 use crate::tokens::USES_FOLDER;
 
@@ -62,7 +62,7 @@ impl Admin {
         tenant: Option<&TenantId>,
     ) -> Result<Meters, StatusError> {
         let (tenant, mut all, mut answered) = (tenant.map(TenantId::as_str), Meters::new(), BTreeSet::new());
-        for (run_id, own) in self.ask::<(String, Meters)>(Question::Meters(tenant.map(str::to_owned))).await {
+        for (run_id, own) in self.ask::<(String, Meters)>(MemberRequest::Meters(tenant.map(str::to_owned))).await {
             for (day, own) in own.iter().filter(|(day, _)| days.contains(day) && answered.insert(key(**day, &run_id))) {
                 all.entry(*day).or_default().add(own, None);
             }

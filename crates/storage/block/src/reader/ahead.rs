@@ -18,7 +18,7 @@ use super::samples::sample_bytes;
 use super::windows::Windows;
 use super::{BlockReader, FRAME_COLUMNS, ReadError};
 use crate::meta::PartitionMeta;
-use crate::sums::SumNeeds;
+use crate::sums::UsableSums;
 use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
 /// What a query reads of each partition that it touches. Series are always read.
@@ -33,7 +33,7 @@ pub struct Needs {
     /// How the query reads samples, if it does.
     pub samples: Option<SampleNeeds>,
     /// The sums that replace profiles and samples where a partition has them.
-    pub sums: Option<SumNeeds>,
+    pub sums: Option<UsableSums>,
 }
 
 /// How a query reads samples.
@@ -82,7 +82,7 @@ impl Needs {
         let has_symbols = self.symbols.is_some();
         let has_locations = self.symbols == Some(SymbolDetail::Locations);
         let if_so = |is_read: bool, columns: &[&'static str]| if is_read { columns.to_vec() } else { Vec::new() };
-        let is_by_service = matches!(self.sums, Some(SumNeeds::Stacks(_)));
+        let is_by_service = matches!(self.sums, Some(UsableSums::Stacks(_)));
         let mut columns = match table {
             Table::Pushes => if_so(self.sums.is_some() && !is_by_service, &PUSH_COLUMNS),
             Table::ServiceRollups => if_so(is_by_service, &ROLLUP_COLUMNS),

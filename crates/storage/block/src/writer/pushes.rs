@@ -68,7 +68,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         Pushers::Pools => {
             Some(join(of_pools.clone(), step_ms)).filter(|it| it.len() * REDUCTION_MIN <= pooled).unwrap_or_default()
         }
-        Pushers::Loose | Pushers::Pooled => {
+        Pushers::Unpooled | Pushers::Pooled => {
             let rows = if step_ms == HOUR_MS { &long } else { &short };
             let is_pooled = |row: &PushRow| members.binary_search_by_key(&row.series, |it| it.series).is_ok();
             rows.iter()
