@@ -42,7 +42,7 @@ pub(crate) async fn function_series(
     let has_functions = !matches!(&series_query.functions, FunctionMatch::Names(names) if names.is_empty());
     let (mut cells, mut charge) = (Cells::new(grid), Charge::empty());
     for partition in select(source, &filter).await? {
-        let symbols = function_tree(source, &partition, &series_query.filter).await?;
+        let symbols = function_tree(source, &partition, &series_query.filter, has_functions).await?;
         let symbols = if has_functions { with_trie(symbols) } else { symbols };
         let site = CallSite::resolve(&*symbols, &series_query.filter.call_site);
         if site.is_empty() {

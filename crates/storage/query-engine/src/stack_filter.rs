@@ -62,22 +62,27 @@ impl RecentTrees {
     }
 }
 
-/// Returns a partition's function tree as the query must see it.
+/// Returns a partition's function tree as the query must see it. Without `needs_names`, it may only say which stacks count.
 pub(crate) async fn function_tree(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
     filter: &SampleFilter,
+    needs_names: bool,
 ) -> Result<Arc<dyn SymbolSource>, SourceError> {
     let Some(stacks) = &filter.stacks else { return source.symbols(partition.part, SymbolDetail::Functions).await };
     let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
     let correction = stacks.corrections.get(&*partition.service).map(ToString::to_string);
-    let key = symbols.table_id().map(|id| (id, format!("{correction:?} {:?} {stacks}", stacks.granularity)));
+    let granularity = (needs_names || !filter.call_site.is_empty()).then_some(stacks.granularity);
+    let key = symbols.table_id().map(|id| (id, format!("{correction:?} {granularity:?} {stacks}")));
     let known = key.as_ref().and_then(|key| RECENT.lock().get(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() == symbols.stack_count()) {
         return Ok(tree);
     }
     let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
-    let tree = Arc::new(FilteredSymbols::new(&matcher));
+    let tree = Arc::new(match granularity {
+        Some(_) => FilteredSymbols::new(&matcher),
+        None => FilteredSymbols::without_names(&matcher),
+    });
     if let Some(key) = key {
         RECENT.lock().insert(key, Arc::clone(&tree));
     }

@@ -152,12 +152,20 @@ impl StackSums {
 
     /// Lists the sums or their parts.
     pub(crate) fn into_parts(self) -> Vec<(u32, i64)> {
-        if let Self::Listed { parts, .. } = self {
-            return parts;
+        match self {
+            Self::Listed { parts, .. } => parts,
+            Self::Sparse { sums, .. } => sums.into_iter().filter(|(_, sum)| *sum != 0).collect(),
+            Self::Dense(sums) => {
+                // The processor cannot predict which sums are 0. So each one is written, and the next overwrites it if it is.
+                let (mut parts, mut count) = (vec![(0, 0); sums.iter().filter(|sum| **sum != 0).count() + 1], 0);
+                for (stack, sum) in (0..).zip(sums) {
+                    parts[count] = (stack, sum);
+                    count += usize::from(sum != 0);
+                }
+                parts.truncate(count);
+                parts
+            }
         }
-        let mut parts = Vec::new();
-        self.each(|stack, sum| parts.push((stack, sum)));
-        parts
     }
 }
 

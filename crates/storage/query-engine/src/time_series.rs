@@ -75,7 +75,7 @@ async fn sum_samples(
     buckets: &mut Buckets<'_>,
     stats: &mut QueryStats,
 ) -> Result<(), SourceError> {
-    let symbols = function_tree(source, partition, sample_filter).await?;
+    let symbols = function_tree(source, partition, sample_filter, false).await?;
     let site = CallSite::resolve(&*symbols, &sample_filter.call_site);
     if site.is_empty() {
         return Ok(());

@@ -75,7 +75,7 @@ impl TreeReader<'_> {
         let Self { source, query, filter, stats } = self;
         let (series_filter, mut charge) = (SeriesFilter::for_values(query), Charge::empty());
         for partition in select(source, &series_filter).await? {
-            let symbols = function_tree(source, &partition, filter).await?;
+            let symbols = function_tree(source, &partition, filter, true).await?;
             let site = resolve_site(&*symbols, filter);
             if site.is_empty() {
                 continue;

@@ -56,6 +56,7 @@ proptest! {
                 PartialResult::Tree(tree) => tree.stacks().values().sum(),
                 PartialResult::Pprof(bytes) => <Profile as prost::Message>::decode(&bytes[..]).unwrap().sample.iter().map(|it| it.value[0]).sum(),
                 PartialResult::TimeSeries(series) => series.iter().flat_map(|it| &it.points).map(|it| it.sum).sum(),
+                PartialResult::FunctionSeries(table) if table.functions.is_empty() => table.totals.iter().flat_map(|it| &it.points).map(|it| it.value).sum(),
                 PartialResult::FunctionSeries(table) => table.functions.iter().flat_map(|it| &it.points).map(|it| it.self_value).sum(),
                 other => panic!("{other:?}"),
             }
@@ -64,6 +65,7 @@ proptest! {
         let export = PartialQuery::Pprof { selection: selection.clone(), filter: filter.clone(), go_pgo: None, shown: None };
         let graph = total(PartialQuery::Tree { selection: selection.clone(), filter: filter.clone() });
         let table = FunctionSeriesQuery { selection, filter, functions: FunctionMatch::All, group_by: Vec::new(), step_ms: 500 };
-        prop_assert_eq!([PartialQuery::TimeSeries(chart), export, PartialQuery::FunctionSeries(table)].map(total), [graph; 3]);
+        let totals = PartialQuery::FunctionSeries(FunctionSeriesQuery { functions: FunctionMatch::Names(Default::default()), ..table.clone() });
+        prop_assert_eq!([PartialQuery::TimeSeries(chart), export, PartialQuery::FunctionSeries(table), totals].map(total), [graph; 4]);
     }
 }

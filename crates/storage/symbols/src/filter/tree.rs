@@ -58,6 +58,19 @@ impl FilteredSymbols {
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 
+    /// Like [`new`](Self::new), but all stacks that count end in one node without a name. That is enough for totals, and reads no names.
+    pub fn without_names(matcher: &LocationMatcher<'_>) -> Self {
+        let stacks = matcher.match_stacks();
+        let mut has_frames = vec![false; stacks.len()];
+        for (at, &(parent, location)) in matcher.stacks.iter().enumerate().skip(1) {
+            let is_shown = stacks[at].flags & STARTS != 0;
+            has_frames[at] = is_shown && (has_frames[parent as usize] || !matcher.frames_of(location).is_empty());
+        }
+        let trie = CallTrie::in_preorder(vec![0; 2], vec![0; 2], String::new(), vec![0]).expect("one node is in order");
+        let stack_nodes = stacks.iter().map(|stack| u32::from(has_frames[stack.end as usize])).collect();
+        Self { stack_nodes, trie: Arc::new(trie) }
+    }
+
     /// Keeps all frames. This gives a call trie to symbols that have none.
     pub fn unfiltered(symbols: &dyn SymbolSource) -> Self {
         let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
