@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Is a server in a small container ever killed for memory? Default settings, but for the rate limit of a tenant, which would refuse the load; each limit in turn, and in each the same day: the load of docs/benchmarks.md by 64
-connections, 40 uploads of 30 MB at once, a flame graph of all services while blocks are merged. Prints a table for docs/operations/memory.md.
+connections, 40 uploads of 30 MB at once, a flame graph of all services while blocks are merged. Prints a table, which docs/operations/memory.md sums up.
 Usage: scripts/drill/small-containers.py [MIB…], default 256 512 1024. Linux with cgroups, as root; needs `make build` (FLAMELAKE_BIN, and flamelake-loadgen beside it)."""
 import collections
 import contextlib
