@@ -13,8 +13,6 @@ use crate::document::Document;
 /// The folder of the states within a tenant's, and the prefix of one empty marker for each tenant that has stored names. The markers let
 /// retention find idle tenants without a request for each.
 const FOLDER: &str = "findings";
-/// A change fails after losing this many races in a row.
-const ATTEMPTS_MAX: usize = 16;
 
 /// The findings and releases of all tenants.
 #[derive(Clone, Debug)]
@@ -38,18 +36,19 @@ impl FindingStore {
         tenant: &TenantId,
         change: impl Fn(&mut Document) -> Result<T, StatusError>,
     ) -> Result<(Document, T), StatusError> {
-        for _ in 0..ATTEMPTS_MAX {
-            let (place, before) = self.documents.newest(tenant).await?.unwrap_or_default();
+        let next = move |before: Document| {
             let mut after = before.clone();
-            let result = change(&mut after)?;
-            if before.oldest_ms().is_none() && after.oldest_ms().is_some() {
-                self.bucket().put(&format!("{FOLDER}/{tenant}"), Bytes::new()).await.map_err(to_status)?;
+            let result = change(&mut after);
+            async move {
+                let result = result?;
+                // The marker comes first, so that retention finds every stored name.
+                if before.oldest_ms().is_none() && after.oldest_ms().is_some() {
+                    self.bucket().put(&format!("{FOLDER}/{tenant}"), Bytes::new()).await.map_err(to_status)?;
+                }
+                Ok(((after != before).then(|| after.clone()), (after, result)))
             }
-            if after == before || self.documents.put_after(&place, tenant, &after).await?.is_some() {
-                return Ok((after, result));
-            }
-        }
-        Err(StatusError::unavailable("the findings are being changed by others all the time: try again"))
+        };
+        self.documents.update(tenant, next).await
     }
 
     /// Deletes all states but the newest `kept`. They would otherwise keep removed names until the next change.

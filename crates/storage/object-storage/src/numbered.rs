@@ -1,6 +1,7 @@
 //! A small document per tenant, stored as a sequence of numbered states. Put-if-absent decides which writer creates the next state
 //! (`docs/formats/documents.md#settings`).
 
+use std::future::ready;
 use std::marker::PhantomData;
 use std::time::Duration;
 
@@ -110,8 +111,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Ok(next.map_err(|error| StatusError::from_coded(&error))?.is_some())
     }
 
-    /// Applies a change to the newest state, and repeats it on a newer state if another writer was faster. The change is durable when this
-    /// returns.
+    /// Like [`Self::update`], for a change in place that is always written.
     pub async fn change(
         &self,
         tenant: &TenantId,
@@ -120,11 +120,22 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     where
         T: Default,
     {
+        self.update(tenant, move |mut content| ready(change(&mut content).map(|()| (Some(content), ())))).await
+    }
+
+    /// Derives the next state from the newest, and repeats that on a newer state if another writer was faster. `next` returns the content
+    /// to write, if any, and a result for the caller. The state is durable when this returns.
+    pub async fn update<R, F>(&self, tenant: &TenantId, next: impl Fn(T) -> F) -> Result<R, StatusError>
+    where
+        T: Default,
+        F: Future<Output = Result<(Option<T>, R), StatusError>>,
+    {
         for _ in 0..ATTEMPTS_MAX {
-            let (place, mut content) = self.newest(tenant).await?.unwrap_or_default();
-            change(&mut content)?;
+            let (place, content) = self.newest(tenant).await?.unwrap_or_default();
+            let (content, result) = next(content).await?;
+            let Some(content) = content else { return Ok(result) };
             if self.put_after(&place, tenant, &content).await?.is_some() {
-                return Ok(());
+                return Ok(result);
             }
         }
         Err(StatusError::unavailable(format!("the {} are being changed by others all the time: try again", self.what)))

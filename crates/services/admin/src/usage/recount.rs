@@ -15,7 +15,6 @@ use super::statement::{DayUsage, FOLDER, Month, Statement, to_date};
 use crate::changes::to_status;
 use crate::service::Admin;
 
-const ATTEMPTS_MAX: usize = 8;
 /// By this long after its end, the rows of a day are in blocks and merged, and its meters are saved.
 const SETTLING_MS: i64 = 4 * HOUR_MS;
 
@@ -58,25 +57,19 @@ impl Admin {
         );
         months.extend(meters.iter().filter(|(_, all)| all.0.contains_key(&key)).map(|(day, _)| Month::of(*day)));
         months.extend((!state.blocks.is_empty()).then(|| Month::of(self.today())));
-        'months: for month in months {
-            let statements = self.deps.directory.statements(month, &life);
-            for _ in 0..ATTEMPTS_MAX {
-                let (id, before) = statements.newest(tenant).await?.unwrap_or_default();
-                // In this order, a statement never goes back to an older version of the catalog.
+        let life = &life;
+        for month in months {
+            let count = |before: Statement| async move {
+                // The catalog is read after the statement, so that a statement never goes back to an older version of the catalog.
                 let state = self.deps.catalog.load_unlisted(tenant).await.map_err(to_status)?;
-                if self.deps.directory.life_of(tenant) != life {
-                    return Err(StatusError::unavailable(format!(
-                        "the tenant {tenant} was created again during its count: try again"
-                    )));
+                if self.deps.directory.life_of(tenant) != *life {
+                    let why = format!("the tenant {tenant} was created again during its count: try again");
+                    return Err(StatusError::unavailable(why));
                 }
-                let after = self.count_month(&life, &state, meters, (month, end_day), before.clone()).await?;
-                if after.days == before.days || statements.put_after(&id, tenant, &after).await?.is_some() {
-                    continue 'months;
-                }
-            }
-            return Err(StatusError::unavailable(format!(
-                "other processes are counting the usage of {tenant}: try again"
-            )));
+                let after = self.count_month(life, &state, meters, (month, end_day), before.clone()).await?;
+                Ok(((after.days != before.days).then_some(after), ()))
+            };
+            self.deps.directory.statements(month, life).update(tenant, count).await?;
         }
         Ok(())
     }
