@@ -6,11 +6,12 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
-use axum::http::{Method, StatusCode};
-use bytes::{Bytes, BytesMut};
+use axum::http::StatusCode;
+use bytes::Bytes;
 use clap::Args;
-use flamelake_client::{Client, ClientOptions};
+use flamelake_client::ClientOptions;
 use flamelake_config::{Secret, format_duration};
+use flamelake_outgoing::read_at_most;
 use url::{Position, Url};
 
 use crate::output::terminal::escape_line_breaks;
@@ -71,7 +72,7 @@ pub(crate) enum FetchError {
 #[derive(Clone, Debug)]
 pub(crate) struct Endpoint {
     url: Url,
-    client: Client,
+    client: reqwest::Client,
     credentials: Credentials,
 }
 
@@ -94,7 +95,8 @@ impl Endpoint {
             tls_key: credentials.target_tls_key.clone(),
             ..ClientOptions::default()
         };
-        let client = Client::new(&options)
+        let client = options
+            .http_client()
             .with_context(|| format!("the target {}", &url[Position::BeforeHost..Position::AfterPort]))?;
         let endpoint = Self { url, client, credentials: credentials.clone() };
         endpoint.token()?;
@@ -157,23 +159,19 @@ impl Endpoint {
         let kept = self.url.query_pairs().filter(|(name, _)| name != "seconds" && (keeps_debug || name != "debug"));
         url.query_pairs_mut().clear().extend_pairs(kept).extend_pairs(seconds.map(|own| ("seconds", own.to_string())));
         let timeout = TIMEOUT.saturating_add(Duration::from_secs(seconds.unwrap_or_default().min(86_400)));
-        let target = url[Position::BeforePath..Position::AfterQuery].trim_end_matches('?');
-        let mut request = self.client.request(Method::GET, target).timeout(timeout);
+        let target = url[..Position::AfterQuery].trim_end_matches('?');
+        let mut request = self.client.get(target).timeout(timeout);
         if let Some(token) = self.token().map_err(|error| FetchError::Failed(format!("was not asked: {error:#}")))? {
             request = request.bearer_auth(token.expose());
         }
-        let failure = |is_timeout: bool, error: &dyn std::error::Error| {
-            if is_timeout { FetchError::Slow(format_duration(timeout)) } else { FetchError::Down(root_cause(error)) }
+        let failure = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
+            true => FetchError::Slow(format_duration(timeout)),
+            false => FetchError::Down(root_cause(&error)),
         };
-        let mut response = request.send().await.map_err(|error| failure(error.is_timeout(), &error))?;
-        let mut body = BytesMut::new();
-        while let Some(chunk) = response.chunk().await.map_err(|error| failure(error.is_timeout(), &error))? {
-            if body.len() + chunk.len() > RESPONSE_BYTES_MAX {
-                return Err(FetchError::Failed(format!("sent more than {RESPONSE_BYTES_MAX} bytes")));
-            }
-            body.extend_from_slice(&chunk);
-        }
-        if response.status().is_success() { Ok(body.freeze()) } else { Err(refusal(response.status(), &body)) }
+        let mut response = request.send().await.map_err(failure)?;
+        let body = read_at_most(&mut response, RESPONSE_BYTES_MAX).await.map_err(failure)?;
+        let body = body.ok_or_else(|| FetchError::Failed(format!("sent more than {RESPONSE_BYTES_MAX} bytes")))?;
+        if response.status().is_success() { Ok(body.into()) } else { Err(refusal(response.status(), &body)) }
     }
 }
 

@@ -1,13 +1,16 @@
 //! The request of `/api/v1/compare`, the route that tells whether code became more expensive.
 
-use anyhow::{Context as _, ensure};
+use anyhow::anyhow;
 use flamelake_analysis::compare::{CompareOptions, Comparison, RuntimeWork};
 use flamelake_analysis::kind::list_kinds;
 use flamelake_model::stack_filter::write_term;
 use flamelake_runtime::boxed;
+use reqwest::Method;
 use serde_json::{Value, json};
 
+use crate::http::JSON_TYPE;
 use crate::query::QueryClient;
+use crate::{CallError, Client};
 
 /// The error message for a server whose comparison knows only shares.
 const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work or with a filter of stacks: upgrade it";
@@ -25,35 +28,58 @@ pub async fn compare(
         types = baseline.stored_types().await?;
     }
     let Some(kind) = list_kinds(&types).pop() else { return Ok(None) };
-    let mut body = json!({
-        // A name is sent, because the sides may store one measurement under different types.
-        "profile_type": candidate.wanted_type.clone().unwrap_or(kind.name),
-        "baseline": side(baseline)?,
-        "candidate": side(candidate)?,
-        "by": options.by,
-        "confidence": options.confidence,
-        "min_change": options.change_min,
-        "limit": options.limit,
-        "same_load": options.same_load,
-        "all_functions": options.all_functions,
-    });
-    if !candidate.stacks.is_empty() {
-        // Own code alone would hide a garbage collector, or charge it to the functions that it interrupts.
-        let collectors = write_term("as_own", &RuntimeWork::match_collectors());
-        let more = if candidate.stacks.is_own_only { &*collectors } else { "" };
-        body["stacks"] = json!(format!("{more} {}", candidate.stacks).trim_start());
+    // A name is sent, because the sides may store one measurement under different types.
+    let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
+    // Own code alone would hide a garbage collector, or charge it to the functions that it interrupts.
+    let collectors = candidate.stacks.is_own_only.then(|| write_term("as_own", &RuntimeWork::match_collectors()));
+    let stacks = format!("{} {}", collectors.unwrap_or_default(), candidate.stacks);
+    let (before, after) = (baseline.pieces()?, candidate.pieces()?);
+    let sides = [(&*baseline.selector, &*before), (&*candidate.selector, &*after)];
+    Ok(Some((types, candidate.client().compare(&profile_type, sides, stacks.trim_start(), options).await?)))
+}
+
+impl Client {
+    /// Sends one request to `/api/v1/compare`. The baseline and the candidate each have a selector and ascending ranges.
+    #[boxed]
+    pub async fn compare(
+        &self,
+        profile_type: &str,
+        sides: [(&str, &[[i64; 2]]); 2],
+        stacks: &str,
+        options: &CompareOptions,
+    ) -> Result<Comparison, CallError> {
+        let [baseline, candidate] = sides.map(|(selector, ranges)| side(selector, ranges));
+        let mut body = json!({
+            "profile_type": profile_type,
+            "baseline": baseline,
+            "candidate": candidate,
+            "by": options.by,
+            "confidence": options.confidence,
+            "min_change": options.change_min,
+            "limit": options.limit,
+            "same_load": options.same_load,
+            "all_functions": options.all_functions,
+        });
+        // An earlier release refuses this field, even if it is empty.
+        if !stacks.is_empty() {
+            body["stacks"] = json!(stacks);
+        }
+        let response =
+            self.send(Method::POST, "api/v1/compare", &[("content-type", JSON_TYPE)], body.to_string().into()).await?;
+        match self.read_json(response) {
+            Err(CallError::Refused { message, .. }) if message.contains("unknown field") => {
+                Err(anyhow!(TOO_OLD).into())
+            }
+            other => other,
+        }
     }
-    let answer = candidate.client().post_json("api/v1/compare", body.to_string()).await;
-    ensure!(!answer.as_ref().is_err_and(|error| error.to_string().contains("unknown field")), TOO_OLD);
-    Ok(Some((types, serde_json::from_str(&answer?).context("cannot read the server's comparison")?)))
 }
 
 /// Builds one side of the request. The times are sent as Unix milliseconds, which the server recognises by their 13 digits.
-fn side(queries: &QueryClient) -> anyhow::Result<Value> {
-    let range = |[start, end]: [i64; 2]| json!({ "from": start.to_string(), "until": end.to_string() });
-    let mut ranges = queries.pieces()?.into_iter().map(range);
-    let mut side = ranges.next().context("a range has a part")?;
-    side["query"] = json!(queries.selector);
+fn side(selector: &str, ranges: &[[i64; 2]]) -> Value {
+    let mut ranges = ranges.iter().map(|[start, end]| json!({ "from": start.to_string(), "until": end.to_string() }));
+    let mut side = ranges.next().unwrap_or_default();
+    side["query"] = json!(selector);
     side["more"] = ranges.collect();
-    Ok(side)
+    side
 }

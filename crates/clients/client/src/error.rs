@@ -7,12 +7,11 @@ use tonic_types::pb::Status;
 
 /// The JSON body of an error response.
 #[derive(Debug, Deserialize)]
-pub struct ServerError {
+pub(crate) struct ServerError {
     /// The Connect error code, such as `invalid_argument`.
-    pub code: String,
-    /// The server's explanation, which may be empty.
+    code: String,
     #[serde(default)]
-    pub message: String,
+    message: String,
 }
 
 /// The JSON form of `google.rpc.Status`.
@@ -53,11 +52,11 @@ impl ServerError {
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// The server rejected the request.
-    #[error("{message} ({code})")]
+    #[error("{message}{} ({code})", if code == "unauthenticated" { hint(message) } else { "" })]
     Refused {
         /// The Connect error code.
         code: String,
-        /// The server's explanation, followed by a hint if authentication failed.
+        /// The server's explanation, which may be empty.
         message: String,
     },
     /// The server could not be reached, or its response does not follow the API.
@@ -72,8 +71,7 @@ pub struct UsageError(pub String);
 
 impl From<ServerError> for CallError {
     fn from(ServerError { code, message }: ServerError) -> Self {
-        let hint = if code == "unauthenticated" { hint(&message) } else { "" };
-        Self::Refused { code, message: message + hint }
+        Self::Refused { code, message }
     }
 }
 

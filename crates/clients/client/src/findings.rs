@@ -1,6 +1,6 @@
 //! The requests of `/api/v1/findings` and `/api/v1/releases`.
 
-use anyhow::Context as _;
+use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
 use flamelake_config::without_passwords;
 use flamelake_runtime::boxed;
@@ -8,6 +8,7 @@ use reqwest::Method;
 use serde::de::DeserializeOwned;
 use url::form_urlencoded::Serializer;
 
+use crate::http::{content_type, is_json};
 use crate::readings::lacks_route;
 use crate::{CallError, Client};
 
@@ -27,17 +28,6 @@ pub struct FindingsRequest {
     pub limit: usize,
 }
 
-impl FindingsRequest {
-    /// The path with its query string.
-    pub fn path(&self) -> String {
-        let (state, limit) = (if self.all { "all" } else { "open" }, self.limit.clamp(1, FINDINGS_MAX).to_string());
-        path(
-            "/api/v1/findings",
-            &[("state", state), ("service", &self.service), ("kind", &self.kind), ("limit", &limit)],
-        )
-    }
-}
-
 /// The parameters of the web UI's view of a finding's evidence.
 pub fn evidence_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
@@ -52,7 +42,10 @@ impl Client {
     /// Lists findings.
     #[boxed]
     pub async fn findings(&self, request: &FindingsRequest) -> Result<FindingList, CallError> {
-        self.fetch_findings(Method::GET, &request.path()).await
+        let FindingsRequest { service, kind, all, limit } = request;
+        let (state, limit) = (if *all { "all" } else { "open" }, (*limit).clamp(1, FINDINGS_MAX).to_string());
+        let parameters = [("state", state), ("service", service), ("kind", kind), ("limit", &limit)];
+        self.fetch_findings(Method::GET, &path("api/v1/findings", &parameters)).await
     }
 
     /// Makes the server judge the profiles since `from_ms`, and waits until it is done.
@@ -60,34 +53,30 @@ impl Client {
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
         // The server recognises milliseconds by their 13 digits.
         let parameters = [("service", service), ("from", &from_ms.max(1_000_000_000_000).to_string())];
-        self.fetch_findings(Method::POST, &path("/api/v1/findings/refresh", &parameters)).await
+        self.fetch_findings(Method::POST, &path("api/v1/findings/refresh", &parameters)).await
     }
 
     /// Dismisses a finding, or restores a dismissed one.
     pub async fn set_dismissed(&self, id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
-        let route = if is_dismissed { "/api/v1/findings/dismiss" } else { "/api/v1/findings/restore" };
+        let route = if is_dismissed { "api/v1/findings/dismiss" } else { "api/v1/findings/restore" };
         self.fetch_findings(Method::POST, &path(route, &[("id", id)])).await
     }
 
     /// Lists the releases of a service. With a version, the list has exactly that release.
     #[boxed]
     pub async fn releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
-        self.fetch_findings(Method::GET, &path("/api/v1/releases", &[("service", service), ("version", version)])).await
+        self.fetch_findings(Method::GET, &path("api/v1/releases", &[("service", service), ("version", version)])).await
     }
 
     async fn fetch_findings<T: DeserializeOwned>(&self, method: Method, path: &str) -> Result<T, CallError> {
-        let response = self.request(method, path).send().await.map_err(|error| self.connection_error(error))?;
-        let content_type =
-            response.headers().get(reqwest::header::CONTENT_TYPE).map_or(&[][..], |text| text.as_bytes());
-        // An unknown finding has the status 404 too, but with an error in JSON.
-        if !content_type.starts_with(b"application/json") && lacks_route(response.status().as_u16(), content_type) {
+        let response = self.send(method, path, &[], Bytes::new()).await?;
+        if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = without_passwords(self.base());
             let message = format!(
                 "{server} does not serve findings: upgrade it, or check that it is the public port of a querier"
             );
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
-        let body = self.read_body(response).await?;
-        Ok(serde_json::from_slice(&body).context("cannot read the server's findings")?)
+        self.read_json(response)
     }
 }

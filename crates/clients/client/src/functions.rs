@@ -1,25 +1,43 @@
 //! The request and the response of `GET /api/v1/functions`, which finds functions by name.
 
-use anyhow::Context as _;
+use flamelake_runtime::boxed;
 use serde::Deserialize;
 use url::form_urlencoded::Serializer;
 
+use crate::{CallError, Client};
+
 /// The parameters of a search.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FunctionSearch<'a> {
-    pub(crate) text: &'a str,
-    pub(crate) is_regex: bool,
-    pub(crate) limit: usize,
-    pub(crate) selector: &'a str,
-    pub(crate) profile_type: Option<&'a str>,
+pub struct FunctionSearch<'a> {
+    /// A part of the name, or an expression for the whole name.
+    pub text: &'a str,
+    /// Whether `text` is a regular expression.
+    pub is_regex: bool,
+    /// Maximum number of functions per profile type.
+    pub limit: usize,
+    /// The label selector, in braces.
+    pub selector: &'a str,
     /// Unix milliseconds, both ends included.
-    pub(crate) range: [i64; 2],
+    pub range: [i64; 2],
+}
+
+impl Client {
+    /// Finds functions by name in some stored profile types, or in all if `types` is empty.
+    #[boxed]
+    pub async fn functions(&self, search: &FunctionSearch<'_>, types: &[String]) -> Result<FunctionIndex, CallError> {
+        let mut found = FunctionIndex::default();
+        // A request names one type at most.
+        for at in 0..types.len().max(1) {
+            found.merge(self.get_json(&search.path(types.get(at).map_or("", String::as_str))).await?);
+        }
+        Ok(found)
+    }
 }
 
 impl FunctionSearch<'_> {
     /// The path and query string of the GET request.
-    pub(crate) fn path(&self) -> String {
-        let query = format!("{}{}", self.profile_type.unwrap_or_default(), self.selector);
+    fn path(&self, profile_type: &str) -> String {
+        let query = format!("{profile_type}{}", self.selector);
         let path = String::from("api/v1/functions?");
         let begin = path.len();
         let mut parameters = Serializer::for_suffix(path, begin);
@@ -67,11 +85,6 @@ pub struct IndexedService {
 }
 
 impl FunctionIndex {
-    /// Parses the JSON response.
-    pub fn parse(text: &str) -> anyhow::Result<Self> {
-        serde_json::from_str(text).context("cannot read the server's response")
-    }
-
     /// Adds the result for another part of the time range.
     pub fn merge(&mut self, other: Self) {
         self.more |= other.more;
@@ -108,21 +121,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn questions_are_paths() {
+    fn searches_are_paths() {
         let query = FunctionSearch {
             text: "Cart.Add(",
             is_regex: false,
             limit: 5,
             selector: "{}",
-            profile_type: Some("a:b:c:d:e"),
             range: [1_795_359_600_000, 1_795_359_600_001],
         };
         let expected = "api/v1/functions?q=Cart.Add%28&query=a%3Ab%3Ac%3Ad%3Ae%7B%7D&from=1795359600000&until=1795359600001&limit=5";
-        assert_eq!(query.path(), expected);
-        assert!(
-            FunctionSearch { is_regex: true, profile_type: None, ..query }
-                .path()
-                .contains("?regex=Cart.Add%28&query=%7B%7D&")
-        );
+        assert_eq!(query.path("a:b:c:d:e"), expected);
+        assert!(FunctionSearch { is_regex: true, ..query }.path("").contains("?regex=Cart.Add%28&query=%7B%7D&"));
     }
 }

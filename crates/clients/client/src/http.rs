@@ -2,37 +2,52 @@
 
 use std::sync::{Arc, OnceLock};
 
-use anyhow::{Context as _, anyhow, bail};
+use anyhow::{Context as _, anyhow, ensure};
+use axum::Router;
+use axum::http::{Method, Request, Response, StatusCode, header};
 use bytes::Bytes;
 use flamelake_config::Secret;
 use flamelake_runtime::boxed;
 use prost::Message;
-use reqwest::header;
+use serde::de::DeserializeOwned;
+use tower::ServiceExt as _;
 
 use crate::error::{CallError, ServerError, hint};
-use crate::options::{ClientOptions, builder};
+use crate::options::ClientOptions;
 
+/// The content types of requests.
+pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
+pub(crate) const JSON_TYPE: &str = "application/json";
+const PROTO_TYPE: &str = "application/proto";
+/// The route of reports.
+pub(crate) const READINGS_PATH: &str = "api/v1/readings";
 const UPLOAD_OFFSET: &str = "upload-offset";
-/// The response header in which the server names the damaged or missing data that a result omits.
-pub const PARTIAL_HEADER: &str = "x-flamelake-partial";
-/// The response header in which the server says that a limit has cut the range of a query.
-pub const RANGE_CUT_HEADER: &str = "x-flamelake-range-cut";
+/// Maximum size of a response within the process, whose memory all tenants share.
+const IN_PROCESS_BYTES_MAX: usize = 256 << 20;
+
+/// A client of one server, with the tenant and credentials to use. Clones share their connections and their warnings.
+#[derive(Clone, Debug)]
+pub struct Client {
+    base: String,
+    tenant: Option<String>,
+    basic: Option<(String, Secret)>,
+    transport: Transport,
+    warnings: Arc<Warnings>,
+}
+
+#[derive(Clone, Debug)]
+enum Transport {
+    Network(reqwest::Client),
+    InProcess(Router),
+}
 
 /// The first value of each header that qualifies a result.
 #[derive(Debug, Default)]
 struct Warnings {
     range_cut: OnceLock<String>,
     partial: OnceLock<String>,
-}
-
-/// A client of one server, with the tenant and credentials to use. Clones share their connections.
-#[derive(Clone, Debug)]
-pub struct Client {
-    base: String,
-    tenant: Option<String>,
-    basic: Option<(String, Secret)>,
-    http: reqwest::Client,
-    warnings: Arc<Warnings>,
+    /// False by default, because reports have notes of their own.
+    includes_reports: bool,
 }
 
 impl Client {
@@ -40,36 +55,45 @@ impl Client {
     pub fn new(options: &ClientOptions) -> anyhow::Result<Self> {
         let url = &options.url;
         let base = if url.contains("://") { url.clone() } else { format!("http://{url}") };
-        let is_plain = base.starts_with("http://") && options.tls_ca.is_none();
-        let http = match builder(options)?.build() {
-            // Building fails on a machine without CA certificates, but plain HTTP does not need any.
-            Err(_) if is_plain => builder(options)?.tls_certs_only([]).build()?,
-            built => built.context(
-                "TLS cannot be set up: install the package ca-certificates, or specify the server's CA certificate with --tls-ca",
-            )?,
-        };
-        let base = base.trim_end_matches('/').to_owned();
-        Ok(Self { base, tenant: options.tenant.clone(), basic: None, http, warnings: Arc::default() })
+        let (base, transport) = (base.trim_end_matches('/').to_owned(), Transport::Network(options.http_client()?));
+        Ok(Self { base, tenant: options.tenant.clone(), basic: None, transport, warnings: Arc::default() })
     }
 
-    /// Returns a sentence for each way in which the responses so far were incomplete. Clones share them. Reports are not included, because
-    /// they have notes of their own.
-    pub fn warnings(&self) -> Vec<String> {
-        let partial = self.warnings.partial.get().map(|what| format!("The server could not read all data ({what})."));
-        self.warnings.range_cut.get().cloned().into_iter().chain(partial).collect()
+    /// Creates a client that calls routes of this process. It sends no credentials, so the caller must have checked the right to `tenant`.
+    pub fn in_process(routes: Router, tenant: Option<String>) -> Self {
+        let transport = Transport::InProcess(routes);
+        Self { base: "the server".to_owned(), tenant, basic: None, transport, warnings: Arc::default() }
     }
 
-    fn record_warnings(&self, response: &reqwest::Response) {
-        for (name, first) in [(RANGE_CUT_HEADER, &self.warnings.range_cut), (PARTIAL_HEADER, &self.warnings.partial)] {
-            if let Some(text) = response.headers().get(name) {
-                first.get_or_init(|| String::from_utf8_lossy(text.as_bytes()).into_owned());
-            }
-        }
-    }
-
-    /// Adds basic authentication to Connect calls.
+    /// Adds basic authentication.
     pub fn with_basic_auth(self, user: String, password: Secret) -> Self {
         Self { basic: Some((user, password)), ..self }
+    }
+
+    /// Starts a new record of warnings, which includes those of reports.
+    pub fn with_own_warnings(self) -> Self {
+        Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
+    }
+
+    /// The server's address, without a trailing slash.
+    pub fn base(&self) -> &str {
+        &self.base
+    }
+
+    /// The damaged or missing data that the first partial result omitted.
+    pub fn missing(&self) -> Option<&str> {
+        self.warnings.partial.get().map(String::as_str)
+    }
+
+    /// The server's sentence about the first range that a limit has cut.
+    pub fn range_cut(&self) -> Option<&str> {
+        self.warnings.range_cut.get().map(String::as_str)
+    }
+
+    /// Returns a sentence for each way in which the responses so far were incomplete.
+    pub fn warnings(&self) -> Vec<String> {
+        let partial = self.missing().map(|what| format!("The server could not read all data ({what})."));
+        self.range_cut().map(str::to_owned).into_iter().chain(partial).collect()
     }
 
     /// Calls a Connect method, written as `package.Service/Method`.
@@ -86,136 +110,124 @@ impl Client {
     /// Like [`Self::call`], with an encoded request and response.
     #[boxed]
     pub async fn call_raw(&self, method: &str, body: Vec<u8>) -> Result<Bytes, CallError> {
-        let mut request = self
-            .http
-            .post(format!("{}/{method}", self.base))
-            .header(header::CONTENT_TYPE, "application/proto")
-            .header("connect-protocol-version", "1")
-            // Allow label names with dots and dashes in the response.
-            .header(header::ACCEPT, "*/*;allow-utf8-labelnames=true")
-            .body(body);
-        if let Some((user, password)) = &self.basic {
-            request = request.basic_auth(user, Some(password.expose()));
-        }
-        if let Some(tenant) = &self.tenant {
-            request = request.header("x-scope-orgid", tenant);
-        }
-        let response = request.send().await.map_err(|error| self.connection_error(error))?;
-        self.record_warnings(&response);
-        let status = response.status();
-        let is_proto = response.headers().get(header::CONTENT_TYPE).is_some_and(|kind| kind == "application/proto");
-        let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
-        match serde_json::from_slice::<ServerError>(&bytes) {
-            _ if status.is_success() && is_proto => Ok(bytes),
-            Ok(refusal) => Err(refusal.into()),
-            Err(_) => {
-                Err(anyhow!("{} returned {status}: check that it is the public port of a Flamelake server", self.base)
-                    .into())
-            }
+        // The last header allows label names with dots and dashes in the response.
+        let headers = [
+            ("content-type", PROTO_TYPE),
+            ("connect-protocol-version", "1"),
+            ("accept", "*/*;allow-utf8-labelnames=true"),
+        ];
+        let response = self.send(Method::POST, method, &headers, body.into()).await?;
+        // Another program may answer every path with its web page.
+        if content_type(&response) == PROTO_TYPE.as_bytes() {
+            self.read_body(response)
+        } else {
+            Err(self.to_error(&response))
         }
     }
 
     /// Posts a body of any content type. Errors are reported as for a Connect call.
     #[boxed]
     pub async fn post_body(&self, path: &str, content_type: &str, body: Bytes) -> Result<Bytes, CallError> {
-        let request =
-            self.http.post(format!("{}/{path}", self.base)).header(header::CONTENT_TYPE, content_type).body(body);
-        self.send_for_bytes(request).await
+        self.read_body(self.send(Method::POST, path, &[("content-type", content_type)], body).await?)
     }
 
     /// Posts the part of a resumable upload that starts at `offset`.
     pub async fn post_at(&self, path: &str, offset: u64, body: Bytes) -> Result<Bytes, CallError> {
-        self.send_for_bytes(self.http.post(format!("{}/{path}", self.base)).header(UPLOAD_OFFSET, offset).body(body))
-            .await
+        self.read_body(self.send(Method::POST, path, &[(UPLOAD_OFFSET, &offset.to_string())], body).await?)
     }
 
     /// Returns how many bytes of an upload the server has, or `None` if no upload is in progress.
     pub async fn upload_offset(&self, path: &str) -> Result<Option<u64>, CallError> {
-        let mut request = self.http.head(format!("{}/{path}", self.base));
-        if let Some(tenant) = &self.tenant {
-            request = request.header("x-scope-orgid", tenant);
-        }
-        let response = request.send().await.map_err(|error| self.connection_error(error))?;
+        let response = self.send(Method::HEAD, path, &[], Bytes::new()).await?;
         Ok(response.headers().get(UPLOAD_OFFSET).and_then(|offset| offset.to_str().ok()?.parse().ok()))
     }
 
-    async fn send_for_bytes(&self, mut request: reqwest::RequestBuilder) -> Result<Bytes, CallError> {
-        if let Some(tenant) = &self.tenant {
-            request = request.header("x-scope-orgid", tenant);
-        }
-        let response = request.send().await.map_err(|error| self.connection_error(error))?;
-        self.read_body(response).await
-    }
-
-    /// Returns the body of a successful response. Errors are reported as for a Connect call.
-    pub async fn read_body(&self, response: reqwest::Response) -> Result<Bytes, CallError> {
-        let status = response.status();
-        let content_type = response.headers().get(header::CONTENT_TYPE).cloned();
-        let bytes = response.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
-        if status.is_success() {
-            return Ok(bytes);
-        }
-        match ServerError::parse(content_type.as_ref().map_or(&[][..], header::HeaderValue::as_bytes), &bytes) {
-            Some(refusal) => Err(refusal.into()),
-            None => {
-                Err(anyhow!("{} returned {status}: check that it is the public port of a Flamelake server", self.base)
-                    .into())
-            }
-        }
-    }
-
-    /// Starts a request with the client's token and tenant. The path must begin with a slash.
-    pub fn request(&self, method: reqwest::Method, path: &str) -> reqwest::RequestBuilder {
-        let request = self.http.request(method, format!("{}{path}", self.base));
-        match &self.tenant {
-            Some(tenant) => request.header("x-scope-orgid", tenant),
-            None => request,
-        }
-    }
-
-    /// The server's address, without a trailing slash.
-    pub fn base(&self) -> &str {
-        &self.base
+    pub(crate) async fn get_json<T: DeserializeOwned>(&self, path: &str) -> Result<T, CallError> {
+        self.read_json(self.send(Method::GET, path, &[], Bytes::new()).await?)
     }
 
     /// Fetches a path as text. If the request fails, the error contains the response body.
-    #[boxed]
     pub async fn get_text(&self, path: &str) -> anyhow::Result<String> {
-        self.send_for_text(self.http.get(format!("{}/{path}", self.base))).await
+        read_text(&self.send(Method::GET, path, &[], Bytes::new()).await?)
     }
 
     /// Posts a form that is already URL-encoded, and returns the response as text.
-    #[boxed]
     pub async fn post_form(&self, path: &str, form: &str) -> anyhow::Result<String> {
-        let request = self.http.post(format!("{}/{path}", self.base));
-        self.send_for_text(
-            request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form.to_owned()),
-        )
-        .await
+        read_text(&self.send(Method::POST, path, &[("content-type", FORM_TYPE)], form.to_owned().into()).await?)
     }
 
     /// Posts JSON, and returns the response as text.
-    #[boxed]
     pub async fn post_json(&self, path: &str, json: String) -> anyhow::Result<String> {
-        let request = self.http.post(format!("{}/{path}", self.base));
-        self.send_for_text(request.header(header::CONTENT_TYPE, "application/json").body(json)).await
+        read_text(&self.send(Method::POST, path, &[("content-type", JSON_TYPE)], json.into()).await?)
     }
 
-    async fn send_for_text(&self, mut request: reqwest::RequestBuilder) -> anyhow::Result<String> {
-        if let Some(tenant) = &self.tenant {
-            request = request.header("x-scope-orgid", tenant);
+    /// Sends a request with the client's tenant and credentials, and returns the response whatever its status. `path` has no leading slash.
+    #[boxed]
+    pub async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        headers: &[(&str, &str)],
+        body: Bytes,
+    ) -> anyhow::Result<Response<Bytes>> {
+        let headers = headers.iter().copied().chain(self.tenant.as_deref().map(|tenant| ("x-scope-orgid", tenant)));
+        let response = match &self.transport {
+            Transport::Network(http) => {
+                let request = http.request(method, format!("{}/{path}", self.base)).body(body);
+                self.send_over_network(headers.fold(request, |request, (name, value)| request.header(name, value)))
+                    .await?
+            }
+            Transport::InProcess(routes) => {
+                let request = Request::builder().method(method).uri(format!("/{path}"));
+                let request = headers.fold(request, |request, (name, value)| request.header(name, value));
+                let request = request.body(axum::body::Body::from(body)).context("the query is too long")?;
+                let (parts, body) = routes.clone().oneshot(request).await?.into_parts();
+                let body = axum::body::to_bytes(body, IN_PROCESS_BYTES_MAX).await;
+                Response::from_parts(parts, body.context("the answer is too large: narrow the query")?)
+            }
+        };
+        let Warnings { range_cut, partial, includes_reports } = &*self.warnings;
+        for (name, first) in [("x-flamelake-range-cut", range_cut), ("x-flamelake-partial", partial)] {
+            if let Some(text) = response.headers().get(name).filter(|_| *includes_reports || path != READINGS_PATH) {
+                first.get_or_init(|| String::from_utf8_lossy(text.as_bytes()).into_owned());
+            }
         }
-        let response = request.send().await.map_err(|error| self.connection_error(error))?;
-        self.record_warnings(&response);
-        let status = response.status();
-        let text = response.text().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
-        let hint = if status == reqwest::StatusCode::UNAUTHORIZED { hint(&text) } else { "" };
-        if status.is_success() { Ok(text) } else { bail!("{}{hint} ({status})", text.trim()) }
+        Ok(response)
+    }
+
+    async fn send_over_network(&self, mut request: reqwest::RequestBuilder) -> anyhow::Result<Response<Bytes>> {
+        if let Some((user, password)) = &self.basic {
+            request = request.basic_auth(user, Some(password.expose()));
+        }
+        let received = request.send().await.map_err(|error| self.connection_error(&error))?;
+        let mut response = Response::new(Bytes::new());
+        (*response.status_mut(), *response.headers_mut()) = (received.status(), received.headers().clone());
+        *response.body_mut() =
+            received.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
+        Ok(response)
+    }
+
+    /// Decodes the body of a successful response. Errors are reported as for a Connect call.
+    pub fn read_json<T: DeserializeOwned>(&self, response: Response<Bytes>) -> Result<T, CallError> {
+        let decoded = serde_json::from_slice(&self.read_body(response)?);
+        Ok(decoded.context("cannot read the server's response: check that it runs the same release")?)
+    }
+
+    fn read_body(&self, response: Response<Bytes>) -> Result<Bytes, CallError> {
+        if response.status().is_success() { Ok(response.into_body()) } else { Err(self.to_error(&response)) }
+    }
+
+    fn to_error(&self, response: &Response<Bytes>) -> CallError {
+        let (base, status) = (&self.base, response.status());
+        match ServerError::parse(content_type(response), response.body()) {
+            Some(refusal) => refusal.into(),
+            None => anyhow!("{base} returned {status}: check that it is the public port of a Flamelake server").into(),
+        }
     }
 
     /// Turns a transport error into a message that names the server and the root cause.
-    pub fn connection_error(&self, error: reqwest::Error) -> anyhow::Error {
-        let mut cause: &dyn std::error::Error = &error;
+    fn connection_error(&self, error: &reqwest::Error) -> anyhow::Error {
+        let mut cause: &dyn std::error::Error = error;
         while let Some(deeper) = cause.source() {
             cause = deeper;
         }
@@ -228,4 +240,20 @@ impl Client {
         }
         anyhow!("cannot reach {}: {cause}; specify another server with --url", self.base)
     }
+}
+
+fn read_text(response: &Response<Bytes>) -> anyhow::Result<String> {
+    let (status, text) = (response.status(), String::from_utf8_lossy(response.body()));
+    let hint = if status == StatusCode::UNAUTHORIZED { hint(&text) } else { "" };
+    ensure!(status.is_success(), "{}{hint} ({status})", text.trim());
+    Ok(text.into_owned())
+}
+
+pub(crate) fn content_type(response: &Response<Bytes>) -> &[u8] {
+    response.headers().get(header::CONTENT_TYPE).map_or(&[], header::HeaderValue::as_bytes)
+}
+
+/// Whether a response is JSON. With the status 404, this tells an unknown object from an unknown route.
+pub fn is_json(response: &Response<Bytes>) -> bool {
+    content_type(response).starts_with(JSON_TYPE.as_bytes())
 }

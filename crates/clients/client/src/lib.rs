@@ -2,7 +2,6 @@
 //!
 //! [`Client`] sends single requests. [`push`] and [`query`] build on it. The crate prints nothing, and knows neither the roles nor the storage.
 
-mod trust;
 mod options;
 mod error;
 mod http;
@@ -15,7 +14,7 @@ pub mod compare;
 pub mod findings;
 pub mod refusals;
 
-pub use error::{CallError, ServerError, UsageError};
-pub use http::{Client, PARTIAL_HEADER, RANGE_CUT_HEADER};
+pub use error::{CallError, UsageError};
+pub use http::{Client, is_json};
 pub use options::ClientOptions;
 pub use retry::retry_transient;

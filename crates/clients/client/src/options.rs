@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, ensure};
 use flamelake_config::Secret;
+use flamelake_outgoing::{Certificates, HttpOptions, Redirects};
 use reqwest::header;
 
 /// Maximum time to wait for one response.
@@ -27,32 +28,28 @@ pub struct ClientOptions {
     pub tls_key: Option<PathBuf>,
 }
 
-/// Configures what all requests have in common: the token, the certificates and the timeout.
-pub(crate) fn builder(options: &ClientOptions) -> anyhow::Result<reqwest::ClientBuilder> {
-    let mut headers = header::HeaderMap::new();
-    if let Some(token) = &options.token {
-        let value = header::HeaderValue::from_str(&format!("Bearer {}", token.expose()));
-        let mut value = value.map_err(|_| anyhow!("--token contains characters that are not allowed in a token"))?;
-        value.set_sensitive(true);
-        headers.insert(header::AUTHORIZATION, value);
+impl ClientOptions {
+    /// Builds an HTTP client with the token and the certificates. This reads the TLS files, but does not connect yet.
+    pub fn http_client(&self) -> anyhow::Result<reqwest::Client> {
+        let mut options = HttpOptions { redirects: Redirects::Anywhere, ..HttpOptions::new(TIMEOUT) };
+        if let Some(token) = &self.token {
+            let value = header::HeaderValue::from_str(&format!("Bearer {}", token.expose()));
+            let mut value =
+                value.map_err(|_| anyhow!("--token contains characters that are not allowed in a token"))?;
+            value.set_sensitive(true);
+            options.headers.insert(header::AUTHORIZATION, value);
+        }
+        let identity = self.tls_cert.as_ref().map(|file| identity(file, self.tls_key.as_deref())).transpose()?;
+        let ca_file = self.tls_ca.as_deref();
+        let read = || Certificates::from_pem(ca_file.map(std::fs::read).transpose()?.as_deref(), identity.as_deref());
+        // The identity is checked already, so only the CA file can be wrong.
+        options.certificates =
+            read().with_context(|| format!("--tls-ca {}", ca_file.unwrap_or_else(|| Path::new("")).display()))?;
+        options.needs_tls = self.url.starts_with("https:");
+        options.build().context(
+            "TLS cannot be set up: install the package ca-certificates, or specify the server's CA certificate with --tls-ca",
+        )
     }
-    let mut http = reqwest::Client::builder().timeout(TIMEOUT).default_headers(headers);
-    let identity = options.tls_cert.as_ref().map(|file| identity(file, options.tls_key.as_deref())).transpose()?;
-    if let Some(file) = &options.tls_ca {
-        let configure = || crate::trust::configure(&std::fs::read(file)?, identity.as_deref());
-        http = http.tls_backend_preconfigured(configure().with_context(|| format!("--tls-ca {}", file.display()))?);
-    } else if let Some(pem) = &identity {
-        http = http.identity(reqwest::Identity::from_pem(pem)?);
-    }
-    Ok(if is_this_machine(&options.url) { http.no_proxy() } else { http })
-}
-
-/// A proxy would take such an address for its own, and must not get the user's files.
-fn is_this_machine(address: &str) -> bool {
-    let url = url::Url::parse(&format!("http://{}", address.split_once("://").map_or(address, |(_, rest)| rest)));
-    let host = url.as_ref().ok().and_then(url::Url::host_str).unwrap_or_default().trim_matches(['[', ']', '.']);
-    host.rsplit('.').next() == Some("localhost")
-        || host.parse::<std::net::IpAddr>().is_ok_and(|ip| ip.to_canonical().is_loopback() || ip.is_unspecified())
 }
 
 /// Reads a client certificate and its private key, from one file or from two.
@@ -69,6 +66,6 @@ fn identity(cert: &Path, key: Option<&Path>) -> anyhow::Result<Vec<u8>> {
         "--tls-cert {}: the private key is missing: append it to this file, or specify its file with --tls-key",
         cert.display()
     );
-    reqwest::Identity::from_pem(&pem).with_context(|| format!("--tls-cert {}", cert.display()))?;
+    Certificates::from_pem(None, Some(&pem)).with_context(|| format!("--tls-cert {}", cert.display()))?;
     Ok(pem)
 }

@@ -30,7 +30,8 @@ use url::form_urlencoded::Serializer;
 pub use self::limits::Limits;
 use self::merge::merge_pieces;
 use crate::functions::{FunctionIndex, FunctionSearch};
-use crate::readings::{FORM_TYPE, Part, ROWS_MAX, ReadingsRequest, escape_regex};
+use crate::http::FORM_TYPE;
+use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use crate::{CallError, Client, UsageError};
 
 /// The Connect service that answers queries.
@@ -117,11 +118,9 @@ impl QueryClient {
             return self.all_profile_types().await;
         }
         let mut types = BTreeSet::new();
-        for [start, end] in self.pieces()? {
-            let label_names = vec![label_name::PROFILE_TYPE.to_owned()];
-            let request = SeriesRequest { matchers: vec![self.selector.clone()], label_names, start, end };
-            let answer: SeriesResponse = self.client.call(&format!("{QUERIER}/Series"), &request).await?;
-            let labels = answer.labels_set.into_iter().flat_map(|set| set.labels);
+        for range in self.pieces()? {
+            let sets = self.client.series(&self.selector, &[label_name::PROFILE_TYPE], range).await?;
+            let labels = sets.into_iter().flat_map(|set| set.labels);
             types.extend(labels.filter(|label| label.name == label_name::PROFILE_TYPE).map(|label| label.value));
         }
         Ok(types.into_iter().collect())
@@ -214,22 +213,22 @@ impl QueryClient {
         join_reports(&reports, request.by, request.limit.unwrap_or(ROWS_MAX)).context("a range has a piece")
     }
 
-    /// The matchers for label and series requests. Returns `None` if a type is specified but the selection has no profiles.
-    async fn matchers(&self) -> anyhow::Result<Option<Vec<String>>> {
+    /// The selector for label and series requests. Returns `None` if a type is specified but the selection has no profiles.
+    async fn typed_selector(&self) -> anyhow::Result<Option<String>> {
         if self.wanted_type.is_none() {
-            return Ok(Some(vec![self.selector.clone()]));
+            return Ok(Some(self.selector.clone()));
         }
         let types = self.stored_types().await?;
-        Ok((!types.is_empty()).then(|| vec![with_types(&self.selector, &types)]))
+        Ok((!types.is_empty()).then(|| with_types(&self.selector, &types)))
     }
 
     /// Lists the label names of the selected series.
     #[boxed]
     pub async fn label_names(&self) -> anyhow::Result<Vec<String>> {
         let mut names = BTreeSet::new();
-        let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
+        let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
         for [start, end] in self.pieces()? {
-            let request = LabelNamesRequest { matchers: matchers.clone(), start, end };
+            let request = LabelNamesRequest { matchers: vec![selector.clone()], start, end };
             let answer: LabelNamesResponse = self.client.call(&format!("{QUERIER}/LabelNames"), &request).await?;
             names.extend(answer.names);
         }
@@ -240,9 +239,9 @@ impl QueryClient {
     #[boxed]
     pub async fn label_values(&self, name: &str) -> anyhow::Result<Vec<String>> {
         let mut values = BTreeSet::new();
-        let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
+        let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
         for [start, end] in self.pieces()? {
-            let request = LabelValuesRequest { name: name.to_owned(), matchers: matchers.clone(), start, end };
+            let request = LabelValuesRequest { name: name.to_owned(), matchers: vec![selector.clone()], start, end };
             let answer: LabelValuesResponse = self.client.call(&format!("{QUERIER}/LabelValues"), &request).await?;
             values.extend(answer.names);
         }
@@ -253,11 +252,10 @@ impl QueryClient {
     #[boxed]
     pub async fn series(&self) -> anyhow::Result<Vec<Labels>> {
         let mut all = BTreeMap::new();
-        let Some(matchers) = self.matchers().await? else { return Ok(Vec::new()) };
-        for [start, end] in self.pieces()? {
-            let request = SeriesRequest { matchers: matchers.clone(), label_names: Vec::new(), start, end };
-            let answer: SeriesResponse = self.client.call(&format!("{QUERIER}/Series"), &request).await?;
-            all.extend(answer.labels_set.into_iter().map(|set| (set.encode_to_vec(), set)));
+        let Some(selector) = self.typed_selector().await? else { return Ok(Vec::new()) };
+        for range in self.pieces()? {
+            let sets = self.client.series(&selector, &[], range).await?;
+            all.extend(sets.into_iter().map(|set| (set.encode_to_vec(), set)));
         }
         Ok(all.into_values().collect())
     }
@@ -284,13 +282,10 @@ impl QueryClient {
     #[boxed]
     pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionIndex> {
         let types = if self.wanted_type.is_some() { self.stored_types().await? } else { Vec::new() };
-        let types = if types.is_empty() { vec![None] } else { types.iter().map(|id| Some(id.as_str())).collect() };
         let mut found = FunctionIndex::default();
         for range in self.pieces()? {
-            for &profile_type in &types {
-                let query = FunctionSearch { text, is_regex, limit, selector: &self.selector, profile_type, range };
-                found.merge(FunctionIndex::parse(&self.client.get_text(&query.path()).await?)?);
-            }
+            let search = FunctionSearch { text, is_regex, limit, selector: &self.selector, range };
+            found.merge(self.client.functions(&search, &types).await?);
         }
         Ok(found)
     }
@@ -372,14 +367,24 @@ impl QueryClient {
     }
 }
 
+impl Client {
+    /// Lists the distinct combinations of values of some labels, or of all labels if `names` is empty.
+    #[boxed]
+    pub async fn series(&self, selector: &str, names: &[&str], range: [i64; 2]) -> Result<Vec<Labels>, CallError> {
+        let label_names = names.iter().map(|name| (*name).to_owned()).collect();
+        let request =
+            SeriesRequest { matchers: vec![selector.to_owned()], label_names, start: range[0], end: range[1] };
+        Ok(self.call::<SeriesResponse>(&format!("{QUERIER}/Series"), &request).await?.labels_set)
+    }
+}
+
 fn several_types(name: &str, types: &[String]) -> String {
     format!("--type {name} matches several types: write more of the name:\n  {}", types.join("\n  "))
 }
 
 /// Fetches the limits of the tenant. A server that does not report any is treated as having no limits.
 pub async fn fetch_limits(client: &Client) -> Limits {
-    let response = client.get_text("api/v1/tenant_limits").await.ok();
-    response.and_then(|text| serde_json::from_str(&text).ok()).unwrap_or_default()
+    client.get_json("api/v1/tenant_limits").await.unwrap_or_default()
 }
 
 /// Narrows a selector to some profile types, if any are given.

@@ -1,22 +1,20 @@
 //! The request of `/api/v1/readings`, the route that computes rates, averages and tables for people, and the choice of rows in its trees.
 
-use anyhow::Context as _;
+use anyhow::anyhow;
 use flamelake_analysis::report::{CallRow, Report};
 use flamelake_config::without_passwords;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_runtime::boxed;
+use reqwest::Method;
 use url::form_urlencoded::Serializer;
 
+use crate::http::{FORM_TYPE, READINGS_PATH, content_type};
 use crate::{CallError, Client};
 
-/// The path of the route.
-pub const READINGS_PATH: &str = "/api/v1/readings";
-/// The content type of the request's body.
-pub const FORM_TYPE: &str = "application/x-www-form-urlencoded";
 /// Maximum number of rows that the server returns for a table.
 pub const ROWS_MAX: usize = 100_000;
 /// The error message for a server that lacks the route.
-pub const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
+const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
     that this is the public port of a Flamelake server";
 
 /// A part that a report contains only on request.
@@ -91,7 +89,7 @@ impl ReadingsRequest {
     }
 
     /// Encodes the body of the POST request.
-    pub fn form(&self) -> String {
+    pub(crate) fn form(&self) -> String {
         let mut form = Serializer::new(String::new());
         form.append_pair("query", &format!("{}{}", self.profile_type, self.selector))
             .append_pair("from", &format_time(self.range[0]))
@@ -107,15 +105,6 @@ impl ReadingsRequest {
             .extend_pairs((!self.stacks.is_empty()).then_some(("stacks", &self.stacks)));
         form.finish()
     }
-
-    /// Refuses the report of a server that has ignored the filter of stacks.
-    pub fn check(&self, report: Report) -> anyhow::Result<Report> {
-        anyhow::ensure!(
-            report.stacks == self.stacks,
-            "the server runs an earlier release, which cannot filter stacks: upgrade it"
-        );
-        Ok(report)
-    }
 }
 
 /// The server recognises milliseconds by their 13 digits, so earlier times are moved to the first time that has as many.
@@ -127,20 +116,23 @@ impl Client {
     /// Sends one request to `/api/v1/readings`. A server that lacks the route gives the code `unimplemented`.
     #[boxed]
     pub async fn readings(&self, request: &ReadingsRequest) -> Result<Report, CallError> {
-        let post = self.request(reqwest::Method::POST, READINGS_PATH).header(reqwest::header::CONTENT_TYPE, FORM_TYPE);
-        let response = post.body(request.form()).send().await.map_err(|error| self.connection_error(error))?;
-        let content_type = response.headers().get(reqwest::header::CONTENT_TYPE);
-        if lacks_route(response.status().as_u16(), content_type.map_or(&[], |text| text.as_bytes())) {
+        let response =
+            self.send(Method::POST, READINGS_PATH, &[("content-type", FORM_TYPE)], request.form().into()).await?;
+        if lacks_route(response.status().as_u16(), content_type(&response)) {
             let message = format!("{}: {NO_READINGS}", without_passwords(self.base()));
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
-        let body = self.read_body(response).await?;
-        Ok(request.check(serde_json::from_slice(&body).context("cannot read the server's readings")?)?)
+        let report: Report = self.read_json(response)?;
+        // An earlier release ignores the filter, and so does not repeat it.
+        if report.stacks != request.stacks {
+            return Err(anyhow!("the server runs an earlier release, which cannot filter stacks: upgrade it").into());
+        }
+        Ok(report)
     }
 }
 
 /// Whether a response means that the server does not know the route. Some servers answer every unknown path with their web page.
-pub fn lacks_route(status: u16, content_type: &[u8]) -> bool {
+pub(crate) fn lacks_route(status: u16, content_type: &[u8]) -> bool {
     matches!(status, 404 | 405 | 501) || (status == 200 && content_type.starts_with(b"text/html"))
 }
 

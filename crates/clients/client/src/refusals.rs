@@ -6,7 +6,7 @@ use serde::Deserialize;
 use crate::Client;
 
 /// The route that lists them. A process without a distributor does not have it.
-pub const DISCARDED_PATH: &str = "/api/v1/discarded";
+const DISCARDED_PATH: &str = "/api/v1/discarded";
 /// Maximum number of refusals that a message names.
 const NAMED_MAX: usize = 3;
 
@@ -55,8 +55,7 @@ impl Client {
     /// Fetches the tenant's recent refusals. They only add to a message, so any failure gives an empty list.
     #[boxed]
     pub async fn refusals(&self) -> Refusals {
-        let text = self.get_text(&DISCARDED_PATH[1..]).await.unwrap_or_default();
-        serde_json::from_str(&text).unwrap_or_default()
+        self.get_json(&DISCARDED_PATH[1..]).await.unwrap_or_default()
     }
 }
 

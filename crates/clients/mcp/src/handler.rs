@@ -14,13 +14,12 @@ use rmcp::model::{
 use rmcp::service::RequestContext;
 use rmcp::{RoleServer, ServerHandler, ServiceExt as _};
 
-use crate::api::{Api, ApiError};
 use crate::blocking::poll_blocking;
 use crate::context::{Context, Site};
+use crate::error::ToolError;
 use crate::local::LocalRoutes;
 use crate::page::format_error;
 use crate::queries::Queries;
-use crate::remote::Remote;
 use crate::{guide, tools};
 
 /// Where the tools send their queries.
@@ -29,7 +28,7 @@ pub(crate) enum Backend {
     /// To this process, on behalf of the sender of each request.
     Local(Arc<LocalRoutes>),
     /// To a server, on behalf of the user who started this process.
-    Remote(Arc<dyn Api>, Site),
+    Remote(Client, Site),
 }
 
 /// Handles MCP requests. It is cheap to clone and keeps no state between requests.
@@ -44,7 +43,7 @@ pub(crate) struct Handler {
 /// # Errors
 /// Fails if the assistant does not complete the protocol's handshake, or if its messages cannot be read.
 pub fn serve_stdio(client: Client, site: Site, clock: SharedClock) -> BoxFuture<'static, std::io::Result<()>> {
-    let handler = Handler::new(Backend::Remote(Arc::new(Remote(client)), site), clock);
+    let handler = Handler::new(Backend::Remote(client, site), clock);
     // The future is boxed so that calling crates do not compile the protocol code again.
     Box::pin(async move {
         let running = handler.serve((tokio::io::stdin(), tokio::io::stdout())).await.map_err(std::io::Error::other)?;
@@ -59,15 +58,15 @@ impl Handler {
     }
 
     fn context(&self, request: &RequestContext<RoleServer>) -> Result<Context, ErrorData> {
-        let (api, site) = match &self.backend {
-            Backend::Remote(api, site) => (Arc::clone(api), site.clone()),
+        let (client, site) = match &self.backend {
+            Backend::Remote(client, site) => (client.clone(), site.clone()),
             Backend::Local(routes) => {
                 let parts = request.extensions.get::<Parts>();
                 let parts = parts.ok_or_else(|| ErrorData::internal_error("the request has no headers", None))?;
-                (routes.api(parts), routes.site(parts))
+                (routes.client(parts), routes.site(parts))
             }
         };
-        Ok(Context { queries: Queries::new(api), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
+        Ok(Context { queries: Queries::new(client), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
     }
 }
 
@@ -150,6 +149,6 @@ impl ServerHandler for Handler {
     }
 }
 
-fn error_result(error: &ApiError) -> CallToolResult {
+fn error_result(error: &ToolError) -> CallToolResult {
     CallToolResult::error(vec![ContentBlock::text(format_error(error))])
 }

@@ -1,14 +1,13 @@
 //! Profiles for coding assistants: the tools of an MCP server, shared by its HTTP and stdio transports.
 //!
-//! Every tool uses the public query API through the trait `Api`. Tenants, tokens and limits therefore apply as for any other query, and the
+//! Every tool uses the public query API through `flamelake_client`. Tenants, tokens and limits therefore apply as for any other query, and the
 //! query engine's work is not repeated here. The crate only reads, and knows neither the roles nor the storage.
 //!
 //! Text from profiles is untrusted data. It is always quoted, and placed inside a code block that it cannot close (see `quote`).
 
-mod api;
+mod error;
 mod context;
 mod local;
-mod remote;
 mod queries;
 mod times;
 mod profiles;

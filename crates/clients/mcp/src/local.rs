@@ -1,24 +1,15 @@
-//! The transport of `POST /mcp`, which calls the query routes of the same process.
+//! Binds a request to `POST /mcp` to the query routes of the same process.
 //!
 //! The MCP request has already passed the port's guard, so its tenant header names a tenant that the caller may use. Each query carries
 //! that header through the same routes as an external query. It waits in the same queue, and the tenant's limits apply.
 
-use std::sync::Arc;
-
-use async_trait::async_trait;
 use axum::Router;
-use axum::body::Body;
-use flamelake_client::readings::{FORM_TYPE, READINGS_PATH};
+use flamelake_client::Client;
 use http::request::Parts;
-use http::{HeaderName, HeaderValue, Method, Request, header};
-use tower::ServiceExt as _;
 
-use crate::api::{Api, ApiError, Call, Reply};
 use crate::context::Site;
 
-/// Maximum size of the response to a query.
-const ANSWER_BYTES_MAX: usize = 256 << 20;
-const TENANT_HEADER: HeaderName = HeaderName::from_static("x-scope-orgid");
+const TENANT_HEADER: &str = "x-scope-orgid";
 
 /// The query routes of this process, and the scheme and path of its web UI.
 #[derive(Debug)]
@@ -40,9 +31,10 @@ impl LocalRoutes {
         Self { queries, scheme, path }
     }
 
-    /// Returns an API that queries as the tenant of this request.
-    pub(crate) fn api(&self, parts: &Parts) -> Arc<dyn Api> {
-        Arc::new(Caller { queries: self.queries.clone(), tenant: parts.headers.get(TENANT_HEADER).cloned() })
+    /// Returns a client that queries as the tenant of this request.
+    pub(crate) fn client(&self, parts: &Parts) -> Client {
+        let tenant = parts.headers.get(TENANT_HEADER).map(|name| String::from_utf8_lossy(name.as_bytes()).into_owned());
+        Client::in_process(self.queries.clone(), tenant)
     }
 
     /// Derives the address of the web UI from the host name that the sender of the request used.
@@ -57,46 +49,14 @@ impl LocalRoutes {
         let is_host =
             !host.is_empty() && host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-._:[]".contains(&byte));
         let origin = if is_host { format!("{scheme}://{host}") } else { String::new() };
-        Site { page: origin + &self.path, tenant: text(TENANT_HEADER.as_str()).map(str::to_owned), ..Site::default() }
-    }
-}
-
-/// The query routes, bound to the tenant of one request.
-struct Caller {
-    queries: Router,
-    tenant: Option<HeaderValue>,
-}
-
-#[async_trait]
-impl Api for Caller {
-    async fn call(&self, call: Call) -> Result<Reply, ApiError> {
-        let is_readings = matches!(call, Call::Readings(_));
-        let (method, path, kind, body) = match call {
-            Call::Querier(name, message) => {
-                (Method::POST, format!("/querier.v1.QuerierService/{name}"), "application/proto", Body::from(message))
-            }
-            Call::Get(path) => (Method::GET, path, "", Body::empty()),
-            Call::Post(path, json) => (Method::POST, path.to_owned(), "application/json", Body::from(json)),
-            Call::Readings(form) => (Method::POST, READINGS_PATH.to_owned(), FORM_TYPE, Body::from(form)),
-        };
-        let mut request = Request::builder().method(method).uri(path);
-        if !kind.is_empty() {
-            request = request.header(header::CONTENT_TYPE, kind);
-        }
-        if let Some(tenant) = &self.tenant {
-            request = request.header(TENANT_HEADER, tenant);
-        }
-        let request = request.body(body).map_err(|error| ApiError(format!("the question is too long: {error}")))?;
-        let response = self.queries.clone().oneshot(request).await.unwrap_or_else(|never| match never {});
-        let (parts, body) = response.into_parts();
-        let body = axum::body::to_bytes(body, ANSWER_BYTES_MAX).await;
-        let body = body.map_err(|_| ApiError("the answer is too large: narrow the question".to_owned()))?;
-        Reply::of(parts.status.as_u16(), &parts.headers, body, is_readings)
+        Site { page: origin + &self.path, tenant: text(TENANT_HEADER).map(str::to_owned), ..Site::default() }
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use http::Request;
+
     use super::*;
 
     fn site(headers: &[(&'static str, &'static str)]) -> Site {

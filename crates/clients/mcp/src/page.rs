@@ -7,7 +7,7 @@
 use flamelake_analysis::reading::Note;
 use serde_json::{Map, Value, json};
 
-use crate::api::ApiError;
+use crate::error::ToolError;
 use crate::quote::escape;
 
 /// The default budget in bytes. The assistant can choose another one within the bounds below.
@@ -171,7 +171,7 @@ pub(crate) fn output_schema() -> Map<String, Value> {
 }
 
 /// Formats an error with the same precautions as an answer, because the server's messages can repeat untrusted text.
-pub(crate) fn format_error(error: &ApiError) -> String {
+pub(crate) fn format_error(error: &ToolError) -> String {
     format!("```text\n{}\n```", escape(&error.0))
 }
 

@@ -5,7 +5,7 @@ use flamelake_analysis::type_name::short_name;
 use flamelake_client::readings::ReadingsRequest;
 use flamelake_model::selector::Selector;
 
-use crate::api::ApiError;
+use crate::error::ToolError;
 use crate::quote::escape;
 use crate::times::show_range;
 
@@ -57,8 +57,8 @@ impl Profiles {
     }
 
     /// Like [`Self::request`], for the profiles with one value of a label. An empty value selects those without the label.
-    pub(crate) fn request_for(&self, label: &str, value: &str) -> Result<ReadingsRequest, ApiError> {
-        let selector = Selector::parse(&self.selector).map_err(|error| ApiError(error.message))?;
+    pub(crate) fn request_for(&self, label: &str, value: &str) -> Result<ReadingsRequest, ToolError> {
+        let selector = Selector::parse(&self.selector).map_err(|error| ToolError(error.message))?;
         Ok(ReadingsRequest { selector: selector.with_equal(label, value).to_string(), ..self.request() })
     }
 }

@@ -9,8 +9,8 @@ use flamelake_model::stack_filter::StackFilter;
 use schemars::JsonSchema;
 use serde::Deserialize;
 
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
 use crate::times::{range, show_range};
@@ -36,19 +36,19 @@ pub(crate) struct SelectionArgs {
 
 impl SelectionArgs {
     /// Combines the service and the labels into a selector in braces.
-    pub(crate) fn selector(&self) -> Result<String, ApiError> {
+    pub(crate) fn selector(&self) -> Result<String, ToolError> {
         selector(&self.service, &self.labels).map(|(selector, _)| selector)
     }
 
     /// Returns the selection for all profile types, without checking whether it has data.
-    pub(crate) fn profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
+    pub(crate) fn profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let range = range([&self.from, &self.until], context.site.from, context.now_ms)?;
         let (selector, labels) = selector(&self.service, &self.labels)?;
         Ok(Profiles { selector, service: self.service.trim().to_owned(), labels, range, ..Profiles::default() })
     }
 
     /// Returns the selection for one kind of measurement that has data. The default is CPU time, or the only kind that exists.
-    pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
+    pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let profiles = self.profiles(context)?;
         let sets = context.queries.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
         let mut types: Vec<String> = sets.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
@@ -73,14 +73,14 @@ pub(crate) struct FilteredArgs {
 
 impl FilteredArgs {
     /// See [`SelectionArgs::resolve_profiles`].
-    pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ApiError> {
-        let stacks = StackFilter::parse(&self.stacks).map_err(|error| ApiError(escape(&error.message)))?.to_string();
+    pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
+        let stacks = StackFilter::parse(&self.stacks).map_err(|error| ToolError(escape(&error.message)))?.to_string();
         Ok(Profiles { stacks, ..self.which.resolve_profiles(context).await? })
     }
 }
 
 /// Narrows a selection to those of its `types` that an informal name refers to. The error lists the candidates.
-pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Result<Profiles, ApiError> {
+pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Result<Profiles, ToolError> {
     let name = name.trim();
     let (problem, choices) = match resolve_kind(name, types) {
         Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
@@ -99,11 +99,11 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
         ),
     };
     let choices: Vec<String> = choices.iter().map(|id| quote(&short_name(id))).collect();
-    Err(ApiError(format!("{problem}: set profile_type to one of {}", choices.join(", "))))
+    Err(ToolError(format!("{problem}: set profile_type to one of {}", choices.join(", "))))
 }
 
 /// Builds the error for a selection without profiles, with a hint at the likely cause.
-pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> ApiError {
+pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> ToolError {
     let all = Profiles { selector: "{}".to_owned(), ..profiles.clone() };
     let found = context.queries.label_sets(&all, &[label_name::SERVICE_NAME]).await.unwrap_or_default();
     let services: Vec<String> = found.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
@@ -117,21 +117,24 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Api
         let names: Vec<String> = services.iter().take(SERVICES_LISTED_MAX).map(|name| quote(name)).collect();
         format!("services with profiles then: {}", names.join(", "))
     };
-    let cut = context.queries.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
+    let cut = context.queries.client.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
     let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
-    let refused = context.queries.refusals().await.explain(&wanted, quote);
+    let refused = context.queries.client.refusals().await.explain(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
     let (selector, range) = (escape(&profiles.selector), show_range(profiles.range));
-    ApiError(format!("no profiles for {selector}, {range}; {hint}{cut}{refused}"))
+    ToolError(format!("no profiles for {selector}, {range}; {hint}{cut}{refused}"))
 }
 
 /// Returns the complete selector, and the label matchers without the service or braces.
-fn selector(service: &str, labels: &str) -> Result<(String, String), ApiError> {
+fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> {
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
     let parsed = Selector::parse(&braced).map_err(|error| {
         let wrong = escape(labels);
-        ApiError(format!("labels {wrong} cannot be read ({}): write version=\"1.4.2\", pod=~\"api-.*\"", error.message))
+        ToolError(format!(
+            "labels {wrong} cannot be read ({}): write version=\"1.4.2\", pod=~\"api-.*\"",
+            error.message
+        ))
     })?;
     let without_braces = |selector: &Selector| {
         let text = selector.to_string();
@@ -145,9 +148,9 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ApiError> {
 }
 
 /// Adds the matchers of `other` to `labels`, replacing those for the same label.
-pub(crate) fn replace_matchers(labels: &str, other: &str) -> Result<String, ApiError> {
+pub(crate) fn replace_matchers(labels: &str, other: &str) -> Result<String, ToolError> {
     let [(own, _), (other, _)] = [selector("", labels)?, selector("", other)?];
-    let parse = |text: &str| Selector::parse(text).map_err(|error| ApiError(error.message));
+    let parse = |text: &str| Selector::parse(text).map_err(|error| ToolError(error.message));
     let (own, other) = (parse(&own)?, parse(&other)?);
     let is_replaced = |matcher: &&Matcher| other.matchers().iter().any(|one| one.name() == matcher.name());
     let kept = own.matchers().iter().filter(|matcher| !is_replaced(matcher));

@@ -3,20 +3,20 @@
 use chrono::DateTime;
 use flamelake_analysis::moment::moment_ms;
 
-use crate::api::ApiError;
+use crate::error::ToolError;
 use crate::quote::quote;
 
 /// Parses the start and end of a range into Unix milliseconds. Empty texts get their defaults.
-pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -> Result<[i64; 2], ApiError> {
+pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -> Result<[i64; 2], ToolError> {
     let at = |name: &str, text: &str, default: &str| {
         let text = if text.trim().is_empty() { default } else { text };
         moment_ms(text, now_ms, |_| 0).ok_or_else(|| {
-            ApiError(format!("{name} {} is not a time: use now-1h or 2026-11-22T15:00:00Z", quote(text)))
+            ToolError(format!("{name} {} is not a time: use now-1h or 2026-11-22T15:00:00Z", quote(text)))
         })
     };
     let (start, end) = (at("from", from, default_from)?, at("until", until, "now")?);
     if start >= end {
-        return Err(ApiError(format!("from ({}) must be before until ({})", show(start), show(end))));
+        return Err(ToolError(format!("from ({}) must be before until ({})", show(start), show(end))));
     }
     Ok([start, end])
 }

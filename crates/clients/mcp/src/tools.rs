@@ -22,8 +22,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::page::{Answer, output_schema};
 use crate::quote::quote;
 
@@ -36,7 +36,7 @@ trait ToolCall: DeserializeOwned + JsonSchema + Send + 'static {
     /// Names of the required arguments.
     const REQUIRED: &'static [&'static str] = &[];
 
-    fn answer(self, context: &Context) -> impl Future<Output = Result<Answer, ApiError>> + Send;
+    fn answer(self, context: &Context) -> impl Future<Output = Result<Answer, ToolError>> + Send;
 }
 
 macro_rules! tools {
@@ -51,7 +51,7 @@ macro_rules! tools {
             name: &str,
             arguments: JsonObject,
             context: &Context,
-        ) -> Option<Result<Answer, ApiError>> {
+        ) -> Option<Result<Answer, ToolError>> {
             match name {
                 $(<$tool_call as ToolCall>::NAME => Some(Box::pin(run::<$tool_call>(arguments, context)).await),)*
                 _ => None,
@@ -95,7 +95,7 @@ fn describe<Q: ToolCall>() -> Tool {
     tool
 }
 
-async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Result<Answer, ApiError> {
+async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Result<Answer, ToolError> {
     arguments.retain(|_, value| !value.is_null());
     let schema = describe::<Q>().input_schema;
     let known: Vec<&str> = schema
@@ -109,7 +109,7 @@ async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Resul
     if let Some(unknown) = arguments.keys().find(|name| !known.contains(&name.as_str())) {
         let near = nearest(unknown, known.iter().copied());
         let near = near.map_or_else(|| ".".to_owned(), |near| format!("; did you mean {near}?"));
-        return Err(ApiError(format!(
+        return Err(ToolError(format!(
             "{} has no argument {}{near} It has: {}",
             Q::NAME,
             quote(unknown),
@@ -117,7 +117,7 @@ async fn run<Q: ToolCall>(mut arguments: JsonObject, context: &Context) -> Resul
         )));
     }
     let tool_call: Q = serde_json::from_value(Value::Object(arguments))
-        .map_err(|error| ApiError(format!("the arguments of {} cannot be read: {error}", Q::NAME)))?;
+        .map_err(|error| ToolError(format!("the arguments of {} cannot be read: {error}", Q::NAME)))?;
     tool_call.answer(context).await
 }
 

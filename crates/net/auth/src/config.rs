@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, ensure};
 use flamelake_config::Secret;
+use flamelake_outgoing::Certificates;
 
 flamelake_config::section! {
     /// Single sign-on: users sign in to the web UI and the command line through an OpenID Connect provider (`docs/sign-on.md`).
@@ -50,16 +51,12 @@ impl SignOnConfig {
         self.read_ca_certificates().map(drop)
     }
 
-    /// Reads the file of `auth.oidc.tls-ca-path`. Returns `None` if the key is not set.
-    pub(crate) fn read_ca_certificates(&self) -> anyhow::Result<Option<Vec<reqwest::Certificate>>> {
+    /// Reads the file of `auth.oidc.tls-ca-path`, if the key is set.
+    pub(crate) fn read_ca_certificates(&self) -> anyhow::Result<Certificates> {
         let path = &self.tls_ca_path;
-        if path.is_empty() {
-            return Ok(None);
-        }
-        let context = || format!("read auth.oidc.tls-ca-path {path}");
-        let pem = std::fs::read(path).with_context(context)?;
-        let certificates = reqwest::Certificate::from_pem_bundle(&pem).with_context(context)?;
-        ensure!(!certificates.is_empty(), "auth.oidc.tls-ca-path {path} does not contain a certificate in PEM format");
-        Ok(Some(certificates))
+        let pem = (!path.is_empty()).then(|| std::fs::read(path)).transpose();
+        let pem = pem.with_context(|| format!("read auth.oidc.tls-ca-path {path}"))?;
+        Certificates::from_pem(pem.as_deref(), None)
+            .with_context(|| format!("auth.oidc.tls-ca-path {path} does not contain a certificate in PEM format"))
     }
 }

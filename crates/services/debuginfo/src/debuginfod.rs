@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_config::without_passwords;
 use flamelake_model::TenantId;
+use flamelake_outgoing::{HttpOptions, Redirects, read_at_most};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::mpsc;
@@ -21,8 +22,6 @@ use crate::known::KnownIds;
 use crate::metrics::Metrics;
 use crate::store::{FileMetadata, Store};
 
-/// Maximum number of redirects. A server may store a file under another name and redirect to it.
-const REDIRECTS_MAX: usize = 3;
 /// The pause after each build id. A first query of a whole node finds hundreds, and public servers are run by volunteers.
 const FETCH_PAUSE: Duration = Duration::from_millis(200);
 /// The capacity of the fetch queue. Build ids that do not fit are queued again by later queries.
@@ -96,12 +95,6 @@ pub(crate) fn fetch_queue(config: &SymbolizerConfig) -> Option<(FetchQueue, mpsc
     Some((FetchQueue { sender, recent }, receiver))
 }
 
-/// Follows redirects only within the same origin, so that a configured server cannot send the client to any other server.
-fn same_origin(attempt: reqwest::redirect::Attempt<'_>) -> reqwest::redirect::Action {
-    let is_same = attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
-    if is_same && attempt.previous().len() <= REDIRECTS_MAX { attempt.follow() } else { attempt.stop() }
-}
-
 impl Debuginfod {
     pub(crate) fn new(
         config: SymbolizerConfig,
@@ -111,12 +104,9 @@ impl Debuginfod {
         metrics: Metrics,
         queue: mpsc::Receiver<FetchRequest>,
     ) -> Self {
-        let http = reqwest::Client::builder()
-            .timeout(config.debuginfod_timeout)
-            .connect_timeout(Duration::from_secs(10))
-            .redirect(reqwest::redirect::Policy::custom(same_origin))
-            .build()
-            .expect("constant settings are valid");
+        // A server may store a file under another name and redirect to it.
+        let options = HttpOptions { redirects: Redirects::SameOrigin, ..HttpOptions::new(config.debuginfod_timeout) };
+        let http = options.build().expect("a client that does not need TLS can always be built");
         Self { http, config, store, clock, known, metrics, queue }
     }
 
@@ -176,18 +166,9 @@ impl Debuginfod {
         if status != http::StatusCode::OK {
             return Err(FetchError::Status { url: without_passwords(url), status });
         }
-        let max = self.config.file_bytes_max.0;
-        let too_large = || FetchError::TooLarge { url: without_passwords(url), max };
-        if response.content_length().is_some_and(|bytes| bytes > max) {
-            return Err(too_large());
-        }
-        let mut file = Vec::new();
-        while let Some(chunk) = response.chunk().await.map_err(http)? {
-            if (file.len() + chunk.len()) as u64 > max {
-                return Err(too_large());
-            }
-            file.extend_from_slice(&chunk);
-        }
+        let max = self.config.file_bytes_max;
+        let file = read_at_most(&mut response, max.as_usize()).await.map_err(http)?;
+        let file = file.ok_or_else(|| FetchError::TooLarge { url: without_passwords(url), max: max.0 })?;
         Ok(Some(file.into()))
     }
 

@@ -4,6 +4,7 @@
 use flamelake_analysis::watch::{CELL_MS, RequestSeries, Span};
 use flamelake_model::label_meaning::Meaning;
 use flamelake_model::{Labels, TenantId};
+use flamelake_outgoing::read_at_most;
 use flamelake_runtime::with_causes;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{StatusCode, Url};
@@ -70,14 +71,9 @@ impl Prometheus {
             .extend_pairs(["start", "end", "step"].iter().zip(seconds));
         let failed = |error: reqwest::Error| with_causes(&error.without_url()).to_string();
         let request = webhook.client().map_err(failed)?.get(url).headers(self.list_headers(tenant.as_str()));
-        let (mut response, mut body) = (request.send().await.map_err(failed)?, Vec::new());
-        while let Some(chunk) = response.chunk().await.map_err(failed)? {
-            body.extend(chunk);
-            if body.len() > ANSWER_BYTES_MAX {
-                return Err("the answer has more than 4 MiB: sum by environment".to_owned());
-            }
-        }
-        parse_answer(response.status(), &body)
+        let mut response = request.send().await.map_err(failed)?;
+        let body = read_at_most(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
+        parse_answer(response.status(), &body.ok_or("the answer has more than 4 MiB: sum by environment")?)
     }
 }
 

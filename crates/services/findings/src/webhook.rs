@@ -7,6 +7,7 @@ use std::time::Duration;
 use chrono::{DateTime, SecondsFormat};
 use flamelake_analysis::finding::{Finding, FindingState};
 use flamelake_model::{HOUR_MS, TenantId};
+use flamelake_outgoing::HttpOptions;
 use flamelake_runtime::with_causes;
 use reqwest::Url;
 use serde_json::{Value, json};
@@ -15,8 +16,8 @@ use tracing::warn;
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
 
+/// Longer than the time to connect, because only a failure to connect shows that a receiver has not got the findings.
 const TIMEOUT: Duration = Duration::from_secs(15);
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// A longer line is cut, because generic types make names of many kilobytes.
 const LINE_CHARS_MAX: usize = 500;
 /// An open alert ends by itself after this many rounds, but at least an hour, so that it outlasts a change of the tenant's owner.
@@ -100,9 +101,8 @@ impl Webhook {
         if let Some(client) = self.http.get() {
             return Ok(client);
         }
-        // Redirects are not followed, so that names go only to the configured URL.
-        let builder = reqwest::Client::builder().redirect(reqwest::redirect::Policy::none());
-        let client = builder.timeout(TIMEOUT).connect_timeout(CONNECT_TIMEOUT).build()?;
+        let needs_tls = self.common.iter().flat_map(|to| &to.urls).any(|url| url.scheme() == "https");
+        let client = HttpOptions { needs_tls, ..HttpOptions::new(TIMEOUT) }.build()?;
         Ok(self.http.get_or_init(|| client))
     }
 

@@ -8,6 +8,7 @@ use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::{Label, Sample, TimeSeries, WriteRequest};
 use flamelake_config::without_passwords;
 use flamelake_model::TenantId;
+use flamelake_outgoing::HttpOptions;
 use flamelake_runtime::with_causes;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use prost::Message as _;
@@ -98,13 +99,8 @@ impl RemoteWrite {
         let url = url.ok_or_else(|| RulesConfigError::Url { url: without_passwords(&config.url) })?;
         let tenant_header = Some(&config.tenant_header).filter(|name| !name.is_empty());
         let tenant_header = tenant_header.map(|name| header_name("recording-rules.tenant-header", name)).transpose()?;
-        let http = reqwest::Client::builder()
-            .timeout(config.timeout)
-            .connect_timeout(config.timeout.min(Duration::from_secs(10)))
-            // Do not follow redirects, so that credentials go only to the configured URL.
-            .redirect(reqwest::redirect::Policy::none())
-            .build()
-            .map_err(RulesConfigError::Client)?;
+        let options = HttpOptions { needs_tls: url.scheme() == "https", ..HttpOptions::new(config.timeout) };
+        let http = options.build().map_err(RulesConfigError::Client)?;
         Ok(Self { http, url, headers: headers(config)?, tenant_header, timeout: config.timeout })
     }
 }
@@ -135,8 +131,6 @@ fn headers(config: &RecordingRulesConfig) -> Result<HeaderMap, RulesConfigError>
     headers.insert(header::CONTENT_TYPE, HeaderValue::from_static("application/x-protobuf"));
     headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static("snappy"));
     headers.insert(VERSION, HeaderValue::from_static("0.1.0"));
-    let agent = concat!("flamelake/", env!("CARGO_PKG_VERSION"));
-    headers.insert(header::USER_AGENT, HeaderValue::from_static(agent));
     Ok(headers)
 }
 

@@ -3,14 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::time::Duration;
 
 use flamelake_model::{ErrorCode, StatusError};
+use flamelake_outgoing::{HttpOptions, Redirects, read_at_most};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::with_causes;
 use http::{HeaderMap, StatusCode, header};
 use prometheus::IntCounterVec;
-use reqwest::redirect::{Attempt, Policy};
 use reqwest::{RequestBuilder, Url};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -26,8 +25,6 @@ use crate::source_path::FileLocation;
 const REQUESTS_MAX: usize = 16;
 /// The maximum size of a JSON response. It is generous because a commit lists its files.
 const JSON_BYTES_MAX: usize = 8 << 20;
-/// GitHub responds with a redirect for a renamed repository.
-const REDIRECTS_MAX: usize = 3;
 /// Error messages from GitHub are truncated to this length.
 const MESSAGE_BYTES_MAX: usize = 500;
 
@@ -110,15 +107,11 @@ struct ErrorResponse {
 
 impl Github {
     pub(crate) fn new(config: &VcsConfig, clock: SharedClock, requests: IntCounterVec) -> Result<Self, VcsError> {
-        let http = reqwest::Client::builder()
-            .timeout(config.timeout)
-            .connect_timeout(config.timeout.min(Duration::from_secs(10)))
-            .redirect(Policy::custom(same_origin))
-            .user_agent(concat!("flamelake/", env!("CARGO_PKG_VERSION")))
-            .build()
-            .map_err(VcsError::Client)?;
+        // GitHub responds with a redirect for a renamed repository.
+        let (redirects, needs_tls) = (Redirects::SameOrigin, config.api_url.starts_with("https:"));
+        let options = HttpOptions { redirects, needs_tls, ..HttpOptions::new(config.timeout) };
         Ok(Self {
-            http,
+            http: options.build().map_err(VcsError::Client)?,
             url: url("vcs.github.url", &config.url)?,
             api_url: url("vcs.github.api-url", &config.api_url)?,
             client_id: config.client_id.clone(),
@@ -271,19 +264,12 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
     };
     let mut response = request.send().await.map_err(unreachable)?;
     let (status, headers) = (response.status(), response.headers().clone());
-    let is_good = status.is_success();
-    let mut bytes = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(unreachable)? {
-        if bytes.len() + chunk.len() > bytes_max {
-            if !is_good {
-                break;
-            }
-            let why = format!("GitHub's answer has more than {bytes_max} bytes (for files, vcs.github.file-bytes-max)");
-            return Err(StatusError::resource_exhausted(why));
-        }
-        bytes.extend_from_slice(&chunk);
+    let body = read_at_most(&mut response, bytes_max).await.map_err(unreachable)?;
+    if !status.is_success() {
+        return Err(to_client_error(status, &headers, &body.unwrap_or_default()));
     }
-    if is_good { Ok((headers, bytes)) } else { Err(to_client_error(status, &headers, &bytes)) }
+    let why = || format!("GitHub's answer has more than {bytes_max} bytes (for files, vcs.github.file-bytes-max)");
+    Ok((headers, body.ok_or_else(|| StatusError::resource_exhausted(why()))?))
 }
 
 /// Converts an error response from GitHub to an error for the user.
@@ -306,11 +292,6 @@ fn to_client_error(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Stat
         _ => (ErrorCode::Unknown, "GitHub refuses"),
     };
     StatusError::new(code, format!("{what} ({status}): {message}"))
-}
-
-fn same_origin(attempt: Attempt<'_>) -> reqwest::redirect::Action {
-    let is_same = attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
-    if is_same && attempt.previous().len() <= REDIRECTS_MAX { attempt.follow() } else { attempt.stop() }
 }
 
 fn url(key: &'static str, text: &str) -> Result<Url, VcsError> {

@@ -27,17 +27,18 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "query-engine" => &["block", "model", "pprof", "runtime", "symbols"],
         // net: knows no storage.
         "api" => &["model", "pprof"],
-        "auth" => &["config", "model", "runtime"],
+        "outgoing" => &[],
+        "auth" => &["config", "model", "outgoing", "runtime"],
         "rpc" => &["auth", "config", "model", "runtime", "telemetry"],
         "ring" => &["config", "model", "runtime"],
         // services: they reach the roles only through the traits in `api::roles`.
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry"],
-        "debuginfo" => &["api", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
-        "findings" => &["analysis", "api", "config", "model", "object-storage", "rpc", "runtime"],
+        "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
+        "findings" => &["analysis", "api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
         "promql" => &["model", "runtime"],
-        "recording-rules" => &["api", "config", "model", "object-storage", "rpc", "runtime"],
+        "recording-rules" => &["api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
         "tenant-documents" => &["analysis", "api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
-        "vcs" => &["api", "auth", "config", "model", "rpc", "runtime"],
+        "vcs" => &["api", "auth", "config", "model", "outgoing", "rpc", "runtime"],
         "web" => &[],
         // roles: no role depends on another.
         "distributor" => &["analysis", "api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry"],
@@ -49,9 +50,9 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry"],
         "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
         // clients: they use only the public API.
-        "client" => &["analysis", "api", "config", "model", "pprof", "runtime"],
-        "mcp" => &["analysis", "api", "client", "config", "model", "runtime"],
-        "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "runtime", "telemetry"],
+        "client" => &["analysis", "api", "config", "model", "outgoing", "pprof", "runtime"],
+        "mcp" => &["analysis", "client", "config", "model", "runtime"],
+        "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "outgoing", "runtime", "telemetry"],
         // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
         "backup" => &["admin", "block", "catalog", "compactor", "ingester", "journal", "model", "object-storage", "runtime"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],

@@ -58,19 +58,18 @@ mod tests {
     fn answers_are_tables() {
         let text = r#"{"functions": [{"name": "main", "services": [{"service_name": "shop", "profile_types": ["a:b:c:d:e"],
             "files": ["main.go", "x.go"], "first_ms": 1795359600000, "last_ms": 1795359660000}]}], "more": true}"#;
-        let found = FunctionIndex::parse(text).unwrap();
+        let parse = |text: &str| serde_json::from_str::<FunctionIndex>(text);
+        let found = parse(text).unwrap();
         let expected = "\
 FIRST                LAST                 SERVICE                   FUNCTION
 2026-11-22 15:00:00  2026-11-22 15:01:00  shop                      main  main.go
 … and more: write more of the name, or increase --rows
 ";
         assert_eq!(table(&found, &Screen::PIPE, Zone::UTC), expected);
-        let mut both = FunctionIndex::parse(text).unwrap();
-        both.merge(
-            FunctionIndex::parse(&text.replace("1795359600000", "1795359500000").replace("x.go", "y.go")).unwrap(),
-        );
+        let mut both = parse(text).unwrap();
+        both.merge(parse(&text.replace("1795359600000", "1795359500000").replace("x.go", "y.go")).unwrap());
         let service = &both.functions[0].services[0];
         assert_eq!((both.functions.len(), service.first_ms, service.files.len()), (1, 1_795_359_500_000, 3));
-        assert!(!rows(&found).is_empty() && FunctionIndex::parse("{}").is_err());
+        assert!(!rows(&found).is_empty() && parse("{}").is_err());
     }
 }

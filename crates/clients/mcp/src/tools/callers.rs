@@ -8,8 +8,8 @@ use serde_json::json;
 
 use super::flame_graph::Listing;
 use super::{ToolCall, function_name, limit};
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
@@ -43,7 +43,7 @@ impl ToolCall for CallersAndCallees {
         cost on. Use it after find_hotspots or compare has named a function.";
     const REQUIRED: &'static [&'static str] = &["function"];
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let found = function_name::find(&self.function, &profiles, context).await?;
         let (queries, name, depth) = (&context.queries, &found.name, limit(self.depth, DEPTH, DEPTH_MAX));
@@ -97,7 +97,7 @@ impl ToolCall for CallersAndCallees {
         if up.has_smaller || down.has_smaller {
             page.note(&format!("Calls with less than {PERCENT_MIN} % of the function's cost are left out."));
         }
-        Ok(page.finish(queries.missing()))
+        Ok(page.finish(queries.client.missing()))
     }
 }
 

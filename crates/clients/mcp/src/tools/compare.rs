@@ -1,6 +1,6 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
-use flamelake_analysis::compare::{Change, Comparison, SameWork, UntestedFunction};
+use flamelake_analysis::compare::{Change, CompareOptions, Comparison, SameWork, UntestedFunction};
 use flamelake_analysis::moment::moment_ms;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::FunctionValue;
@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{By, ToolCall, limit};
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
@@ -49,12 +49,13 @@ impl ToolCall for Compare {
         Whether code became more expensive between two times, versions or pods: the change of the total, of the work, and of each \
         function for the same work, beyond chance. Use it after a release, an alert or a rise in cost.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let after = self.which.resolve_profiles(context).await?;
         let before = choose_baseline(&self.against, &after, context.now_ms)?;
         let by = FunctionValue::from(self.by);
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
-        let compared = context.queries.compare([&before, &after], by, limit, self.same_load);
+        let options = CompareOptions { by, limit, same_load: self.same_load, ..CompareOptions::default() };
+        let compared = context.queries.compare([&before, &after], options);
         let (found, locations) = futures::join!(compared, context.queries.locations(&after));
         let found = found?;
         let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).at(&context.site));
@@ -73,12 +74,12 @@ impl ToolCall for Compare {
         if found.left_out > 0 {
             page.note(&format!("{} functions cost too little to be tested.", found.left_out));
         }
-        Ok(page.finish(context.queries.missing()))
+        Ok(page.finish(context.queries.client.missing()))
     }
 }
 
 /// Derives the baseline from the argument `against`.
-fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ApiError> {
+fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ToolError> {
     let ([start, end], text) = (after.range, text.trim());
     let length = end - start;
     if is_labels(text) {
@@ -94,7 +95,7 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
         (_, Some(span)) => start - span,
         _ => moment_ms(text, now_ms, |_| 0).ok_or_else(|| {
             let wrong = quote(text);
-            ApiError(format!(
+            ToolError(format!(
                 "against {wrong} is neither a time nor a label: use 1d, 2026-11-21T15:00:00Z or version=\"1.4.1\""
             ))
         })?,

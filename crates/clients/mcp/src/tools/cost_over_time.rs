@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::{ToolCall, function_name, limit};
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
@@ -58,7 +58,7 @@ impl ToolCall for CostOverTime {
         The cost of a service or of one function as a series over time, on request by a label such as version. Use \
         it to find out when a change began.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let found = match self.function.trim() {
             "" => None,
@@ -114,7 +114,7 @@ impl ToolCall for CostOverTime {
         let left_out = page.rows("points", rows(&columns, &report), 1.0);
         page.left_out("points", left_out, "earlier points did not fit: raise max_bytes or lower points.");
         page.left_out("groups", groups_left_out, "cheaper groups are left out: filter by labels.");
-        Ok(page.finish(context.queries.missing()))
+        Ok(page.finish(context.queries.client.missing()))
     }
 }
 
@@ -160,7 +160,7 @@ async fn function_columns(
     label: Option<&str>,
     all: &Report,
     context: &Context,
-) -> Result<Vec<Column>, ApiError> {
+) -> Result<Vec<Column>, ToolError> {
     let names: Vec<String> =
         if label.is_some() { all.groups.iter().map(group_name).collect() } else { vec![String::new()] };
     let mut requests = Vec::new();

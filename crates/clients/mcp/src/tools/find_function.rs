@@ -13,8 +13,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{ToolCall, limit};
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
@@ -48,10 +48,10 @@ impl ToolCall for FindFunction {
         trace or a review, and before you change shared code.";
     const REQUIRED: &'static [&'static str] = &["name"];
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let text = self.name.trim();
         if text.is_empty() {
-            return Err(ApiError("name is the function's name, or a part of it".to_owned()));
+            return Err(ToolError("name is the function's name, or a part of it".to_owned()));
         }
         let profiles = self.which.resolve_profiles(context).await?;
         let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), substring_pattern(&candidate_names(text)));
@@ -112,7 +112,7 @@ impl ToolCall for FindFunction {
         page.left_out("functions", found.saturating_sub(shown), advice);
         let unsearched = services.len().saturating_sub(SERVICES_MAX);
         page.left_out("services", unsearched, "cheaper services were not searched: filter by labels.");
-        Ok(page.finish(queries.missing()))
+        Ok(page.finish(queries.client.missing()))
     }
 }
 

@@ -7,8 +7,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{By, ToolCall, limit};
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
@@ -39,7 +39,7 @@ impl ToolCall for FindHotspots {
         The functions of a service that cost most (CPU time, memory or another profile type), with own and total \
         cost, share, source file and line. Use it to answer why a service is slow or large; stacks=\"own\" names the code to change.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let queries = &context.queries;
         let request = ReadingsRequest {
@@ -78,6 +78,6 @@ impl ToolCall for FindHotspots {
         let shown = report.functions.len() - page.rows("functions", rows.collect(), 1.0);
         let left_out = report.functions_found.saturating_sub(shown);
         page.left_out("functions", left_out, "cheaper functions are left out: raise limit or max_bytes.");
-        Ok(page.finish(queries.missing()))
+        Ok(page.finish(queries.client.missing()))
     }
 }

@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::{ToolCall, function_name, limit};
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
@@ -43,7 +43,7 @@ impl ToolCall for ExploreFlameGraph {
         The call tree of a service as indented text: which calls lead to the cost. Give function to see only what \
         that function calls, then go deeper with a smaller min_percent.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let found = match self.function.trim() {
             "" => None,
@@ -89,7 +89,7 @@ impl ToolCall for ExploreFlameGraph {
                 "Frames below {least} % are left out: lower min_percent, or give function to look into one."
             ));
         }
-        Ok(page.finish(context.queries.missing()))
+        Ok(page.finish(context.queries.client.missing()))
     }
 }
 

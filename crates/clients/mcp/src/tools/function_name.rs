@@ -4,8 +4,8 @@ use flamelake_analysis::function_name::ends_with_part;
 use flamelake_client::readings::{Part, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
 
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::profiles::Profiles;
 use crate::quote::{candidate_names, quote, substring_pattern};
 
@@ -31,9 +31,9 @@ impl FunctionMatch {
 }
 
 /// Prefers an exact match, then the most expensive function whose name ends with the text, then the most expensive one that contains it.
-pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> Result<FunctionMatch, ApiError> {
+pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> Result<FunctionMatch, ToolError> {
     if text.trim().is_empty() {
-        return Err(ApiError("say which function: its name, or a part of it that find_hotspots shows".to_owned()));
+        return Err(ToolError("say which function: its name, or a part of it that find_hotspots shows".to_owned()));
     }
     let names = candidate_names(text);
     let request = ReadingsRequest {
@@ -51,7 +51,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     let ends = |name: &String| names.iter().any(|part| ends_with_part(name, part.trim()));
     let at = fitting.iter().position(ends).unwrap_or(0);
     if fitting.is_empty() {
-        return Err(ApiError(format!(
+        return Err(ToolError(format!(
             "no function of {} has {} in its name: see find_hotspots, or find_function for other services",
             profiles.title(),
             quote(text)
@@ -60,7 +60,7 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
     Ok(FunctionMatch { name: fitting.remove(at), others: fitting })
 }
 
-async fn fetch_names(request: ReadingsRequest, context: &Context) -> Result<Vec<String>, ApiError> {
+async fn fetch_names(request: ReadingsRequest, context: &Context) -> Result<Vec<String>, ToolError> {
     let rows = context.queries.report(&request).await?.functions.into_iter();
     Ok(rows.filter(|row| row.total.sum != 0).map(|row| row.function).collect())
 }

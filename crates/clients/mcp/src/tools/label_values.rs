@@ -9,8 +9,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::ToolCall;
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::percent;
@@ -42,7 +42,7 @@ impl ToolCall for LabelValues {
         Labels of a service's profiles (version, pod, region and others) to filter, group and compare by. With \
         label, the values of that label and what each costs.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         match self.label.trim() {
             "" => self.labels(context).await,
             label => self.values(label, context).await,
@@ -51,7 +51,7 @@ impl ToolCall for LabelValues {
 }
 
 impl LabelValues {
-    async fn labels(&self, context: &Context) -> Result<Answer, ApiError> {
+    async fn labels(&self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.profiles(context)?;
         let mut labels: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (name, value) in context.queries.label_sets(&profiles, &[]).await?.into_iter().flatten() {
@@ -65,7 +65,7 @@ impl LabelValues {
         }
         let mut page = Page::new(self.max_bytes, Link::of("explore", &profiles).at(&context.site));
         page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
-        if let Some(cut) = context.queries.range_cut() {
+        if let Some(cut) = context.queries.client.range_cut() {
             page.notes(&[Note::new("range_cut", cut)]);
         }
         let rows = labels.iter().map(|(name, values)| {
@@ -80,10 +80,10 @@ impl LabelValues {
         page.note(&format!(
             "At most {EXAMPLES} values of each label are listed. For all values of one with their cost, give label."
         ));
-        Ok(page.finish(context.queries.missing()))
+        Ok(page.finish(context.queries.client.missing()))
     }
 
-    async fn values(&self, label: &str, context: &Context) -> Result<Answer, ApiError> {
+    async fn values(&self, label: &str, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let request =
             ReadingsRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
@@ -111,6 +111,6 @@ impl LabelValues {
         let shown = report.groups.len() - page.rows("values", rows.collect(), 1.0);
         let left_out = report.groups_found.saturating_sub(shown);
         page.left_out("values", left_out, "cheaper values are left out: raise max_bytes, or filter by labels.");
-        Ok(page.finish(context.queries.missing()))
+        Ok(page.finish(context.queries.client.missing()))
     }
 }

@@ -8,8 +8,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::ToolCall;
-use crate::api::ApiError;
 use crate::context::{Context, Site};
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::quote::{escape, quote};
@@ -38,10 +38,13 @@ impl ToolCall for ListFindings {
         Releases that got slower, leaks, pods that cost more than their peers, and known waste with its remedy: each with \
         its function, its cost per year, and the profiles that show it.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let (service, kind) = (self.service.trim().to_owned(), self.kind.trim().to_ascii_lowercase());
-        let list =
-            context.queries.findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX }).await?;
+        let list = context
+            .queries
+            .client
+            .findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX })
+            .await?;
         let mut page = Page::new(self.max_bytes, Link::view("services").at(&context.site));
         let which = if self.all { "findings" } else { "open findings" };
         page.line(&match list.total {

@@ -14,8 +14,8 @@ use serde::Deserialize;
 use serde_json::json;
 
 use super::ToolCall;
-use crate::api::ApiError;
 use crate::context::Context;
+use crate::error::ToolError;
 use crate::link::Link;
 use crate::page::{Answer, Page, Row};
 use crate::profiles::Profiles;
@@ -49,7 +49,7 @@ struct Ranking<'a> {
 struct Costs {
     now: Report,
     /// The costs in the equally long time before. The answer is still useful without them.
-    before: Result<Report, ApiError>,
+    before: Result<Report, ToolError>,
 }
 
 impl ToolCall for ListServices {
@@ -59,7 +59,7 @@ impl ToolCall for ListServices {
         Start here. Lists the services that have profiles, the costliest first, with the profile types of each, \
         its cost in the time range, and how that changed against the time just before.";
 
-    async fn answer(self, context: &Context) -> Result<Answer, ApiError> {
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let all = self.which.profiles(context)?;
         let types = service_types(&all, context).await?;
         let rankings = rankings(&self.which.profile_type, &all, &types)?;
@@ -115,11 +115,11 @@ impl ToolCall for ListServices {
             listed.len() - shown,
             "more services are left out: raise max_bytes, or filter by labels.",
         );
-        Ok(page.finish(context.queries.missing()))
+        Ok(page.finish(context.queries.client.missing()))
     }
 }
 
-async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes, ApiError> {
+async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes, ToolError> {
     let mut types = ServiceTypes::new();
     for mut set in context.queries.label_sets(all, &[SERVICE_NAME, PROFILE_TYPE]).await? {
         let Some(id) = set.remove(PROFILE_TYPE) else { continue };
@@ -129,7 +129,7 @@ async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes
 }
 
 /// Returns at least one ranking. If no type is wanted, each service is ranked by the most common kind that it has, usually CPU time.
-fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result<Vec<Ranking<'a>>, ApiError> {
+fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result<Vec<Ranking<'a>>, ToolError> {
     let mut stored: Vec<String> = types.values().flatten().cloned().collect();
     stored.sort();
     stored.dedup();
@@ -154,14 +154,14 @@ fn rankings<'a>(wanted: &str, all: &Profiles, types: &'a ServiceTypes) -> Result
     Ok(rankings)
 }
 
-async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ApiError> {
+async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, ToolError> {
     let now = ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.queries.report(&now), context.queries.report(&before));
     // A service that is missing from a cut range may well have existed then.
     let before = before.and_then(|report| match report.notes.iter().find(|note| note.kind == "range_cut") {
-        Some(cut) => Err(ApiError(cut.text.clone())),
+        Some(cut) => Err(ToolError(cut.text.clone())),
         None => Ok(report),
     });
     Ok(Costs { now: now?, before })

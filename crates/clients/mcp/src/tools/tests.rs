@@ -2,21 +2,23 @@
 //! use a real one.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
-use async_trait::async_trait;
+use axum::body::Bytes;
+use axum::response::{IntoResponse as _, Response};
+use axum::{Json, Router};
 use flamelake_analysis::amount::format_reading;
 use flamelake_analysis::compare::{Change, Comparison, SameWork};
 use flamelake_analysis::reading::{Measure, Note, Reading};
 use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Place, Report};
 use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
 use flamelake_api::types::v1::{LabelPair, Labels};
+use flamelake_client::Client;
 use flamelake_model::function_series::FunctionRegex;
+use http::Uri;
 use prost::Message;
 use serde_json::json;
 
 use super::*;
-use crate::api::{Api, Call, Reply};
 use crate::context::Site;
 use crate::queries::Queries;
 
@@ -41,8 +43,6 @@ fn stacks() -> [(Vec<&'static str>, i64); 4] {
         (vec!["main", "runtime.gc"], 20 * SECOND),
     ]
 }
-
-struct FakeApi;
 
 fn pair(name: &str, value: &str) -> LabelPair {
     LabelPair { name: name.to_owned(), value: value.to_owned() }
@@ -107,8 +107,8 @@ fn findings() -> Value {
 }
 
 /// Fakes `/api/v1/functions`.
-fn function_index(path: &str) -> Value {
-    let costs = Form::parse(path.strip_prefix("/api/v1/functions?").unwrap()).costs();
+fn function_index(query: &str) -> Value {
+    let costs = Form::parse(query).costs();
     let service =
         json!({ "service_name": "shop", "files": [BAD], "profile_types": [CPU], "first_ms": 1, "last_ms": 2 });
     let functions: Vec<Value> = costs.keys().map(|name| json!({ "name": name, "services": [service] })).collect();
@@ -212,25 +212,25 @@ fn comparison() -> Comparison {
     }
 }
 
-#[async_trait]
-impl Api for FakeApi {
-    async fn call(&self, call: Call) -> Result<Reply, ApiError> {
-        let body = match call {
-            Call::Querier("Series", message) => series(&SeriesRequest::decode(&message[..]).unwrap()).encode_to_vec(),
-            Call::Get(path) if path == "/api/v1/discarded" => b"{}".to_vec(),
-            Call::Get(path) if path.starts_with("/api/v1/findings?") => findings().to_string().into(),
-            Call::Get(path) => function_index(&path).to_string().into(),
-            Call::Readings(form) => serde_json::to_vec(&report(&Form::parse(&form))).unwrap(),
-            Call::Post("/api/v1/compare", _) => serde_json::to_vec(&comparison()).unwrap(),
-            other => panic!("{other:?} is no question of a tool"),
-        };
-        Ok(Reply { body: body.into(), ..Reply::default() })
+async fn fake_server(uri: Uri, body: Bytes) -> Response {
+    match uri.path() {
+        "/querier.v1.QuerierService/Series" => {
+            let found = series(&SeriesRequest::decode(body).unwrap());
+            ([("content-type", "application/proto")], found.encode_to_vec()).into_response()
+        }
+        "/api/v1/discarded" => Json(json!({})).into_response(),
+        "/api/v1/findings" => Json(findings()).into_response(),
+        "/api/v1/functions" => Json(function_index(uri.query().unwrap())).into_response(),
+        "/api/v1/readings" => Json(report(&Form::parse(str::from_utf8(&body).unwrap()))).into_response(),
+        "/api/v1/compare" => Json(comparison()).into_response(),
+        other => panic!("no tool requests {other}"),
     }
 }
 
-async fn ask(name: &str, arguments: Value) -> Result<Answer, ApiError> {
+async fn ask(name: &str, arguments: Value) -> Result<Answer, ToolError> {
     let site = Site { page: "http://flame.example/".to_owned(), ..Site::default() };
-    let context = Context { queries: Queries::new(Arc::new(FakeApi)), site, now_ms: NOW };
+    let client = Client::in_process(Router::new().fallback(fake_server), None);
+    let context = Context { queries: Queries::new(client), site, now_ms: NOW };
     call(name, arguments.as_object().unwrap().clone(), &context).await.expect("the tool exists")
 }
 

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, anyhow, bail, ensure};
+use flamelake_outgoing::{HttpOptions, read_at_most};
 use flamelake_runtime::clock::SharedClock;
 use parking_lot::Mutex;
 use reqwest::header;
@@ -67,11 +68,8 @@ pub(super) struct AuthorizationRequest<'a> {
 
 impl Provider {
     pub(super) fn new(config: SignOnConfig, clock: SharedClock) -> anyhow::Result<Self> {
-        let mut http = reqwest::Client::builder().timeout(TIMEOUT).redirect(reqwest::redirect::Policy::none());
-        if let Some(certificates) = config.read_ca_certificates()? {
-            http = http.tls_certs_only(certificates);
-        }
-        let http = http.build().context(
+        let (certificates, needs_tls) = (config.read_ca_certificates()?, config.issuer_url.starts_with("https:"));
+        let http = HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build().context(
             "set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
         )?;
         Ok(Self { http, config, clock, cache: Mutex::default() })
@@ -212,14 +210,9 @@ impl Provider {
     async fn fetch_json<T: DeserializeOwned>(&self, request: reqwest::RequestBuilder) -> anyhow::Result<T> {
         let request = request.header(header::ACCEPT, "application/json");
         let mut answer = request.send().await.map_err(explain_unreachable)?;
-        let (status, mut body) = (answer.status(), Vec::new());
-        while let Some(chunk) = answer.chunk().await.map_err(reqwest::Error::without_url)? {
-            body.extend_from_slice(&chunk);
-            ensure!(
-                body.len() <= RESPONSE_BYTES_MAX,
-                "the provider's answer is larger than {RESPONSE_BYTES_MAX} bytes"
-            );
-        }
+        let body = read_at_most(&mut answer, RESPONSE_BYTES_MAX).await.map_err(reqwest::Error::without_url)?;
+        let body = body.with_context(|| format!("the provider's answer is larger than {RESPONSE_BYTES_MAX} bytes"))?;
+        let status = answer.status();
         if !status.is_success() {
             #[derive(Deserialize)]
             struct ErrorResponse {

@@ -1,9 +1,9 @@
 //! Calls the admin API, and prints its lists.
 
-use anyhow::{Context as _, bail};
-use axum::http::{Method, StatusCode, header};
+use anyhow::bail;
+use axum::http::{Method, StatusCode};
 use clap::Args;
-use flamelake_client::Client;
+use flamelake_client::{Client, is_json};
 use serde_json::Value;
 use url::Url;
 
@@ -64,18 +64,15 @@ impl Api {
         let mut url = Url::parse("http://server/api/v1/admin")?;
         url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.extend(path));
         url.query_pairs_mut().extend_pairs(params.iter().filter_map(|(name, value)| Some((name, (*value)?))));
-        let request =
-            self.0.request(method, &url[url::Position::BeforePath..]).header(header::CONTENT_TYPE, "application/json");
-        let response = request.body(body.map(|body| body.to_string()).unwrap_or_default()).send().await;
-        let response = response.map_err(|error| self.0.connection_error(error))?;
-        if response.status() == StatusCode::NOT_FOUND
-            && response.headers().get(header::CONTENT_TYPE).is_none_or(|it| it != "application/json")
-        {
+        let (path, body) =
+            (&url[url::Position::BeforePath..][1..], body.map(|body| body.to_string()).unwrap_or_default());
+        let response = self.0.send(method, path, &[("content-type", "application/json")], body.into()).await?;
+        if response.status() == StatusCode::NOT_FOUND && !is_json(&response) {
             bail!(
                 "{} does not serve the admin API: give the admin port in --url, which is 4041 in Kubernetes",
                 self.0.base()
             );
         }
-        serde_json::from_slice(&self.0.read_body(response).await?).context("cannot read the server's response")
+        Ok(self.0.read_json(response)?)
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::ensure;
+use reqwest::{ClientBuilder, Identity};
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::client::{WebPkiServerVerifier, verify_server_name};
 use rustls::pki_types::pem::PemObject as _;
@@ -10,14 +11,37 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
+/// The certificates of a client. By default it trusts those of this machine, and has none of its own.
+#[derive(Clone, Debug, Default)]
+pub struct Certificates {
+    /// Replaces the library's whole TLS configuration, so it includes the identity.
+    own_trust: Option<ClientConfig>,
+    identity: Option<Identity>,
+}
+
+impl Certificates {
+    /// `trusted` replaces the CA certificates of this machine. `identity` has a client certificate and its key.
+    pub fn from_pem(trusted: Option<&[u8]>, identity: Option<&[u8]>) -> anyhow::Result<Self> {
+        let own_trust = trusted.map(|trusted| configure(trusted, identity)).transpose()?;
+        Ok(Self { own_trust, identity: identity.map(Identity::from_pem).transpose()? })
+    }
+
+    pub(crate) fn apply(&self, builder: ClientBuilder) -> ClientBuilder {
+        match (&self.own_trust, &self.identity) {
+            (Some(config), _) => builder.tls_backend_preconfigured(config.clone()),
+            (None, Some(identity)) => builder.identity(identity.clone()),
+            (None, None) => builder,
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Verifier {
     trusted: Vec<CertificateDer<'static>>,
     usual: Arc<WebPkiServerVerifier>,
 }
 
-/// `identity` has a client certificate and its key.
-pub(crate) fn configure(trusted: &[u8], identity: Option<&[u8]>) -> anyhow::Result<ClientConfig> {
+fn configure(trusted: &[u8], identity: Option<&[u8]>) -> anyhow::Result<ClientConfig> {
     let read = |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
     let (trusted, mut roots, provider) =
         (read(trusted)?, RootCertStore::empty(), Arc::new(rustls::crypto::aws_lc_rs::default_provider()));

@@ -1,0 +1,107 @@
+//! Builds the HTTP clients of the server and of the commands, so that all have one rule for proxies, certificates and timeouts.
+//!
+//! The object store is the exception, because its library builds its own client.
+
+mod certificates;
+
+use std::time::Duration;
+
+use reqwest::header::HeaderMap;
+use reqwest::redirect::{Attempt, Policy};
+use reqwest::{Client, ClientBuilder, NoProxy, Proxy, Response};
+
+pub use certificates::Certificates;
+
+/// Maximum time to connect, including the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// Maximum number of redirects within one origin.
+const REDIRECTS_MAX: usize = 3;
+/// The addresses that never go through a proxy. It would take them for its own, and must not get what is meant for this machine.
+const THIS_MACHINE: &str = "localhost,localhost.,127.0.0.0/8,::1,::ffff:127.0.0.0/104,0.0.0.0,::";
+
+/// What differs between clients.
+#[derive(Clone, Debug)]
+pub struct HttpOptions {
+    /// Maximum time of a request, up to the end of the response's body.
+    pub timeout: Duration,
+    /// Which redirects are followed.
+    pub redirects: Redirects,
+    /// Whom the client trusts, and how it identifies itself.
+    pub certificates: Certificates,
+    /// If true, a machine without CA certificates is an error. Otherwise it gets a client for plain HTTP.
+    pub needs_tls: bool,
+    /// Sent with each request that does not have a header of the same name.
+    pub headers: HeaderMap,
+}
+
+/// Which redirects a client follows. Any other is returned as the response.
+#[derive(Clone, Copy, Debug)]
+pub enum Redirects {
+    /// Credentials and data go only to the configured URL.
+    Never,
+    /// A configured server cannot send the client to another server.
+    SameOrigin,
+    /// For addresses that a user gives to a command. Credentials are not sent on to another host.
+    Anywhere,
+}
+
+impl HttpOptions {
+    /// The options of a client that trusts the CA certificates of this machine, and follows no redirect.
+    pub fn new(timeout: Duration) -> Self {
+        let (certificates, headers) = Default::default();
+        Self { timeout, redirects: Redirects::Never, certificates, needs_tls: false, headers }
+    }
+
+    /// Builds the client. This reads the environment and the machine's CA certificates, but does not connect yet.
+    pub fn build(&self) -> reqwest::Result<Client> {
+        match self.builder().build() {
+            // Building fails on a machine without CA certificates, but plain HTTP does not need any.
+            Err(_) if !self.needs_tls => self.builder().tls_certs_only([]).build(),
+            built => built,
+        }
+    }
+
+    fn builder(&self) -> ClientBuilder {
+        let redirects = match self.redirects {
+            Redirects::Never => Policy::none(),
+            Redirects::SameOrigin => Policy::custom(|attempt: Attempt<'_>| {
+                let is_same = attempt.previous().first().is_some_and(|first| first.origin() == attempt.url().origin());
+                if is_same && attempt.previous().len() <= REDIRECTS_MAX { attempt.follow() } else { attempt.stop() }
+            }),
+            Redirects::Anywhere => Policy::default(),
+        };
+        let builder = Client::builder()
+            .timeout(self.timeout)
+            .connect_timeout(self.timeout.min(CONNECT_TIMEOUT))
+            .redirect(redirects)
+            .user_agent(concat!("flamelake/", env!("CARGO_PKG_VERSION")))
+            .default_headers(self.headers.clone());
+        self.certificates.apply(with_proxies(builder))
+    }
+}
+
+/// Uses the proxies of the environment. The library would read the same variables, but cannot add exceptions to `NO_PROXY`.
+fn with_proxies(builder: ClientBuilder) -> ClientBuilder {
+    let read = |name: &str| std::env::var(name).or_else(|_| std::env::var(name.to_ascii_lowercase())).ok();
+    let address = |name| read(name).filter(|url| !url.is_empty()).or_else(|| read("ALL_PROXY"));
+    let direct = NoProxy::from_string(&format!("{THIS_MACHINE},{}", read("NO_PROXY").unwrap_or_default()));
+    let proxies = [address("HTTP_PROXY").map(Proxy::http), address("HTTPS_PROXY").map(Proxy::https)];
+    // A value that is not an address is ignored, so that it does not stop requests to this machine.
+    let proxies = proxies.into_iter().flatten().flatten();
+    proxies.fold(builder.no_proxy(), |builder, proxy| builder.proxy(proxy.no_proxy(direct.clone())))
+}
+
+/// Reads the body of a response. Returns `None`, and stops reading, as soon as it is known to exceed `bytes_max`.
+pub async fn read_at_most(response: &mut Response, bytes_max: usize) -> reqwest::Result<Option<Vec<u8>>> {
+    if response.content_length().is_some_and(|bytes| bytes > bytes_max as u64) {
+        return Ok(None);
+    }
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await? {
+        if body.len() + chunk.len() > bytes_max {
+            return Ok(None);
+        }
+        body.extend_from_slice(&chunk);
+    }
+    Ok(Some(body))
+}
