@@ -1,6 +1,20 @@
 //! Everything that a tool needs besides its arguments.
 
-use crate::queries::Queries;
+use std::collections::BTreeMap;
+
+use flamelake_analysis::report::Report;
+use flamelake_client::Client;
+use flamelake_client::readings::{Part, ReadingsRequest};
+use futures::future::try_join_all;
+
+use crate::error::ToolError;
+use crate::profiles::Profiles;
+use crate::source_locations::SourceLocations;
+
+/// Maximum number of functions whose places are fetched. It is enough for all that an answer can name.
+const PLACES_MAX: usize = 4_096;
+/// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
+const REPORTS_AT_ONCE: usize = 4;
 
 /// Describes the source of the data: where its web UI is, and how time ranges apply to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,7 +37,45 @@ impl Default for Site {
 
 /// The environment of one tool call.
 pub(crate) struct Context {
-    pub(crate) queries: Queries,
+    /// Its warnings are those of this call alone.
+    pub(crate) client: Client,
     pub(crate) site: Site,
     pub(crate) now_ms: i64,
+}
+
+impl Context {
+    /// Returns the distinct combinations of values of these labels, sorted. If `names` is empty, all labels are included.
+    pub(crate) async fn label_sets(
+        &self,
+        profiles: &Profiles,
+        names: &[&str],
+    ) -> Result<Vec<BTreeMap<String, String>>, ToolError> {
+        let sets = self.client.series(&profiles.selector, names, profiles.range).await?;
+        let pairs = sets.into_iter().map(|set| set.labels.into_iter().map(|pair| (pair.name, pair.value)));
+        let mut sets: Vec<BTreeMap<String, String>> = pairs.map(Iterator::collect).collect();
+        sets.sort();
+        sets.dedup();
+        Ok(sets)
+    }
+
+    /// Returns the rates, averages and tables that the server computes.
+    pub(crate) async fn report(&self, request: &ReadingsRequest) -> Result<Report, ToolError> {
+        Ok(self.client.readings(request).await?)
+    }
+
+    /// Returns the report for each request, in the same order.
+    pub(crate) async fn reports(&self, requests: Vec<ReadingsRequest>) -> Result<Vec<Report>, ToolError> {
+        let mut reports = Vec::new();
+        for some in requests.chunks(REPORTS_AT_ONCE) {
+            reports.extend(try_join_all(some.iter().map(|request| self.report(request))).await?);
+        }
+        Ok(reports)
+    }
+
+    /// Returns the files and lines of the functions in the most expensive stacks. An answer is still useful without them, so a failed
+    /// request is ignored.
+    pub(crate) async fn locations(&self, profiles: &Profiles) -> SourceLocations {
+        let request = ReadingsRequest { include: vec![Part::Places], limit: Some(PLACES_MAX), ..profiles.request() };
+        SourceLocations(self.report(&request).await.map(|report| report.places).unwrap_or_default())
+    }
 }

@@ -19,7 +19,6 @@ use crate::context::{Context, Site};
 use crate::error::ToolError;
 use crate::local::LocalRoutes;
 use crate::page::format_error;
-use crate::queries::Queries;
 use crate::{guide, tools};
 
 /// Where the tools send their queries.
@@ -66,7 +65,7 @@ impl Handler {
                 (routes.client(parts), routes.site(parts))
             }
         };
-        Ok(Context { queries: Queries::new(client), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
+        Ok(Context { client: client.with_own_warnings(), site, now_ms: self.clock.unix_nanos() / 1_000_000 })
     }
 }
 

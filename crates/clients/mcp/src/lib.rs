@@ -8,7 +8,6 @@
 mod error;
 mod context;
 mod local;
-mod queries;
 mod times;
 mod profiles;
 mod selection;

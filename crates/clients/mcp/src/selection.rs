@@ -50,7 +50,7 @@ impl SelectionArgs {
     /// Returns the selection for one kind of measurement that has data. The default is CPU time, or the only kind that exists.
     pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let profiles = self.profiles(context)?;
-        let sets = context.queries.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
+        let sets = context.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
         let mut types: Vec<String> = sets.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
         types.sort();
         if types.is_empty() {
@@ -105,7 +105,7 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
 /// Builds the error for a selection without profiles, with a hint at the likely cause.
 pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> ToolError {
     let all = Profiles { selector: "{}".to_owned(), ..profiles.clone() };
-    let found = context.queries.label_sets(&all, &[label_name::SERVICE_NAME]).await.unwrap_or_default();
+    let found = context.label_sets(&all, &[label_name::SERVICE_NAME]).await.unwrap_or_default();
     let services: Vec<String> = found.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
     let hint = if services.is_empty() {
         "no service has profiles then; try an earlier from".to_owned()
@@ -117,9 +117,9 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
         let names: Vec<String> = services.iter().take(SERVICES_LISTED_MAX).map(|name| quote(name)).collect();
         format!("services with profiles then: {}", names.join(", "))
     };
-    let cut = context.queries.client.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
+    let cut = context.client.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
     let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
-    let refused = context.queries.client.refusals().await.explain(&wanted, quote);
+    let refused = context.client.refusals().await.explain(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
     let (selector, range) = (escape(&profiles.selector), show_range(profiles.range));
     ToolError(format!("no profiles for {selector}, {range}; {hint}{cut}{refused}"))

@@ -46,7 +46,7 @@ impl ToolCall for CallersAndCallees {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let found = function_name::find(&self.function, &profiles, context).await?;
-        let (queries, name, depth) = (&context.queries, &found.name, limit(self.depth, DEPTH, DEPTH_MAX));
+        let (name, depth) = (&found.name, limit(self.depth, DEPTH, DEPTH_MAX));
         let request = ReadingsRequest {
             include: vec![Part::Functions, Part::Callers, Part::Callees],
             functions: vec![name.clone()],
@@ -57,7 +57,7 @@ impl ToolCall for CallersAndCallees {
         // The lines are a request of their own, because an earlier release refuses it.
         let of_lines = ReadingsRequest { include: vec![Part::Lines], ..request.clone() };
         let (report, lines, locations) =
-            futures::join!(queries.report(&request), queries.report(&of_lines), queries.locations(&profiles));
+            futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));
         let report = report?;
         let (own, total) = report.functions.first().map(|row| (row.own.clone(), row.total.clone())).unwrap_or_default();
         let link = Link::of("explore", &profiles).with("pane", "sandwich").with("func", name);
@@ -97,7 +97,7 @@ impl ToolCall for CallersAndCallees {
         if up.has_smaller || down.has_smaller {
             page.note(&format!("Calls with less than {PERCENT_MIN} % of the function's cost are left out."));
         }
-        Ok(page.finish(queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }
 

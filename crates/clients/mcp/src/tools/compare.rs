@@ -55,8 +55,9 @@ impl ToolCall for Compare {
         let by = FunctionValue::from(self.by);
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
         let options = CompareOptions { by, limit, same_load: self.same_load, ..CompareOptions::default() };
-        let compared = context.queries.compare([&before, &after], options);
-        let (found, locations) = futures::join!(compared, context.queries.locations(&after));
+        let sides = [&before, &after].map(|side| (&*side.selector, std::slice::from_ref(&side.range)));
+        let compared = context.client.compare(&after.type_id, sides, &after.stacks, &options);
+        let (found, locations) = futures::join!(compared, context.locations(&after));
         let found = found?;
         let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).at(&context.site));
         write_summary(&mut page, &found, &before, &after);
@@ -74,7 +75,7 @@ impl ToolCall for Compare {
         if found.left_out > 0 {
             page.note(&format!("{} functions cost too little to be tested.", found.left_out));
         }
-        Ok(page.finish(context.queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }
 

@@ -74,7 +74,7 @@ impl ToolCall for CostOverTime {
             include: vec![Part::Series, Part::Sums],
             ..profiles.request()
         };
-        let report = context.queries.report(&request).await?;
+        let report = context.report(&request).await?;
         let mut columns = match &found {
             Some(found) => function_columns(&found.name, &profiles, label, &report, context).await?,
             None => columns(&report, label),
@@ -114,7 +114,7 @@ impl ToolCall for CostOverTime {
         let left_out = page.rows("points", rows(&columns, &report), 1.0);
         page.left_out("points", left_out, "earlier points did not fit: raise max_bytes or lower points.");
         page.left_out("groups", groups_left_out, "cheaper groups are left out: filter by labels.");
-        Ok(page.finish(context.queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }
 
@@ -177,7 +177,7 @@ async fn function_columns(
         });
     }
     let mut columns = Vec::new();
-    for (name, mut report) in names.into_iter().zip(context.queries.reports(requests).await?) {
+    for (name, mut report) in names.into_iter().zip(context.reports(requests).await?) {
         let Some(row) = report.functions.pop().filter(|row| row.total.sum != 0) else { continue };
         columns.push((
             row.total.value,

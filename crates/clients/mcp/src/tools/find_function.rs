@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::report::{FunctionRow, Report};
-use flamelake_client::functions::FunctionIndex;
+use flamelake_client::functions::{FunctionIndex, FunctionSearch};
 use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::label_name::SERVICE_NAME;
@@ -55,10 +55,12 @@ impl ToolCall for FindFunction {
         }
         let profiles = self.which.resolve_profiles(context).await?;
         let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), substring_pattern(&candidate_names(text)));
-        let queries = &context.queries;
+        let (selector, range) = (&profiles.selector, profiles.range);
+        let search = FunctionSearch { text: &pattern, is_regex: true, limit, selector, range };
         let by_service =
             ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
-        let (index, all) = futures::try_join!(queries.index(&profiles, &pattern, limit), queries.report(&by_service))?;
+        let index = context.client.functions(&search, &profiles.stored_types);
+        let (index, all) = futures::try_join!(index, context.client.readings(&by_service))?;
         let files = files(&index);
         // If the index is cut, any service can run one of the functions that it does not list.
         let may_run = |service: &&str| index.more || files.keys().any(|(_, of)| of == service);
@@ -74,7 +76,7 @@ impl ToolCall for FindFunction {
                 ..profiles.request_for(SERVICE_NAME, service)?
             });
         }
-        let reports = queries.reports(requests).await?;
+        let reports = context.reports(requests).await?;
         let mut costs: Vec<(&str, &Report, &FunctionRow)> = Vec::new();
         for (service, report) in services.iter().zip(&reports) {
             costs.extend(report.functions.iter().map(|row| (*service, report, row)));
@@ -112,7 +114,7 @@ impl ToolCall for FindFunction {
         page.left_out("functions", found.saturating_sub(shown), advice);
         let unsearched = services.len().saturating_sub(SERVICES_MAX);
         page.left_out("services", unsearched, "cheaper services were not searched: filter by labels.");
-        Ok(page.finish(queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }
 

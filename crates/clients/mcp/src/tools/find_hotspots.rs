@@ -41,14 +41,13 @@ impl ToolCall for FindHotspots {
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
-        let queries = &context.queries;
         let request = ReadingsRequest {
             include: vec![Part::Functions],
             by: self.sort_by.into(),
             limit: Some(limit(self.limit, FUNCTIONS, FUNCTIONS_MAX)),
             ..profiles.request()
         };
-        let (report, locations) = futures::join!(queries.report(&request), queries.locations(&profiles));
+        let (report, locations) = futures::join!(context.report(&request), context.locations(&profiles));
         let report = report?;
         let sort = if self.sort_by == By::Own { "self" } else { "total" };
         let link = Link::of("explore", &profiles).with("pane", "table").with("sort", sort).with("rows", "all");
@@ -78,6 +77,6 @@ impl ToolCall for FindHotspots {
         let shown = report.functions.len() - page.rows("functions", rows.collect(), 1.0);
         let left_out = report.functions_found.saturating_sub(shown);
         page.left_out("functions", left_out, "cheaper functions are left out: raise limit or max_bytes.");
-        Ok(page.finish(queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }

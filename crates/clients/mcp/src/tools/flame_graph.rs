@@ -59,7 +59,7 @@ impl ToolCall for ExploreFlameGraph {
             depth: Some(first + levels),
             ..profiles.request()
         };
-        let report = context.queries.report(&request).await?;
+        let report = context.report(&request).await?;
         let link = match &found {
             Some(found) => Link::of("explore", &profiles).with("pane", "sandwich").with("func", &found.name),
             None => Link::of("explore", &profiles).with("pane", "flame"),
@@ -89,7 +89,7 @@ impl ToolCall for ExploreFlameGraph {
                 "Frames below {least} % are left out: lower min_percent, or give function to look into one."
             ));
         }
-        Ok(page.finish(context.queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }
 

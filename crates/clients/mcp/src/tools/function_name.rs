@@ -61,6 +61,6 @@ pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> 
 }
 
 async fn fetch_names(request: ReadingsRequest, context: &Context) -> Result<Vec<String>, ToolError> {
-    let rows = context.queries.report(&request).await?.functions.into_iter();
+    let rows = context.report(&request).await?.functions.into_iter();
     Ok(rows.filter(|row| row.total.sum != 0).map(|row| row.function).collect())
 }

@@ -54,7 +54,7 @@ impl LabelValues {
     async fn labels(&self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.profiles(context)?;
         let mut labels: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
-        for (name, value) in context.queries.label_sets(&profiles, &[]).await?.into_iter().flatten() {
+        for (name, value) in context.label_sets(&profiles, &[]).await?.into_iter().flatten() {
             // Labels that start with two underscores only repeat the profile type.
             if !name.starts_with("__") {
                 labels.entry(name).or_default().insert(value);
@@ -65,7 +65,7 @@ impl LabelValues {
         }
         let mut page = Page::new(self.max_bytes, Link::of("explore", &profiles).at(&context.site));
         page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
-        if let Some(cut) = context.queries.client.range_cut() {
+        if let Some(cut) = context.client.range_cut() {
             page.notes(&[Note::new("range_cut", cut)]);
         }
         let rows = labels.iter().map(|(name, values)| {
@@ -80,14 +80,14 @@ impl LabelValues {
         page.note(&format!(
             "At most {EXAMPLES} values of each label are listed. For all values of one with their cost, give label."
         ));
-        Ok(page.finish(context.queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 
     async fn values(&self, label: &str, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let request =
             ReadingsRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
-        let report = context.queries.report(&request).await?;
+        let report = context.report(&request).await?;
         let link = Link::of("explore", &profiles).with("group", label);
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
         page.line(&format!(
@@ -111,6 +111,6 @@ impl LabelValues {
         let shown = report.groups.len() - page.rows("values", rows.collect(), 1.0);
         let left_out = report.groups_found.saturating_sub(shown);
         page.left_out("values", left_out, "cheaper values are left out: raise max_bytes, or filter by labels.");
-        Ok(page.finish(context.queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }

@@ -40,11 +40,8 @@ impl ToolCall for ListFindings {
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let (service, kind) = (self.service.trim().to_owned(), self.kind.trim().to_ascii_lowercase());
-        let list = context
-            .queries
-            .client
-            .findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX })
-            .await?;
+        let list =
+            context.client.findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX }).await?;
         let mut page = Page::new(self.max_bytes, Link::view("services").at(&context.site));
         let which = if self.all { "findings" } else { "open findings" };
         page.line(&match list.total {

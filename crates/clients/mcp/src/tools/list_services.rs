@@ -115,13 +115,13 @@ impl ToolCall for ListServices {
             listed.len() - shown,
             "more services are left out: raise max_bytes, or filter by labels.",
         );
-        Ok(page.finish(context.queries.client.missing()))
+        Ok(page.finish(context.client.missing()))
     }
 }
 
 async fn service_types(all: &Profiles, context: &Context) -> Result<ServiceTypes, ToolError> {
     let mut types = ServiceTypes::new();
-    for mut set in context.queries.label_sets(all, &[SERVICE_NAME, PROFILE_TYPE]).await? {
+    for mut set in context.label_sets(all, &[SERVICE_NAME, PROFILE_TYPE]).await? {
         let Some(id) = set.remove(PROFILE_TYPE) else { continue };
         types.entry(set.remove(SERVICE_NAME).unwrap_or_default()).or_default().push(id);
     }
@@ -158,7 +158,7 @@ async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, To
     let now = ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
-    let (now, before) = futures::join!(context.queries.report(&now), context.queries.report(&before));
+    let (now, before) = futures::join!(context.report(&now), context.report(&before));
     // A service that is missing from a cut range may well have existed then.
     let before = before.and_then(|report| match report.notes.iter().find(|note| note.kind == "range_cut") {
         Some(cut) => Err(ToolError(cut.text.clone())),

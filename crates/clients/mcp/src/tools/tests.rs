@@ -20,7 +20,6 @@ use serde_json::json;
 
 use super::*;
 use crate::context::Site;
-use crate::queries::Queries;
 
 const SECOND: i64 = 1_000_000_000;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -230,7 +229,7 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
 async fn ask(name: &str, arguments: Value) -> Result<Answer, ToolError> {
     let site = Site { page: "http://flame.example/".to_owned(), ..Site::default() };
     let client = Client::in_process(Router::new().fallback(fake_server), None);
-    let context = Context { queries: Queries::new(client), site, now_ms: NOW };
+    let context = Context { client, site, now_ms: NOW };
     call(name, arguments.as_object().unwrap().clone(), &context).await.expect("the tool exists")
 }
 
