@@ -44,7 +44,7 @@ build: server ## Build these and the tools of benchmarks and simulation.
 test: tools page ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
-	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
+	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' scripts/check/api-test.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
 
 test-release: TEST_PROFILE =
 test-release: export FLAMELAKE_FULL_TESTS = 1
@@ -112,7 +112,9 @@ docs: build ## Rewrite what is generated: the reference pages, the chart's schem
 	UPDATE_GOLDEN=1 cargo test $(CARGO_FLAGS) --workspace --test command_line the_page_of_keys
 	scripts/generate/metrics-page.py
 	scripts/generate/commands-page.py
+	UPDATE_GOLDEN=1 cargo test $(CARGO_FLAGS) --workspace --lib the_served_document
 	scripts/generate/api-page.py
+	cd web/lint && npm ci --silent --no-progress && node wire-types.mjs
 	scripts/generate/chart-schema.py
 	scripts/generate/dashboards.py
 

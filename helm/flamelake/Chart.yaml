@@ -2,8 +2,8 @@ apiVersion: v2
 name: flamelake
 description: Continuous-profiling database that speaks Grafana Pyroscope's public API
 type: application
-version: 0.2.0
-appVersion: 0.2.0
+version: 0.3.0
+appVersion: 0.3.0
 kubeVersion: ">=1.25.0-0"
 home: https://github.com/flamelake/flamelake
 keywords: [profiling, continuous-profiling, pyroscope, pprof, flamegraph, observability]

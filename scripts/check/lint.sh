@@ -26,4 +26,5 @@ npm run --silent check
 if [ ! -d lint/node_modules ] || [ lint/package-lock.json -nt lint/node_modules/.package-lock.json ]; then
   (cd lint && npm ci --silent --no-progress)
 fi
+node lint/wire-types.mjs --check
 lint/node_modules/.bin/eslint --config lint/eslint.config.js --max-warnings 0 .

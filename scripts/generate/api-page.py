@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Writes docs/http-api.md from the OpenAPI document that the server serves. Each tag is a section. With --check, it only compares."""
-import importlib
+import json
 import pathlib
 import sys
 from collections.abc import Iterator
@@ -8,33 +8,83 @@ from typing import Any
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 TARGET = ROOT / "docs/http-api.md"
+DOCUMENT = json.loads((ROOT / "crates/server/flamelake/openapi.json").read_text())
+SCHEMAS = DOCUMENT["components"]["schemas"]
 HEAD = """# HTTP API
 
-This page is generated from [the OpenAPI document](../crates/server/flamelake/openapi.yaml), which the server serves at `/api/v1/openapi.json`. `make docs` updates it.
+This page is generated from the OpenAPI document, which the server serves at `/api/v1/openapi.json`. `make docs` writes both from [the routes](../crates/tools/openapi/routes.yaml) and the Rust types.
 """
 
 
-def describe(tag: dict[str, str], paths: dict[str, dict[str, Any]]) -> Iterator[str]:
-    own = [(method, path, it) for path, methods in paths.items() for method, it in methods.items() if tag["name"] in it["tags"]]
+def name_type(schema: Any, used: list[str]) -> str:
+    """Adds the types that get a table to `used`. The messages of `proto/` have dots in their names, and get none."""
+    if not isinstance(schema, dict) or not schema.keys() & {"$ref", "anyOf", "type"}:
+        return "any"
+    if "$ref" in schema:
+        name = schema["$ref"].rsplit("/", 1)[1]
+        used.extend([name] if name not in used and "." not in name else [])
+        return f"`{name}`" if "." in name else f"[{name}](#{name.lower()}-type)"
+    if "anyOf" in schema:
+        return " or ".join(name_type(it, used) for it in schema["anyOf"])
+    if "enum" in schema:
+        return ", ".join(f"`{it}`" for it in schema["enum"])
+    if isinstance(schema["type"], list):
+        return " or ".join(name_type({**schema, "type": it}, used) for it in schema["type"])
+    inner = {"array": ("list", "items"), "object": ("map", "additionalProperties")}.get(schema["type"])
+    return f"{inner[0]} of {name_type(schema.get(inner[1]), used)}" if inner else str(schema["type"])
+
+
+def name_body(message: dict[str, Any], used: list[str]) -> str:
+    return ", ".join(name_type(it["schema"], used) for it in message.get("content", {}).values() if "$ref" in it["schema"])
+
+
+def draw_table(columns: list[str], rows: list[list[str]]) -> str:
+    return "".join("| " + " | ".join(cell.replace("|", "\\|") for cell in row) + " |\n" for row in [columns, ["---"] * len(columns), *rows])
+
+
+def describe_tag(tag: dict[str, str], used: list[str]) -> Iterator[str]:
+    own = [(method, path, it) for path, item in DOCUMENT["paths"].items() for method, it in item.items() if tag["name"] in it["tags"]]
     yield f"## {tag['name']}\n"
-    yield "| Route | Does |\n|---|---|\n" + "".join(f"| `{method.upper()} {path}` | {it['summary']} |\n" for method, path, it in own)
-    for _, path, operation in own:
+    rows = []
+    for method, path, it in own:
+        types = [name_body(it.get("requestBody", {}), used), name_body(it["responses"].get("200", {}), used)]
+        rows.append([f"`{method.upper()} {path}`", it["summary"], "" if it["operationId"][0].isupper() else " → ".join(filter(None, types))])
+    yield draw_table(["Route", "Does", "Types"], rows) if any(row[2] for row in rows) else draw_table(["Route", "Does"], [row[:2] for row in rows])
+    for method, path, operation in own:
         meanings: dict[str, list[str]] = {}
-        for parameter in operation.get("parameters", []):
+        for parameter in operation["parameters"]:
             if parameter["in"] == "query":
-                meanings.setdefault(parameter["description"], []).append(f"`{parameter['name']}`")
+                schema = parameter["schema"]
+                kind = f"{name_type(schema['items'], used)}, can be repeated. " if schema["type"] == "array" else ""
+                meanings.setdefault(f"{kind}{schema.get('description', '')}".strip(), []).append(f"`{parameter['name']}`")
         if meanings:
-            yield f"| Parameter of `{path}` | Meaning |\n|---|---|\n" + "".join(f"| {', '.join(names)} | {text} |\n" for text, names in meanings.items())
+            yield draw_table([f"Parameter of `{method.upper()} {path}`", "Meaning"], [[", ".join(names), text] for text, names in meanings.items()])
     yield tag["description"]
 
 
+def describe_type(name: str, used: list[str]) -> Iterator[str]:
+    schema = SCHEMAS[name]
+    yield f"### {name} type\n"
+    if "description" in schema:
+        yield schema["description"] + "\n"
+    if "properties" not in schema:
+        yield f"Values: {name_type(schema, used)}.\n"
+        return
+    # The required fields are listed in the order of their declaration.
+    required, fields = schema.get("required", []), schema["properties"]
+    yield draw_table(["Field", "Type", "Meaning"], [[f"`{field}`" + ("" if field in required else " (optional)"), name_type(fields[field], used), fields[field].get("description", "")]
+                                                    for field in dict.fromkeys([*required, *fields])])
+
+
 def main() -> None:
-    document = importlib.import_module("yaml").safe_load((ROOT / "crates/server/flamelake/openapi.yaml").read_text())
-    page = "\n".join([HEAD, document["info"]["description"], *(part for tag in document["tags"] for part in describe(tag, document["paths"]))])
+    used = ["ServerError", "IngestResponse"]
+    parts = [HEAD, DOCUMENT["info"]["description"], *(part for tag in DOCUMENT["tags"] for part in describe_tag(tag, used)), "## Types\n"]
+    # The list grows with the types that these contain.
+    parts += [part for name in used for part in describe_type(name, used)]
     if "--check" not in sys.argv:
-        TARGET.write_text(page)
-    elif TARGET.read_text() != page:
-        sys.exit("docs/http-api.md is behind openapi.yaml: run make docs")
+        TARGET.write_text("\n".join(parts))
+    elif TARGET.read_text() != "\n".join(parts):
+        sys.exit("docs/http-api.md is behind openapi.json: run make docs")
 
 
 if __name__ == "__main__":

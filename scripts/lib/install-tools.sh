@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Installs what a step needs and says so. Steps: build (compile), check (lints), test (real components for integration tests),
 # runner (what runs the tests), chart (helm, promtool and what checks manifests), docs (mdBook), image (what builds and runs the image),
-# recipes (the profilers of docs/agents.md), s3 (versitygw alone), collector, datadog, debuginfod, firefox, keycloak, lake and seaweedfs (for the tests of these names in scripts/real).
+# recipes (the profilers of docs/agents.md), s3 (versitygw alone), collector, datadog, debuginfod, firefox, keycloak, lake, openapi and seaweedfs (for the tests of these names in scripts/real).
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
 # When you add or remove a program here, update INSTALLED_PROGRAMS in crates/tools/testkit/src/tools.rs, unless scripts/lib/stores starts it.
@@ -60,6 +60,7 @@ runner() {
 test() {
   command -v curl >/dev/null || apt_install curl
   command -v python3 >/dev/null || apt_install python3 python3-venv
+  wheels jsonschema jsonschema==4.26.0
   # What is compiled keeps the cores busy while the rest is fetched.
   test_compiled &
   local compiled=$!
@@ -191,6 +192,9 @@ collector() {
 firefox() {
   playwright
   type -P firefox-esr >/dev/null || type -P firefox >/dev/null || apt_install firefox-esr
+}
+openapi() {
+  FLAMELAKE_TOOLS_VENV="$HOME/.cache/flamelake/openapi-venv" wheels openapi-python-client openapi-python-client==0.29.1
 }
 lake() {
   local venv="$HOME/.cache/flamelake/lake-venv"

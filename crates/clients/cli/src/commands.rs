@@ -67,7 +67,7 @@ enum Command {
     List(query::TopLevel<list::List>),
     /// Query what is stored: profile types, labels, series, functions and merged profiles.
     Query(query::Query),
-    /// Show the functions whose share of the total changed, with a statistical test.
+    /// Show the functions that cost more or less for the same work, with a statistical test.
     Diff(Box<diff::Diff>),
     /// Decide from two folders of profiles whether a build is slower, without a server: flamelake gate old new
     Gate(Box<gate::Gate>),
@@ -87,7 +87,7 @@ enum Command {
     /// Called by those scripts.
     #[command(hide = true)]
     Complete(complete::Complete),
-    /// Upload symbols, which give the addresses of native programs their function names.
+    /// Upload symbols of native programs, or source maps, which give frames their function names.
     #[command(subcommand)]
     Debuginfo(debuginfo::Debuginfo),
     /// Show the members of the cluster.

@@ -5,8 +5,9 @@ use flamelake_analysis::compare::{CompareOptions, Comparison, RuntimeWork};
 use flamelake_analysis::kind::list_kinds;
 use flamelake_model::stack_filter::write_term;
 use flamelake_runtime::boxed;
+use flamelake_wire::compare::{CompareRequest, Moment, SideRequest, TimeRange};
 use reqwest::Method;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::http::JSON_TYPE;
 use crate::query::QueryClient;
@@ -49,21 +50,19 @@ impl Client {
         options: &CompareOptions,
     ) -> Result<Comparison, CallError> {
         let [baseline, candidate] = sides.map(|(selector, ranges)| side(selector, ranges));
-        let mut body = json!({
-            "profile_type": profile_type,
-            "baseline": baseline,
-            "candidate": candidate,
-            "by": options.by,
-            "confidence": options.confidence,
-            "min_change": options.change_min,
-            "limit": options.limit,
-            "same_load": options.same_load,
-            "all_functions": options.all_functions,
+        let CompareOptions { by, confidence, change_min, limit, same_load, all_functions } = *options;
+        let body = json!(CompareRequest {
+            profile_type: profile_type.to_owned(),
+            baseline,
+            candidate,
+            by,
+            confidence: Some(confidence),
+            min_change: Some(change_min),
+            limit: Some(limit),
+            same_load,
+            all_functions,
+            stacks: stacks.to_owned(),
         });
-        // An earlier release refuses this field, even if it is empty.
-        if !stacks.is_empty() {
-            body["stacks"] = json!(stacks);
-        }
         let response =
             self.send(Method::POST, "api/v1/compare", &[("content-type", JSON_TYPE)], body.to_string().into()).await?;
         match self.read_json(response) {
@@ -76,10 +75,9 @@ impl Client {
 }
 
 /// Builds one side of the request. The times are sent as Unix milliseconds, which the server recognises by their 13 digits.
-fn side(selector: &str, ranges: &[[i64; 2]]) -> Value {
-    let mut ranges = ranges.iter().map(|[start, end]| json!({ "from": start.to_string(), "until": end.to_string() }));
-    let mut side = ranges.next().unwrap_or_default();
-    side["query"] = json!(selector);
-    side["more"] = ranges.collect();
-    side
+fn side(selector: &str, ranges: &[[i64; 2]]) -> SideRequest {
+    let to_moments = |range: &[i64; 2]| range.map(|ms| Moment::Text(ms.to_string()));
+    let [from, until] = to_moments(ranges.first().unwrap_or(&[0; 2]));
+    let more = ranges.iter().skip(1).map(to_moments).map(|[from, until]| TimeRange { from, until }).collect();
+    SideRequest { query: selector.to_owned(), profile_type: None, from, until: Some(until), more }
 }

@@ -1,18 +1,10 @@
 //! The errors of requests, with hints that name the command-line flag to use.
 
 use flamelake_model::ErrorCode;
+use flamelake_wire::ServerError;
 use prost::Message as _;
 use serde::Deserialize;
 use tonic_types::pb::Status;
-
-/// The JSON body of an error response.
-#[derive(Debug, Deserialize)]
-pub(crate) struct ServerError {
-    /// The Connect error code, such as `invalid_argument`.
-    code: String,
-    #[serde(default)]
-    message: String,
-}
 
 /// The JSON form of `google.rpc.Status`.
 #[derive(Deserialize)]
@@ -21,31 +13,28 @@ struct JsonStatus {
     message: String,
 }
 
-impl ServerError {
-    /// Reads the body of an error response. The OTLP route sends a `google.rpc.Status` in the content type of the request.
-    pub(crate) fn parse(content_type: &[u8], body: &[u8]) -> Option<Self> {
-        if content_type == b"application/x-protobuf" {
-            return Status::decode(body).ok().map(|status| Self::from_status(status.code, status.message));
-        }
-        let status =
-            || serde_json::from_slice(body).map(|JsonStatus { code, message }| Self::from_status(code, message));
-        serde_json::from_slice(body).or_else(|_| status()).ok()
+/// Reads the body of an error response. The OTLP route sends a `google.rpc.Status` in the content type of the request.
+pub(crate) fn parse_error(content_type: &[u8], body: &[u8]) -> Option<ServerError> {
+    if content_type == b"application/x-protobuf" {
+        return Status::decode(body).ok().map(|status| from_status(status.code, status.message));
     }
+    let status = || serde_json::from_slice(body).map(|JsonStatus { code, message }| from_status(code, message));
+    serde_json::from_slice(body).or_else(|_| status()).ok()
+}
 
-    fn from_status(number: i32, message: String) -> Self {
-        let codes_of_pushes = [
-            ErrorCode::InvalidArgument,
-            ErrorCode::DeadlineExceeded,
-            ErrorCode::PermissionDenied,
-            ErrorCode::ResourceExhausted,
-            ErrorCode::Unimplemented,
-            ErrorCode::Internal,
-            ErrorCode::Unavailable,
-            ErrorCode::Unauthenticated,
-        ];
-        let code = codes_of_pushes.into_iter().find(|code| i32::from(*code as u8) == number);
-        Self { code: code.unwrap_or(ErrorCode::Unknown).name().to_owned(), message }
-    }
+fn from_status(number: i32, message: String) -> ServerError {
+    let codes_of_pushes = [
+        ErrorCode::InvalidArgument,
+        ErrorCode::DeadlineExceeded,
+        ErrorCode::PermissionDenied,
+        ErrorCode::ResourceExhausted,
+        ErrorCode::Unimplemented,
+        ErrorCode::Internal,
+        ErrorCode::Unavailable,
+        ErrorCode::Unauthenticated,
+    ];
+    let code = codes_of_pushes.into_iter().find(|code| i32::from(*code as u8) == number);
+    ServerError { code: code.unwrap_or(ErrorCode::Unknown).name().to_owned(), message }
 }
 
 /// Why a request failed.
@@ -103,10 +92,10 @@ mod tests {
             ("application/json", br#"{"code":8,"message":"slow down"}"#),
             ("application/x-protobuf", &status),
         ] {
-            let error = CallError::from(ServerError::parse(content_type.as_bytes(), body).unwrap());
+            let error = CallError::from(parse_error(content_type.as_bytes(), body).unwrap());
             assert!(error.is_transient());
             assert_eq!(error.to_string(), "slow down (resource_exhausted)");
         }
-        assert!(ServerError::parse(b"text/html", b"<html>").is_none());
+        assert!(parse_error(b"text/html", b"<html>").is_none());
     }
 }

@@ -4,9 +4,9 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
 use flamelake_config::without_passwords;
 use flamelake_runtime::boxed;
+use flamelake_wire::parameters::{FindingParameters, to_form};
 use reqwest::Method;
 use serde::de::DeserializeOwned;
-use url::form_urlencoded::Serializer;
 
 use crate::http::{content_type, is_json};
 use crate::readings::lacks_route;
@@ -33,43 +33,46 @@ pub fn evidence_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
 
-fn path(route: &str, parameters: &[(&str, &str)]) -> String {
-    let given = parameters.iter().filter(|(_, value)| !value.is_empty());
-    format!("{route}?{}", Serializer::new(String::new()).extend_pairs(given).finish())
-}
-
 impl Client {
     /// Lists findings.
     #[boxed]
     pub async fn findings(&self, request: &FindingsRequest) -> Result<FindingList, CallError> {
-        let FindingsRequest { service, kind, all, limit } = request;
-        let (state, limit) = (if *all { "all" } else { "open" }, (*limit).clamp(1, FINDINGS_MAX).to_string());
-        let parameters = [("state", state), ("service", service), ("kind", kind), ("limit", &limit)];
-        self.fetch_findings(Method::GET, &path("api/v1/findings", &parameters)).await
+        let FindingsRequest { service, kind, all, limit } = request.clone();
+        let (state, limit) = (if all { "all" } else { "open" }.to_owned(), limit.clamp(1, FINDINGS_MAX).to_string());
+        let parameters = FindingParameters { state, service, kind, limit, ..Default::default() };
+        self.fetch_findings(Method::GET, "findings", parameters).await
     }
 
     /// Makes the server judge the profiles since `from_ms`, and waits until it is done.
     #[boxed]
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
         // The server recognises milliseconds by their 13 digits.
-        let parameters = [("service", service), ("from", &from_ms.max(1_000_000_000_000).to_string())];
-        self.fetch_findings(Method::POST, &path("api/v1/findings/refresh", &parameters)).await
+        let (service, from) = (service.to_owned(), from_ms.max(1_000_000_000_000).to_string());
+        self.fetch_findings(Method::POST, "findings/refresh", FindingParameters { service, from, ..Default::default() })
+            .await
     }
 
     /// Dismisses a finding, or restores a dismissed one.
     pub async fn set_dismissed(&self, id: &str, is_dismissed: bool) -> Result<Finding, CallError> {
-        let route = if is_dismissed { "api/v1/findings/dismiss" } else { "api/v1/findings/restore" };
-        self.fetch_findings(Method::POST, &path(route, &[("id", id)])).await
+        let route = if is_dismissed { "findings/dismiss" } else { "findings/restore" };
+        self.fetch_findings(Method::POST, route, FindingParameters { id: id.to_owned(), ..Default::default() }).await
     }
 
     /// Lists the releases of a service. With a version, the list has exactly that release.
     #[boxed]
     pub async fn releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
-        self.fetch_findings(Method::GET, &path("api/v1/releases", &[("service", service), ("version", version)])).await
+        let (service, version) = (service.to_owned(), version.to_owned());
+        self.fetch_findings(Method::GET, "releases", FindingParameters { service, version, ..Default::default() }).await
     }
 
-    async fn fetch_findings<T: DeserializeOwned>(&self, method: Method, path: &str) -> Result<T, CallError> {
-        let response = self.send(method, path, &[], Bytes::new()).await?;
+    async fn fetch_findings<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        route: &str,
+        parameters: FindingParameters,
+    ) -> Result<T, CallError> {
+        let response =
+            self.send(method, &format!("api/v1/{route}?{}", to_form(&parameters)), &[], Bytes::new()).await?;
         if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
             let server = without_passwords(self.base());
             let message = format!(

@@ -12,7 +12,7 @@ use prost::Message;
 use serde::de::DeserializeOwned;
 use tower::ServiceExt as _;
 
-use crate::error::{CallError, ServerError, hint};
+use crate::error::{CallError, hint, parse_error};
 use crate::options::ClientOptions;
 
 /// The content types of requests.
@@ -219,7 +219,7 @@ impl Client {
 
     fn to_error(&self, response: &Response<Bytes>) -> CallError {
         let (base, status) = (&self.base, response.status());
-        match ServerError::parse(content_type(response), response.body()) {
+        match parse_error(content_type(response), response.body()) {
             Some(refusal) => refusal.into(),
             None => anyhow!("{base} returned {status}: check that it is the public port of a Flamelake server").into(),
         }

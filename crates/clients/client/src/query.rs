@@ -29,7 +29,7 @@ use url::form_urlencoded::Serializer;
 
 pub use self::limits::Limits;
 use self::merge::merge_pieces;
-use crate::functions::{FunctionIndex, FunctionSearch};
+use crate::functions::{FunctionList, FunctionSearch};
 use crate::http::FORM_TYPE;
 use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use crate::{CallError, Client, UsageError};
@@ -280,9 +280,9 @@ impl QueryClient {
 
     /// Finds functions by name, with the services that run them.
     #[boxed]
-    pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionIndex> {
+    pub async fn functions(&self, text: &str, is_regex: bool, limit: usize) -> anyhow::Result<FunctionList> {
         let types = if self.wanted_type.is_some() { self.stored_types().await? } else { Vec::new() };
-        let mut found = FunctionIndex::default();
+        let mut found = FunctionList::default();
         for range in self.pieces()? {
             let search = FunctionSearch { text, is_regex, limit, selector: &self.selector, range };
             found.merge(self.client.functions(&search, &types).await?);

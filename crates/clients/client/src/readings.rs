@@ -5,8 +5,9 @@ use flamelake_analysis::report::{CallRow, Report};
 use flamelake_config::without_passwords;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_runtime::boxed;
+pub use flamelake_wire::parameters::Part;
+use flamelake_wire::parameters::{ReadingsParameters, SampleParameters, to_form};
 use reqwest::Method;
-use url::form_urlencoded::Serializer;
 
 use crate::http::{FORM_TYPE, READINGS_PATH, content_type};
 use crate::{CallError, Client};
@@ -16,42 +17,6 @@ pub const ROWS_MAX: usize = 100_000;
 /// The error message for a server that lacks the route.
 const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
     that this is the public port of a Flamelake server";
-
-/// A part that a report contains only on request.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Part {
-    /// The value of the selection and of each group in each step.
-    Series,
-    /// The sum of the stored values in each step, beside each series.
-    Sums,
-    /// The table of functions.
-    Functions,
-    /// The value of each listed function in each step.
-    FunctionSeries,
-    /// The callers of one function.
-    Callers,
-    /// The callees of one function. Without a function, they are the whole call tree.
-    Callees,
-    /// The lines of one function.
-    Lines,
-    /// The costliest line of each function.
-    Places,
-}
-
-impl Part {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Series => "series",
-            Self::Sums => "sums",
-            Self::Functions => "functions",
-            Self::FunctionSeries => "function_series",
-            Self::Callers => "callers",
-            Self::Callees => "callees",
-            Self::Lines => "lines",
-            Self::Places => "places",
-        }
-    }
-}
 
 /// The parameters of one request. Those that are left out get the server's defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -90,20 +55,22 @@ impl ReadingsRequest {
 
     /// Encodes the body of the POST request.
     pub(crate) fn form(&self) -> String {
-        let mut form = Serializer::new(String::new());
-        form.append_pair("query", &format!("{}{}", self.profile_type, self.selector))
-            .append_pair("from", &format_time(self.range[0]))
-            .append_pair("until", &format_time(self.range[1]))
-            .append_pair("by", if self.by == FunctionValue::Own { "self" } else { "total" })
-            .extend_pairs(self.group_by.iter().map(|label| ("groupBy", label)))
-            .extend_pairs(self.step_ms.map(|ms| ("step", format!("{ms}ms"))))
-            .extend_pairs(self.limit.map(|limit| ("limit", limit.min(ROWS_MAX).to_string())))
-            .extend_pairs(self.include.iter().map(|part| ("include", part.name())))
-            .extend_pairs(self.functions.iter().map(|name| ("function", name)))
-            .extend_pairs(self.regex.iter().map(|regex| ("regex", regex)))
-            .extend_pairs(self.depth.map(|depth| ("depth", depth.to_string())))
-            .extend_pairs((!self.stacks.is_empty()).then_some(("stacks", &self.stacks)));
-        form.finish()
+        let stacks = Vec::from_iter((!self.stacks.is_empty()).then(|| self.stacks.clone()));
+        to_form(&ReadingsParameters {
+            query: format!("{}{}", self.profile_type, self.selector),
+            from: format_time(self.range[0]),
+            until: format_time(self.range[1]),
+            group_by: self.group_by.clone(),
+            include: self.include.iter().map(|part| part.name()).collect(),
+            step: self.step_ms.map(|ms| format!("{ms}ms")).unwrap_or_default(),
+            limit: self.limit.map(|limit| limit.min(ROWS_MAX).to_string()).unwrap_or_default(),
+            by: if self.by == FunctionValue::Own { "self" } else { "total" }.to_owned(),
+            function: self.functions.clone(),
+            regex: self.regex.clone().unwrap_or_default(),
+            depth: self.depth.map(|depth| depth.to_string()).unwrap_or_default(),
+            max_nodes: String::new(),
+            samples: SampleParameters { stacks, ..Default::default() },
+        })
     }
 }
 
@@ -181,8 +148,8 @@ mod tests {
             regex: Some(escape_regex("a.(*b)<c>")),
             ..ReadingsRequest::new("cpu", "{}", [1, 1_795_359_600_000])
         };
-        let expected = "query=cpu%7B%7D&from=1000000000000&until=1795359600000&by=self&groupBy=pod&step=1500ms&limit=100000\
-            &include=series&include=callers&regex=a%5C.%5C%28%5C*b%5C%29%3Cc%3E";
+        let expected = "by=self&from=1000000000000&groupBy=pod&include=series&include=callers&limit=100000&query=cpu%7B%7D\
+            &regex=a%5C.%5C%28%5C*b%5C%29%3Cc%3E&step=1500ms&until=1795359600000";
         assert_eq!(request.form(), expected);
     }
 

@@ -1,7 +1,7 @@
 //! The pushes that a server has recently refused, for messages that explain why a query finds nothing.
 
 use flamelake_runtime::boxed;
-use serde::Deserialize;
+use flamelake_wire::pushes::{PushOutcome, RefusalList, RefusalSummary};
 
 use crate::Client;
 
@@ -11,51 +11,35 @@ const DISCARDED_PATH: &str = "/api/v1/discarded";
 const NAMED_MAX: usize = 3;
 
 /// The refusals of the last hour, newest first. Older servers return none.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-pub struct Refusals {
-    recent: Vec<Refusal>,
-}
-
-/// The profiles of one service that were refused for one reason.
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default)]
-struct Refusal {
-    service_name: String,
-    reason: String,
-    outcome: String,
-    profiles: u64,
-    message: String,
-    remedy: String,
-}
+#[derive(Clone, Debug)]
+pub struct Refusals(Vec<RefusalSummary>);
 
 impl Refusals {
     /// Describes the profiles that were not stored, or returns `None` if all were. If `services` is not empty, only those count, and
     /// pushes whose service is unknown. `quote` marks the texts that senders control.
     pub fn explain(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
         let is_wanted = |name: &String| services.is_empty() || name.is_empty() || services.contains(name);
-        let lost = self.recent.iter().filter(|one| one.outcome != "stored" && is_wanted(&one.service_name));
-        let mut sentences: Vec<String> = lost.clone().take(NAMED_MAX).map(|one| one.describe(&quote)).collect();
+        let lost = self.0.iter().filter(|one| one.outcome != PushOutcome::Stored && is_wanted(&one.service_name));
+        let mut sentences: Vec<String> = lost.clone().take(NAMED_MAX).map(|one| describe(one, &quote)).collect();
         let more = lost.count() - sentences.len();
         sentences.extend((more > 0).then(|| format!("{DISCARDED_PATH} and the web UI list {more} more.")));
         (!sentences.is_empty()).then(|| sentences.join("\n"))
     }
 }
 
-impl Refusal {
-    fn describe(&self, quote: impl Fn(&str) -> String) -> String {
-        let Self { service_name, reason, outcome, profiles, message, remedy } = self;
-        let count = if *profiles == 1 { "1 profile".to_owned() } else { format!("{profiles} profiles") };
-        let service = if service_name.is_empty() { "an unknown service".to_owned() } else { quote(service_name) };
-        format!("In the last hour, the server {outcome} {count} of {service} ({reason}): {}. {remedy}", quote(message))
-    }
+fn describe(refusal: &RefusalSummary, quote: impl Fn(&str) -> String) -> String {
+    let RefusalSummary { service_name, reason, profiles, message, remedy, .. } = refusal;
+    let outcome = if refusal.outcome == PushOutcome::Refused { "refused" } else { "dropped" };
+    let count = if *profiles == 1 { "1 profile".to_owned() } else { format!("{profiles} profiles") };
+    let service = if service_name.is_empty() { "an unknown service".to_owned() } else { quote(service_name) };
+    format!("In the last hour, the server {outcome} {count} of {service} ({reason}): {}. {remedy}", quote(message))
 }
 
 impl Client {
     /// Fetches the tenant's recent refusals. They only add to a message, so any failure gives an empty list.
     #[boxed]
     pub async fn refusals(&self) -> Refusals {
-        self.get_json(&DISCARDED_PATH[1..]).await.unwrap_or_default()
+        Refusals(self.get_json(&DISCARDED_PATH[1..]).await.map(|list: RefusalList| list.recent).unwrap_or_default())
     }
 }
 
@@ -65,10 +49,10 @@ mod tests {
 
     #[test]
     fn only_lost_profiles_of_the_wanted_services_are_named() {
-        let one = |service: &str, outcome: &str| serde_json::json!({"service_name": service, "reason": "r", "outcome": outcome, "profiles": 2, "message": "m", "remedy": "Fix."});
+        let one = |service: &str, outcome: &str| serde_json::json!({"time_ms": 1, "service_name": service, "reason": "r", "outcome": outcome, "profiles": 2, "message": "m", "remedy": "Fix."});
         let all =
             [one("a", "refused"), one("b", "stored"), one("c", "dropped"), one("d", "refused"), one("e", "refused")];
-        let refusals: Refusals = serde_json::from_value(serde_json::json!({ "recent": all })).unwrap();
+        let refusals = Refusals(serde_json::from_value(serde_json::json!(all)).unwrap());
         let explain = |services: &[String]| refusals.explain(services, |text| format!("<{text}>"));
         assert_eq!(
             explain(&["a".to_owned()]).unwrap(),

@@ -53,7 +53,7 @@ crate::section! {
         /// Maximum length of a function or file name in bytes. Longer names lose their beginning. 0 = no limit.
         "validation.max-profile-symbol-value-length" => pub max_profile_symbol_value_length: usize = 65_535,
         /// Maximum number of active series per tenant. A series is active if it was pushed within the last ten minutes. Profiles that would
-        /// add more series are refused. Near the limit, the sample labels `thread.id` and `cpu.logical_number` are left out. 0 = no limit.
+        /// add more series are refused. Near the limit, sample labels of threads and details, such as `thread.id`, are left out. 0 = no limit.
         "ingester.max-global-series-per-tenant" => pub max_global_series_per_tenant: usize = 2_000_000,
         /// Maximum number of active services per tenant. A service is active if it was pushed within the last ten minutes. Profiles of
         /// further services are refused. 0 = no limit.

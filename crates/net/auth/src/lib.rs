@@ -24,7 +24,7 @@ pub use guard::{Access, Admission, Guard, Operators, PortChecks};
 pub use pkce::{pkce_challenge, random_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};
 pub use session::{SessionSealer, User};
-pub use sign_on::{CallbackParams, LoginParams, SignOn, TokenRequest};
+pub use sign_on::{CallbackParams, LoginParams, SignOn};
 pub use tenant::{TENANT_HEADER, Tenancy, Tenants};
 pub use tokens::{NewToken, Tokens, TokensError, generate_datadog_token, generate_token, hash_token};
 pub use visible_tenants::VisibleTenants;

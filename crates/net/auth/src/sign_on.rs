@@ -15,9 +15,9 @@ use anyhow::Context as _;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::admin::{Session, SessionRequest};
 use http::{HeaderMap, HeaderValue, Response, StatusCode, header};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, cookies};
@@ -106,13 +106,6 @@ pub struct CallbackParams {
     error_description: String,
 }
 
-/// The body of `POST /auth/token`.
-#[derive(Deserialize)]
-pub struct TokenRequest {
-    code: String,
-    verifier: String,
-}
-
 impl CallbackParams {
     /// Describes the provider's error. The text has passed through the browser, so its length is limited.
     fn refusal(&self) -> String {
@@ -130,13 +123,6 @@ impl CallbackParams {
 impl fmt::Debug for CallbackParams {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("CallbackParams").field("error", &self.error).finish_non_exhaustive()
-    }
-}
-
-/// Omits both fields, which together are a credential.
-impl fmt::Debug for TokenRequest {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("TokenRequest").finish_non_exhaustive()
     }
 }
 
@@ -257,12 +243,12 @@ impl SignOn {
     }
 
     /// Redeems the code of `flamelake login`, and returns the JSON body that contains its session.
-    pub fn token(&self, request: &TokenRequest) -> Result<Value, StatusError> {
+    pub fn token(&self, request: &SessionRequest) -> Result<Session, StatusError> {
         let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == pkce_challenge(&request.verifier));
         let fetched = fetched
             .ok_or_else(|| StatusError::new(ErrorCode::PermissionDenied, "this code is over, or of another command"))?;
-        Ok(json!({ "token": fetched.session, "expires_in": self.session_lifetime.as_secs() }))
+        Ok(Session { token: fetched.session, expires_in: self.session_lifetime.as_secs() })
     }
 
     /// Deletes the session cookies from this browser.

@@ -36,7 +36,7 @@ pub use key::RingKey;
 pub use member::{Alive, Announcement, FORMAT, Member, MemberId, Role, State, TOKENS_MAX};
 pub use membership::{Instance, Membership};
 pub use memory::MemoryStore;
-pub use page::{report_as_json, routes};
+pub use page::{report, routes};
 pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, Snapshot};
 pub use spread::Spread;

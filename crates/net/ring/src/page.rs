@@ -9,7 +9,8 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_model::Coded as _;
 use flamelake_model::ErrorCode;
-use serde::{Deserialize, Serialize};
+use flamelake_wire::cluster::{ForgetForm, MemberReport, RingReport};
+use serde::Deserialize;
 use std::collections::BTreeMap;
 
 use crate::error::RingError;
@@ -27,62 +28,24 @@ pub fn routes(ring: RingHandle) -> Router {
     Router::new().route("/ring", get(show)).route("/ring/forget", post(forget)).with_state(ring)
 }
 
-/// The JSON form of the ring, which `flamelake ring` also reads.
-#[derive(Clone, Debug, Serialize)]
-pub(crate) struct RingReport {
-    epoch: u64,
-    /// The time of this response, in Unix milliseconds.
-    now_ms: i64,
-    members: Vec<MemberReport>,
-}
-
-#[derive(Clone, Debug, Serialize)]
-struct MemberReport {
-    id: String,
-    roles: Vec<&'static str>,
-    address: String,
-    zone: String,
-    state: &'static str,
-    healthy: bool,
-    /// An operator has marked the member for recovery.
-    forget: bool,
-    read_only_since_ms: Option<i64>,
-    log_url: Option<String>,
-    incarnation: String,
-    /// The time of its first registration, in Unix milliseconds.
-    registered_at_ms: i64,
-    /// The time of its last start, in Unix milliseconds.
-    started_at_ms: u64,
-    /// How long the responding process has seen the member as down.
-    unhealthy_seconds: Option<u64>,
-    /// The number of tokens.
-    tokens: usize,
-    /// For each role, the fraction of the ring that the member owns, from 0 to 1.
-    shares: BTreeMap<&'static str, f64>,
-}
-
 /// The answer of `GET /ring?format=json`.
-pub fn report_as_json(ring: &RingHandle) -> serde_json::Value {
-    serde_json::json!(report(ring))
-}
-
-fn report(ring: &RingHandle) -> RingReport {
+pub fn report(ring: &RingHandle) -> RingReport {
     let snapshot = ring.snapshot();
-    let mut shares: BTreeMap<&MemberId, BTreeMap<&'static str, f64>> = BTreeMap::new();
+    let mut shares: BTreeMap<&MemberId, BTreeMap<String, f64>> = BTreeMap::new();
     let owned = Role::ALL.map(|role| (role, snapshot.shares(role)));
     for (role, members) in &owned {
         for (member, share) in members {
-            shares.entry(&member.id).or_default().insert(role.name(), *share);
+            shares.entry(&member.id).or_default().insert(role.name().to_owned(), *share);
         }
     }
     let members = snapshot.members().iter().map(|seen| {
         let member = &seen.member;
         MemberReport {
             id: member.id.to_string(),
-            roles: member.roles.iter().map(|role| role.name()).collect(),
+            roles: member.roles.iter().map(|role| role.name().to_owned()).collect(),
             address: member.address.clone(),
             zone: member.zone.clone(),
-            state: member.state.name(),
+            state: member.state.name().to_owned(),
             healthy: seen.healthy,
             forget: seen.forget,
             read_only_since_ms: member.read_only_since_ms,
@@ -93,6 +56,7 @@ fn report(ring: &RingHandle) -> RingReport {
             unhealthy_seconds: ring.shared.unhealthy_for(&member.id).map(|time| time.as_secs()),
             tokens: member.tokens.len(),
             shares: shares.remove(&member.id).unwrap_or_default(),
+            health: None,
         }
     });
     let now_ms = ring.shared.clock.unix_nanos() / 1_000_000;
@@ -113,14 +77,6 @@ async fn show(State(ring): State<RingHandle>, Query(format): Query<Format>, head
     } else {
         ([(header::CONTENT_SECURITY_POLICY, POLICY)], Html(html::page(&report(&ring)))).into_response()
     }
-}
-
-#[derive(Deserialize)]
-struct ForgetForm {
-    id: String,
-    /// Required to remove a member whose log is on its own disk, where no peer can recover it.
-    #[serde(default)]
-    accept_loss: bool,
 }
 
 async fn forget(State(ring): State<RingHandle>, headers: HeaderMap, Form(form): Form<ForgetForm>) -> Response {

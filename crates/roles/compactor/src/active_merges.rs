@@ -4,23 +4,10 @@ use std::collections::BTreeMap;
 
 use flamelake_catalog::Ulid;
 use flamelake_model::TenantId;
+use flamelake_wire::cluster::MergeStatus;
 use parking_lot::Mutex;
-use serde::Serialize;
 
 use crate::Job;
-
-/// A merge in progress.
-#[derive(Clone, Debug, Serialize)]
-pub struct MergeStatus {
-    /// The tenant that owns the blocks.
-    pub tenant: String,
-    /// The level of the resulting block.
-    pub level: u32,
-    /// The ids of the source blocks.
-    pub blocks: Vec<String>,
-    /// When the merge started, in Unix milliseconds.
-    pub since_ms: i64,
-}
 
 /// The merges in progress, at most one per tenant.
 #[derive(Debug, Default)]

@@ -21,14 +21,13 @@ use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::Request;
 use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
+use flamelake_wire::deletes::DeleteStatus;
 use futures::stream::{self, StreamExt};
 use tracing::{info, warn};
 
 pub use self::block_rewrite::BlockRewrite;
 pub use self::http::delete_routes;
-pub use self::objects::{DeleteState, DeleteStatus, Receipt};
 use self::objects::{Folder, Rewritten};
-pub use self::remaining::{Remaining, WholeHours};
 pub use self::request::DeleteRequest;
 use crate::Compactor;
 use crate::config::TENANTS_AT_ONCE;

@@ -25,14 +25,11 @@ mod status;
 mod error;
 mod metrics;
 
-pub use active_merges::MergeStatus;
 pub use config::CompactorConfig;
-pub use delete::{
-    BlockRewrite, DeleteRequest, DeleteState, DeleteStatus, Receipt, Remaining, WholeHours, delete_routes,
-};
+pub use delete::{BlockRewrite, DeleteRequest, delete_routes};
 pub use error::{DeleteError, MergeError};
 pub use merge::KeptRows;
 pub use ownership::{Ownership, OwnsAll, Seat};
 pub use plan::{Job, PlanLimits, Task, plan, plan_shards};
 pub use service::{Compactor, CompactorDeps};
-pub use status::{CompactorRpc, CompactorStatus, ExcludedBlock, compactor_service, status_routes};
+pub use status::{CompactorRpc, compactor_service, status_routes};

@@ -10,35 +10,10 @@ use flamelake_api::flamelake::compactor::v1::compactor_service_server::{Compacto
 use flamelake_catalog::Ulid;
 use flamelake_model::TenantId;
 use flamelake_rpc::peer;
-use serde::Serialize;
+use flamelake_wire::cluster::{CompactorStatus, ExcludedBlock, MergeStatus};
 use tonic::{Request, Response, Status};
 
 use crate::Compactor;
-use crate::active_merges::MergeStatus;
-
-/// A block that is excluded from merging. The server logs give the reason.
-#[derive(Clone, Debug, Serialize)]
-pub struct ExcludedBlock {
-    /// The tenant that owns the block.
-    pub tenant: String,
-    /// The id of the block.
-    pub block: String,
-}
-
-/// The current status of a compactor.
-#[derive(Clone, Debug, Serialize)]
-pub struct CompactorStatus {
-    /// The merges in progress.
-    pub merges: Vec<MergeStatus>,
-    /// When the last round of merges without a failure ended, in Unix milliseconds truncated to whole seconds. 0 before the first such
-    /// round.
-    pub last_merge_round_ms: i64,
-    /// The same for the last round of retention and sweeping.
-    pub last_cleanup_round_ms: i64,
-    /// The blocks that are excluded from merging.
-    #[serde(rename = "set_aside")]
-    pub excluded: Vec<ExcludedBlock>,
-}
 
 impl Compactor {
     /// The current merges, the excluded blocks, and the times of the last successful rounds.

@@ -12,11 +12,12 @@ use std::time::Duration;
 
 use flamelake_model::{TenantId, label_name};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::pushes::LabelCount;
 use xxhash_rust::xxh3::xxh3_64;
 
 use crate::cardinality::Seen;
 use crate::error::{PushError, Reason};
-use crate::label_values::{LabelCount, LabelValues, ValueSample};
+use crate::label_values::{LabelValues, ValueSample};
 use crate::labels;
 use crate::per_tenant::PerTenant;
 use crate::sample_labels::SampleLabels;

@@ -2,9 +2,10 @@
 
 use std::collections::BTreeMap;
 
+use flamelake_wire::pushes::{ActiveCount, Cardinality};
 use serde::{Deserialize, Serialize};
 
-use crate::label_values::{LabelCount, ValueSample};
+use crate::label_values::ValueSample;
 
 /// What one distributor has seen of one tenant.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -16,45 +17,26 @@ pub(crate) struct Seen {
     pub(crate) labels: Vec<(String, ValueSample)>,
 }
 
-/// What tenants push at present, as `/api/v1/cardinality` returns it.
-#[derive(Debug, Serialize)]
-pub(crate) struct Cardinality {
-    services: Usage,
-    series: Usage,
-    thread_series: usize,
-    empty_series: usize,
-    /// Sorted by the number of values, in descending order.
-    labels: Vec<LabelCount>,
-}
-
-#[derive(Debug, Serialize)]
-struct Usage {
-    active: usize,
-    limit: usize,
-}
-
-impl Cardinality {
-    /// The parts are listed by distributor, and then by tenant. Several tenants have no common limit.
-    pub(crate) fn join(parts: Vec<Vec<Seen>>) -> Self {
-        let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
-        let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
-            let of_tenant = |tenant: usize| {
-                count_union(&Vec::from_iter(parts.iter().filter_map(|own| Some(&own.get(tenant)?.sets[set]))))
-            };
-            (0..parts.first().map_or(0, Vec::len)).map(of_tenant).sum()
-        });
-        let mut values = BTreeMap::<String, ValueSample>::new();
-        parts
-            .into_iter()
-            .flatten()
-            .flat_map(|seen| seen.labels)
-            .for_each(|(name, own)| values.entry(name).or_default().unite(&own));
-        let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
-        labels.sort_by_key(|label| std::cmp::Reverse(label.values));
-        let (services, series) =
-            (Usage { active: services, limit: limits[0] }, Usage { active: series, limit: limits[1] });
-        Self { services, series, thread_series, empty_series, labels }
-    }
+/// The parts are listed by distributor, and then by tenant. Several tenants have no common limit.
+pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardinality {
+    let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
+    let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
+        let of_tenant = |tenant: usize| {
+            count_union(&Vec::from_iter(parts.iter().filter_map(|own| Some(&own.get(tenant)?.sets[set]))))
+        };
+        (0..parts.first().map_or(0, Vec::len)).map(of_tenant).sum()
+    });
+    let mut values = BTreeMap::<String, ValueSample>::new();
+    parts
+        .into_iter()
+        .flatten()
+        .flat_map(|seen| seen.labels)
+        .for_each(|(name, own)| values.entry(name).or_default().unite(&own));
+    let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
+    labels.sort_by_key(|label| std::cmp::Reverse(label.values));
+    let (services, series) =
+        (ActiveCount { active: services, limit: limits[0] }, ActiveCount { active: series, limit: limits[1] });
+    Cardinality { services, series, thread_series, empty_series, labels, distributors_missing }
 }
 
 /// The largest set counts exactly, and the samples tell what the others add to it.

@@ -4,27 +4,13 @@ use std::collections::HashMap;
 use std::time::Duration;
 
 use flamelake_model::{Lives, TenantId};
-use serde::{Deserialize, Serialize};
+use flamelake_wire::pushes::Cost;
 
 use crate::per_tenant::PerTenant;
 
 /// Maximum number of tracked services per tenant. Further services are counted as `other`.
 const SERVICES_MAX: usize = 10_000;
 const OTHER: &str = "other";
-
-/// The totals of one service.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct Cost {
-    pub(crate) service_name: String,
-    /// Profiles that were passed on to ingesters.
-    pub(crate) profiles: u64,
-    /// Uncompressed bytes, including labels.
-    pub(crate) bytes: u64,
-    /// Samples after normalisation.
-    pub(crate) samples: u64,
-    /// Decoding time, summed over all threads.
-    pub(crate) decode_seconds: f64,
-}
 
 /// The costs of all services, by tenant.
 #[derive(Debug)]

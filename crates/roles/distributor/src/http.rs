@@ -17,9 +17,9 @@ use flamelake_formats::{DecodedBody, Format, FormatError, PushSeries, RequestPar
 use flamelake_model::{ErrorCode, StatusError, TenantId, label_name};
 use flamelake_rpc::content_encoding::{self, EncodingError};
 use flamelake_rpc::{HttpError, RpcError, Tenancy};
+use flamelake_wire::pushes::IngestResponse;
 use http::{HeaderMap, Method, StatusCode, header};
 use http_body_util::BodyExt as _;
-use serde::Serialize;
 
 use crate::Distributor;
 use crate::declarations::{ALL_TYPES, report_cumulative};
@@ -35,7 +35,7 @@ pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
         let distributor = Arc::clone(&distributor);
         async move {
             match distributor.ingest(tenancy, request).await {
-                Ok(stored) => stored.answer(),
+                Ok(stored) => answer(stored),
                 Err(error) => error.into_response(),
             }
         }
@@ -49,26 +49,9 @@ pub fn routes(distributor: Arc<Distributor>, tenancy: Tenancy) -> Router {
 /// How much of an oversized body is read and discarded, so that the client receives the error response.
 const DISCARDED_BYTES_MAX: usize = 16 << 20;
 
-/// The result of a successful request. The response has a body only if something was skipped or needs a warning.
-#[derive(Debug, Serialize)]
-struct IngestResponse {
-    /// The number of stored profiles.
-    stored: usize,
-    /// Messages about skipped profiles and skipped parts of profiles.
-    skipped: Vec<String>,
-    /// Messages about stored profiles whose values or times are easily misread.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    warnings: Vec<String>,
-}
-
-impl IngestResponse {
-    fn answer(self) -> Response {
-        if self.skipped.is_empty() && self.warnings.is_empty() {
-            StatusCode::OK.into_response()
-        } else {
-            Json(self).into_response()
-        }
-    }
+fn answer(response: IngestResponse) -> Response {
+    let is_plain = response.skipped.is_empty() && response.warnings.is_empty();
+    if is_plain { StatusCode::OK.into_response() } else { Json(response).into_response() }
 }
 
 /// A refused request, with its HTTP status and the reason under which it is counted.

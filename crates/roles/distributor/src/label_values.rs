@@ -6,6 +6,7 @@
 use std::collections::{BTreeMap, HashSet};
 
 use flamelake_model::empty_profile::is_marker;
+use flamelake_wire::pushes::LabelCount;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
@@ -13,14 +14,6 @@ use xxhash_rust::xxh3::xxh3_64;
 const EXACT_MAX: usize = 10_000;
 /// Maximum number of label names per tenant. The values of further names are not counted.
 const NAMES_MAX: usize = 256;
-
-/// The number of values of one label.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct LabelCount {
-    pub(crate) name: String,
-    pub(crate) values: u64,
-    pub(crate) is_estimate: bool,
-}
 
 /// The values of a tenant's labels in the current and the previous period.
 #[derive(Debug, Default)]

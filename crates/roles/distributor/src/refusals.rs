@@ -9,8 +9,8 @@ use std::sync::Arc;
 use flamelake_api::roles::meter::Meter;
 use flamelake_model::{Lives, TenantId, TenantLife};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::pushes::{self, PushOutcome as Outcome, RefusalSummary};
 use parking_lot::Mutex;
-use serde::{Deserialize, Serialize};
 
 use crate::error::Reason;
 
@@ -35,53 +35,18 @@ pub(crate) struct DiscardReport<'a> {
     pub(crate) message: &'a str,
 }
 
-/// A stored refusal, as `/api/v1/discarded` returns it.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Refusal {
-    pub(crate) time_ms: i64,
-    reason: Reason,
-    service_name: String,
-    profiles: u64,
-    bytes: u64,
-    message: String,
-}
+pub(crate) type Refusal = pushes::Refusal<Reason>;
 
-/// The recent refusals of one service for one reason, with the time and message of the latest.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Summary {
-    time_ms: i64,
-    reason: Reason,
-    service_name: String,
-    outcome: Outcome,
-    profiles: u64,
-    message: String,
-    remedy: &'static str,
-}
-
-/// What became of the profiles.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "lowercase")]
-enum Outcome {
-    /// The push failed.
-    Refused,
-    /// The push succeeded, but the profiles were not stored.
-    Dropped,
-    /// The profiles were stored, but not entirely as they were sent.
-    Stored,
-}
-
-impl Refusal {
-    fn outcome(&self) -> Outcome {
-        match self.reason {
-            _ if self.profiles == 0 => Outcome::Stored,
-            // Bytes are counted only if nothing of the file was stored.
-            Reason::PartlyLeftOut if self.bytes == 0 => Outcome::Stored,
-            Reason::PartlyLeftOut
-            | Reason::NegativeValues
-            | Reason::DroppedByRelabelRules
-            | Reason::DroppedBySamplingRules => Outcome::Dropped,
-            _ => Outcome::Refused,
-        }
+fn find_outcome(refusal: &Refusal) -> Outcome {
+    match refusal.reason {
+        _ if refusal.profiles == 0 => Outcome::Stored,
+        // Bytes are counted only if nothing of the file was stored.
+        Reason::PartlyLeftOut if refusal.bytes == 0 => Outcome::Stored,
+        Reason::PartlyLeftOut
+        | Reason::NegativeValues
+        | Reason::DroppedByRelabelRules
+        | Reason::DroppedBySamplingRules => Outcome::Dropped,
+        _ => Outcome::Refused,
     }
 }
 
@@ -130,10 +95,10 @@ impl Refusals {
             bytes: refused.bytes,
             message: cut(refused.message, MESSAGE_BYTES_MAX),
         };
-        if refusal.outcome() != Outcome::Stored {
+        if find_outcome(&refusal) != Outcome::Stored {
             self.meter.count(refusal.time_ms, tenant, refused.service, |work| {
                 *work.refused.entry(refused.reason.name().to_owned()).or_default() += refused.profiles;
-                if refusal.outcome() == Outcome::Refused {
+                if find_outcome(&refusal) == Outcome::Refused {
                     work.last_refusal = Some((refusal.time_ms, refused.reason.name().to_owned()));
                 }
             });
@@ -165,27 +130,20 @@ impl Refusals {
 }
 
 /// Groups those of the last hour by service, reason and outcome. The refusals and the result are newest first.
-pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<Summary> {
+pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<RefusalSummary> {
     let oldest_ms = now_ms - RECENT_MS;
-    let mut groups: Vec<Summary> = Vec::new();
+    let mut groups: Vec<RefusalSummary> = Vec::new();
     for one in refusals.iter().filter(|one| one.time_ms >= oldest_ms) {
-        let outcome = one.outcome();
-        let is_alike = |own: &&mut Summary| {
-            (own.reason, &own.service_name, own.outcome) == (one.reason, &one.service_name, outcome)
+        let outcome = find_outcome(one);
+        let is_alike = |own: &&mut RefusalSummary| {
+            (&*own.reason, &own.service_name, own.outcome) == (one.reason.name(), &one.service_name, outcome)
         };
         match groups.iter_mut().find(is_alike) {
             Some(group) => group.profiles += one.profiles,
             None => {
                 let Refusal { time_ms, reason, service_name, profiles, message, .. } = one.clone();
-                groups.push(Summary {
-                    time_ms,
-                    reason,
-                    service_name,
-                    outcome,
-                    profiles,
-                    message,
-                    remedy: reason.remedy(),
-                });
+                let (reason, remedy) = (reason.name().to_owned(), reason.remedy().to_owned());
+                groups.push(RefusalSummary { time_ms, reason, service_name, outcome, profiles, message, remedy });
             }
         }
     }

@@ -13,13 +13,12 @@ use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, Tenancy};
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::pushes::{CostList, RefusalList};
 use http::HeaderMap;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 
 use crate::Distributor;
-use crate::cardinality::Cardinality;
 use crate::costs::add_up;
 use crate::limits::PushLimits;
 use crate::refusals::{KEPT_MAX, Refusal, summarise};
@@ -66,22 +65,19 @@ pub fn report_routes(members: Arc<dyn Inquiries>, tenancy: Tenancy, clock: Share
 }
 
 impl Reports {
-    /// `join` gets the parts by distributor, and then by tenant.
-    async fn respond<T: DeserializeOwned>(
+    /// `join` gets the parts by distributor, and then by tenant, and the number of those that are missing.
+    async fn respond<T: DeserializeOwned, R: Serialize>(
         &self,
         report: Report,
         headers: &HeaderMap,
-        join: impl FnOnce(Vec<Vec<T>>) -> Value + Send + 'static,
+        join: impl FnOnce(Vec<Vec<T>>, usize) -> R + Send + 'static,
     ) -> Result<Response, HttpError> {
         let names = Vec::from_iter(self.tenancy.tenants(headers)?.iter().map(TenantId::to_string));
         let answers = self.members.ask_in_json(Topic::Pushes, to_json(&(report, names))).await;
         let encode = move || {
             let parts = Vec::from_iter(answers.iter().filter_map(|(_, answer)| from_json(answer.as_ref().ok()?).ok()));
-            let (missing, mut joined) = (answers.len() - parts.len(), join(parts));
-            if missing > 0 {
-                joined["distributors_missing"] = missing.into();
-            }
-            Json(joined).into_response()
+            let missing = answers.len() - parts.len();
+            Json(join(parts, missing)).into_response()
         };
         Ok(run_blocking(encode).await?)
     }
@@ -89,24 +85,24 @@ impl Reports {
 
 async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
     let now_ms = reports.clock.unix_nanos() / 1_000_000;
-    let join = move |parts: Vec<Vec<Vec<Refusal>>>| {
+    let join = move |parts: Vec<Vec<Vec<Refusal>>>, distributors_missing| {
         let mut all = parts.concat().concat();
         all.sort_by_key(|refusal| -refusal.time_ms);
-        json!({"discarded": all[..all.len().min(KEPT_MAX)], "recent": summarise(&all, now_ms)})
+        let recent = summarise(&all, now_ms);
+        all.truncate(KEPT_MAX);
+        RefusalList { discarded: all, recent, distributors_missing }
     };
     reports.respond(Report::Discarded, &headers, join).await
 }
 
 async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
-    reports
-        .respond(
-            Report::Costs,
-            &headers,
-            |parts: Vec<Vec<Vec<_>>>| json!({"services": add_up(parts.concat().concat())}),
-        )
-        .await
+    let join = |parts: Vec<Vec<Vec<_>>>, distributors_missing| CostList {
+        services: add_up(parts.concat().concat()),
+        distributors_missing,
+    };
+    reports.respond(Report::Costs, &headers, join).await
 }
 
 async fn cardinality(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
-    reports.respond(Report::Cardinality, &headers, |parts| json!(Cardinality::join(parts))).await
+    reports.respond(Report::Cardinality, &headers, crate::cardinality::join).await
 }

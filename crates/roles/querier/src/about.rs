@@ -1,11 +1,10 @@
 //! Information about the service itself: its feature flags, its API version and a tenant's limits.
 
-use std::collections::BTreeMap;
-
 use flamelake_api::capabilities::v1 as capabilities;
 use flamelake_api::version::v1 as version;
 use flamelake_config::{Limits, Section as _};
 use flamelake_rpc::{Idempotent, RpcRouter};
+use flamelake_wire::admin::LimitValues;
 
 /// Version of the query API (docs/compatibility/wire.md#version-and-feature-flags).
 const QUERIER_API: u64 = 1;
@@ -45,8 +44,8 @@ fn feature_flags(has_rules: bool) -> capabilities::GetFeatureFlagsResponse {
 }
 
 /// Formats every limit with the key and the syntax that it has under `overrides:`.
-pub(crate) fn limits(limits: &Limits) -> BTreeMap<&'static str, String> {
-    Limits::keys().into_iter().map(|spec| spec.field).zip(limits.texts()).collect()
+pub(crate) fn limits(limits: &Limits) -> LimitValues {
+    LimitValues(Limits::keys().into_iter().map(|spec| spec.field.to_owned()).zip(limits.texts()).collect())
 }
 
 #[cfg(test)]
@@ -58,7 +57,7 @@ mod tests {
         assert!(flags(false).is_sorted());
         let on = |has_rules: bool| flags(has_rules).iter().filter(|(_, on, _)| *on).count();
         assert_eq!((on(false), on(true)), (2, 4));
-        let limits = limits(&Limits::default());
+        let limits = limits(&Limits::default()).0;
         assert_eq!(limits["ingestion_rate_mb"], "4");
         assert_eq!(limits["max_query_length"], "0");
         assert_eq!(limits["retention_period"], "30d");

@@ -26,8 +26,10 @@ use flamelake_api::types::v1 as types;
 use flamelake_model::stack_filter::{StackFilter, write_term};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs, label_name};
 use flamelake_rpc::{HttpError, Tenancy};
+use flamelake_wire::parameters::{SampleParameters, from_pairs};
 use http::{HeaderMap, header};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 use tower_http::compression::CompressionLayer;
 
 use self::selector::TypedSelector;
@@ -91,6 +93,10 @@ impl Params {
         Self(url::form_urlencoded::parse(query.as_bytes()).into_owned().collect())
     }
 
+    fn read<T: Default + Serialize + DeserializeOwned>(&self) -> T {
+        from_pairs(&self.0)
+    }
+
     fn get(&self, name: &str) -> &str {
         self.all(name).next().unwrap_or_default()
     }
@@ -101,15 +107,15 @@ impl Params {
 
     /// Reads the filters on samples. The terms of `stacks` may also be parameters of their own.
     fn sample_filter(&self) -> SampleFilterInput {
-        let all = |name: &str| -> Vec<String> { self.all(name).map(str::to_owned).collect() };
+        let SampleParameters { profile_id, span_id, trace_id, call_site, stacks } = self.read();
         let terms =
             self.0.iter().filter(|(name, _)| StackFilter::has_word(name)).map(|(name, value)| write_term(name, value));
         SampleFilterInput {
-            profile_ids: all("profileId"),
-            span_ids: all("spanId"),
-            trace_ids: all("traceId"),
-            call_site: all("callSite"),
-            stacks: [all("stacks"), terms.collect()].concat().join(" "),
+            profile_ids: profile_id,
+            span_ids: span_id,
+            trace_ids: trace_id,
+            call_site,
+            stacks: [stacks, terms.collect()].concat().join(" "),
             ..SampleFilterInput::default()
         }
     }
@@ -134,25 +140,21 @@ impl Params {
         given.and_then(|text| text.parse().ok()).unwrap_or(0)
     }
 
-    /// Parses the time parameter `name`, or `default` if the parameter is missing.
-    fn time(&self, name: &str, default: &str, now: TimestampMs) -> Result<TimestampMs, StatusError> {
-        let given = self.get(name);
-        time::parse(name, if given.trim().is_empty() { default } else { given }, now)
+    fn range(&self, names: [&str; 2], length_ms: i64, now: TimestampMs) -> Result<TimeRange, StatusError> {
+        parse_range(names.map(|name| (name, self.get(name))), length_ms, now)
     }
+}
 
-    /// Parses both ends of a range. The end defaults to now, and the start defaults to `length_ms` before the end.
-    fn range(
-        &self,
-        [from, until]: [&str; 2],
-        length_ms: i64,
-        now: TimestampMs,
-    ) -> Result<(TimestampMs, TimestampMs), StatusError> {
-        let until = self.time(until, "now", now)?;
-        if self.get(from).trim().is_empty() {
-            return Ok((TimestampMs(until.0.saturating_sub(length_ms)), until));
-        }
-        Ok((self.time(from, "now", now)?, until))
-    }
+type TimeRange = (TimestampMs, TimestampMs);
+
+/// Parses the names and texts of both ends of a range. The end defaults to now, and the start to `length_ms` before the end.
+fn parse_range([from, until]: [(&str, &str); 2], length_ms: i64, now: TimestampMs) -> Result<TimeRange, StatusError> {
+    let parse = |(name, text): (&str, &str), default: TimestampMs| match text.trim() {
+        "" => Ok(default),
+        _ => time::parse(name, text, now),
+    };
+    let until = parse(until, now)?;
+    Ok((parse(from, TimestampMs(until.0.saturating_sub(length_ms)))?, until))
 }
 
 /// Builds the input for a flame graph, or for one side of a diff.

@@ -11,6 +11,7 @@ use flamelake_model::function_series::{FunctionSeriesQuery, FunctionValue};
 use flamelake_model::process::SampleLabels;
 use flamelake_model::{ProfileType, StatusError, TimeRange, TimestampMs};
 use flamelake_runtime::query_memory::Charge;
+use flamelake_wire::parameters::Part;
 
 use self::tables::TableReader;
 use crate::Querier;
@@ -24,21 +25,6 @@ use crate::service::Caller;
 /// The cost of one row of a report and of one value in its series, each with its JSON.
 const ROW_BYTES: usize = 1024;
 const VALUE_BYTES: usize = 40;
-
-/// The optional parts of a report.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Part {
-    Series,
-    Sums,
-    Functions,
-    FunctionSeries,
-    Packages,
-    Callers,
-    Callees,
-    Tree,
-    Lines,
-    Places,
-}
 
 /// A request for a report, before validation.
 #[derive(Clone, Debug)]

@@ -69,10 +69,10 @@ pub(crate) fn routes(admin: Admin) -> Router {
         .route("/api/v1/openapi.json", get(async || Json(&*OPENAPI)))
 }
 
-/// The description of all routes.
+/// The description of all routes, which `crates/tools/openapi` writes.
 pub(crate) static OPENAPI: LazyLock<serde_json::Value> = LazyLock::new(|| {
     let mut document: serde_json::Value =
-        serde_yaml_ng::from_str(include_str!("../openapi.yaml")).expect("a test reads this file");
+        serde_json::from_str(include_str!("../openapi.json")).expect("a test reads this file");
     document["info"]["version"] = BuildInfo::current().version.into();
     document
 });

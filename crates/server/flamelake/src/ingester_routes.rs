@@ -14,7 +14,7 @@ use flamelake_ingester::Ingester;
 use flamelake_model::StatusError;
 use flamelake_rpc::{App, HttpError};
 use flamelake_runtime::Readiness;
-use serde_json::json;
+use flamelake_wire::cluster::{DownscaleStatus, ShutdownStatus};
 use tracing::info;
 
 use crate::contribution::Contribution;
@@ -73,7 +73,7 @@ async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, Ht
 
 async fn prepared(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
-    Ok(Json(json!({ "prepared": control.cluster.leaves_at_stop() })).into_response())
+    Ok(Json(ShutdownStatus { prepared: control.cluster.leaves_at_stop() }).into_response())
 }
 
 /// Makes the next SIGTERM commit everything, regardless of `ring.unregister-on-shutdown` and of where the log is stored.
@@ -94,8 +94,7 @@ async fn read_only_since(State(control): State<IngesterControl>) -> Result<Respo
     Ok(timestamp_response(control.cluster.read_only_since_ms()))
 }
 
-/// Stops new pushes to the ingester, which still answers queries. `timestamp` in the response is when that began, in Unix seconds, or 0 if
-/// it accepts pushes.
+/// Stops new pushes to the ingester, which still answers queries.
 async fn make_read_only(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     control.ingester()?;
     Ok(timestamp_response(control.cluster.set_read_only(true).await.map_err(|error| StatusError::from_coded(&error))?))
@@ -107,5 +106,5 @@ async fn clear_read_only(State(control): State<IngesterControl>) -> Result<Respo
 }
 
 fn timestamp_response(ms: Option<i64>) -> Response {
-    Json(json!({ "timestamp": ms.map_or(0, |ms| ms / 1000) })).into_response()
+    Json(DownscaleStatus { timestamp: ms.map_or(0, |ms| ms / 1000) }).into_response()
 }

@@ -6,8 +6,9 @@ use axum::http::{HeaderMap, header};
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::{get, post};
 use axum::{Json, Router};
-use flamelake_auth::{CallbackParams, LoginParams, SignOn, TokenRequest};
+use flamelake_auth::{CallbackParams, LoginParams, SignOn};
 use flamelake_rpc::HttpError;
+use flamelake_wire::admin::SessionRequest;
 
 pub(crate) fn routes(sign_on: SignOn) -> Router {
     Router::new()
@@ -34,7 +35,7 @@ async fn callback(
     Ok(sign_on.callback(params, &headers).await?.map(Body::from))
 }
 
-async fn token(State(sign_on): State<SignOn>, Json(request): Json<TokenRequest>) -> Result<Response, HttpError> {
+async fn token(State(sign_on): State<SignOn>, Json(request): Json<SessionRequest>) -> Result<Response, HttpError> {
     Ok(([(header::CACHE_CONTROL, "no-store")], Json(sign_on.token(&request)?)).into_response())
 }
 

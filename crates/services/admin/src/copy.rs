@@ -6,11 +6,12 @@ use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
+use flamelake_wire::admin::TenantState;
 use serde::{Deserialize, Serialize};
 
 use crate::changes::{self, News};
 use crate::directory::Directory;
-use crate::records::{Change, Records, TenantRecord, TenantState, TokenRecord};
+use crate::records::{Change, Records, TenantRecord, TokenRecord};
 
 /// The author of the changes that a restore makes.
 pub(crate) const BY_RESTORE: &str = "flamelake admin restore";

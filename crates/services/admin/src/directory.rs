@@ -10,11 +10,12 @@ use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::admin::TenantState;
 use parking_lot::{Mutex, RwLock};
 use tracing::{error, info};
 
 use crate::changes::{self, News};
-use crate::records::{Change, Records, TenantRecord, TenantState};
+use crate::records::{Change, Records, TenantRecord};
 use crate::visits::Visits;
 
 /// A change fails after losing this many races in a row.

@@ -9,62 +9,33 @@ use axum::{Extension, Json, Router};
 use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_rpc::{Actor, HttpError, OwnTenants, Tenancy};
+use flamelake_wire::admin::{
+    AdminChange, AdminParameters, ChangeList, CreatedToken, PutParameters, Repair, SenderList, Tenant, TenantList,
+    TenantState, Token, TokenList, UsageReport,
+};
+use flamelake_wire::cluster::RingReport;
 use futures::future::join_all;
 use http::{HeaderMap, Method};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::changes;
 use crate::members::MemberRequest;
-use crate::records::TenantState;
 use crate::service::Admin;
-use crate::tenants::{TenantRow, Writing};
-use crate::usage::{Grouping, Month, Reader, UsageRow};
+use crate::tenants::Writing;
+use crate::usage::{Grouping, Month, Reader};
 
 const BODY_BYTES_MAX: usize = 256 << 10;
 const CHANGES_PER_PAGE: u64 = 50;
 
 type Service = State<Arc<Admin>>;
-type Answer<T = Value> = Result<Json<T>, HttpError>;
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Params {
-    tenant: Option<String>,
-    month: String,
-    by: String,
-    grace: Option<String>,
-    before: Option<u64>,
-}
-
-/// Other parameters are ignored, as release 0.2.0 ignores this one.
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct PutParams {
-    /// Whether what exists is kept instead of replaced.
-    keep: bool,
-}
-
-#[derive(Debug, Serialize)]
-struct TenantList {
-    tenants: Vec<TenantRow>,
-}
-
-#[derive(Debug, Serialize)]
-struct UsageReport {
-    month: String,
-    rows: Vec<UsageRow>,
-    /// Only if one tenant was asked for.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    limits: Option<Value>,
-}
+type Answer<T> = Result<Json<T>, HttpError>;
 
 impl Admin {
     /// The routes for operators. `ring` returns the ring's report of its members.
-    pub fn operator_routes(self: &Arc<Self>, ring: Arc<dyn Fn() -> Value + Send + Sync>) -> Router {
+    pub fn operator_routes(self: &Arc<Self>, ring: Arc<dyn Fn() -> RingReport + Send + Sync>) -> Router {
         let members = async move |State(admin): Service| Json(admin.describe_members(ring()).await);
-        let refused = async |State(admin): Service| Json(json!({"senders": admin.list_refused_senders().await}));
+        let refused = async |State(admin): Service| Json(SenderList { senders: admin.list_refused_senders().await });
         Router::new()
             .route("/api/v1/admin/tenants", get(list_tenants))
             .route(
@@ -89,7 +60,7 @@ impl Admin {
     pub fn tenant_routes(self: &Arc<Self>, tenancy: Tenancy) -> Router {
         let own = async move |State(admin): Service,
                               headers: HeaderMap,
-                              Query(params): Query<Params>|
+                              Query(params): Query<AdminParameters>|
                     -> Answer<UsageReport> {
             report(&admin, tenancy.tenants(&headers)?.iter().map(Some).collect(), Reader::Tenant, &params).await
         };
@@ -121,7 +92,7 @@ async fn list_tenants(State(admin): Service) -> Answer<TenantList> {
     Ok(Json(TenantList { tenants: admin.list_tenants(None).await? }))
 }
 
-async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer {
+async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer<Tenant> {
     Ok(Json(admin.show_tenant(&parse_tenant(&name)?).await?))
 }
 
@@ -130,9 +101,9 @@ async fn put_tenant(
     name: Path<String>,
     Extension(by): Extension<Actor>,
     method: Method,
-    Query(params): Query<PutParams>,
+    Query(params): Query<PutParameters>,
     body: Bytes,
-) -> Answer {
+) -> Answer<Tenant> {
     let tenant = if method == Method::PUT { parse_tenant(&name)? } else { find_tenant(&admin, &name).await? };
     let writing = match method {
         Method::PUT if params.keep => Writing::Create,
@@ -147,7 +118,7 @@ async fn set_suspended<const IS_SUSPENDED: bool>(
     admin: Service,
     name: Path<String>,
     Extension(by): Extension<Actor>,
-) -> Answer {
+) -> Answer<Tenant> {
     admin.set_suspended(&by.0, &find_tenant(&admin, &name).await?, IS_SUSPENDED).await?;
     show_tenant(admin, name).await
 }
@@ -156,15 +127,15 @@ async fn remove_tenant(
     admin: Service,
     name: Path<String>,
     Extension(by): Extension<Actor>,
-    Query(params): Query<Params>,
-) -> Answer {
+    Query(params): Query<AdminParameters>,
+) -> Answer<Tenant> {
     let invalid = || StatusError::invalid_argument("grace is a duration, such as 7d or 0s");
     let grace = params.grace.as_deref().map(|text| parse_duration(text).ok_or_else(invalid)).transpose()?;
     admin.remove_tenant(&by.0, &find_tenant(&admin, &name).await?, grace).await?;
     show_tenant(admin, name).await
 }
 
-async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer {
+async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer<Value> {
     let tenant = parse_tenant(&name)?;
     if admin.deps.directory.state_of(&tenant)? < TenantState::Erasing {
         admin.recount(&tenant).await?;
@@ -175,9 +146,9 @@ async fn recount(State(admin): Service, Path(name): Path<String>) -> Answer {
 async fn list_tokens(
     State(admin): Service,
     Extension(own): Extension<OwnTenants>,
-    Query(params): Query<Params>,
-) -> Answer {
-    Ok(Json(json!({"tokens": admin.list_tokens(&own, params.tenant.as_deref()).await?})))
+    Query(params): Query<AdminParameters>,
+) -> Answer<TokenList> {
+    Ok(Json(TokenList { tokens: admin.list_tokens(&own, params.tenant.as_deref()).await? }))
 }
 
 async fn create_token(
@@ -185,9 +156,9 @@ async fn create_token(
     Path(name): Path<String>,
     Extension(by): Extension<Actor>,
     Extension(own): Extension<OwnTenants>,
-    Query(params): Query<PutParams>,
+    Query(params): Query<PutParameters>,
     body: Bytes,
-) -> Answer {
+) -> Answer<CreatedToken> {
     Ok(Json(admin.create_token((&by.0, &own), &name, parse_body(&body)?, params.keep).await?))
 }
 
@@ -196,11 +167,11 @@ async fn revoke_token(
     Path(name): Path<String>,
     Extension(by): Extension<Actor>,
     Extension(own): Extension<OwnTenants>,
-) -> Answer {
+) -> Answer<Token> {
     Ok(Json(admin.revoke_token((&by.0, &own), &name).await?))
 }
 
-async fn usage(State(admin): Service, Query(params): Query<Params>) -> Answer<UsageReport> {
+async fn usage(State(admin): Service, Query(params): Query<AdminParameters>) -> Answer<UsageReport> {
     report(&admin, vec![params.tenant.as_deref().map(parse_tenant).transpose()?.as_ref()], Reader::Operator, &params)
         .await
 }
@@ -210,7 +181,7 @@ async fn report(
     admin: &Admin,
     tenants: Vec<Option<&TenantId>>,
     reader: Reader,
-    params: &Params,
+    params: &AdminParameters,
 ) -> Answer<UsageReport> {
     let month = match &*params.month.to_ascii_lowercase() {
         "" | "this" => Month::of(admin.today()),
@@ -231,24 +202,25 @@ async fn report(
     Ok(Json(UsageReport { month: month.to_string(), rows, limits }))
 }
 
-async fn list_changes(State(admin): Service, Query(params): Query<Params>) -> Answer {
+async fn list_changes(State(admin): Service, Query(params): Query<AdminParameters>) -> Answer<ChangeList> {
     let end = (admin.deps.directory.version().unwrap_or(0) + 1).min(params.before.unwrap_or(u64::MAX));
     let (versions, mut listed) = ((end.saturating_sub(CHANGES_PER_PAGE).max(1)..end).rev(), Vec::new());
     for (version, read) in
         versions.clone().zip(join_all(versions.map(|version| changes::read(&admin.bucket, version))).await)
     {
-        listed.push(match read {
-            Ok(change) => json!({"version": version, "at_ms": change.at_ms, "by": change.by, "action": change.action}),
-            Err(error) if error.code == ErrorCode::DataLoss => json!({"version": version, "action": error.message}),
+        let (at_ms, by, action) = match read {
+            Ok(change) => (Some(change.at_ms), Some(change.by), change.action),
+            Err(error) if error.code == ErrorCode::DataLoss => (None, None, error.message),
             Err(error) => return Err(error.into()),
-        });
+        };
+        listed.push(AdminChange { version, at_ms, by, action });
     }
-    Ok(Json(json!({"changes": listed})))
+    Ok(Json(ChangeList { changes: listed }))
 }
 
-async fn repair(State(admin): Service, Extension(by): Extension<Actor>) -> Answer {
+async fn repair(State(admin): Service, Extension(by): Extension<Actor>) -> Answer<Repair> {
     admin.copy_directory().await;
     let damage = admin.deps.directory.repair(&by.0).await?;
     admin.ask::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;
-    Ok(Json(json!({"repaired": damage})))
+    Ok(Json(Repair { repaired: damage }))
 }

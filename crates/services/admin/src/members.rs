@@ -7,14 +7,17 @@ use flamelake_api::roles::inquiry::{Respondent, Topic, from_json, to_json};
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
+use flamelake_wire::admin::RefusedSender;
+use flamelake_wire::admin::TenantState;
+use flamelake_wire::cluster::{Health, RingReport};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::changes::to_status;
 use crate::directory::State;
-use crate::records::{Change, Records, TenantState};
+use crate::records::{Change, Records};
 use crate::service::Admin;
-use crate::visits::{RefusedSender, Visits};
+use crate::visits::Visits;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum MemberRequest {
@@ -29,17 +32,6 @@ pub(crate) enum MemberRequest {
     Health,
     /// Fails unless the member has no rows of a tenant that is being erased, and releases its head and catalog.
     Forget(String),
-}
-
-#[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Health {
-    version: String,
-    directory_version: Option<u64>,
-    problem: String,
-    runbook: String,
-    /// Release 0.2.0 lacks this field.
-    #[serde(default)]
-    knows_lives: bool,
 }
 
 #[async_trait]
@@ -180,7 +172,7 @@ impl Admin {
     }
 
     /// Adds to each member of the ring's report what it says about itself.
-    pub(crate) async fn describe_members(&self, mut ring: serde_json::Value) -> serde_json::Value {
+    pub(crate) async fn describe_members(&self, mut ring: RingReport) -> RingReport {
         let version = self.deps.directory.version();
         let mut answers =
             BTreeMap::from_iter(self.deps.members.ask::<Health>(Topic::Admin, &MemberRequest::Health).await);
@@ -189,18 +181,16 @@ impl Admin {
             runbook: "members.md#flamelakememberunhealthy".to_owned(),
             ..Health::default()
         };
-        for member in ring["members"].as_array_mut().into_iter().flatten() {
-            member["health"] = serde_json::json!(match answers.remove(member["id"].as_str().unwrap_or_default()) {
-                Some(Ok(own)) if own.problem.is_empty() && own.directory_version < version => {
-                    Health {
-                        problem: "its tenants and tokens are outdated: check that it uses the cluster's bucket"
-                            .to_owned(),
-                        ..own
-                    }
-                }
+        for member in &mut ring.members {
+            member.health = Some(match answers.remove(&member.id) {
+                Some(Ok(own)) if own.problem.is_empty() && own.directory_version < version => Health {
+                    problem: "its tenants and tokens are outdated: check that it uses the cluster's bucket".to_owned(),
+                    ..own
+                },
                 Some(Ok(own)) => own,
-                Some(Err(error)) if error.code == ErrorCode::Unimplemented =>
-                    Health { version: "an earlier release".to_owned(), ..Health::default() },
+                Some(Err(error)) if error.code == ErrorCode::Unimplemented => {
+                    Health { version: "an earlier release".to_owned(), ..Health::default() }
+                }
                 Some(Err(error)) => unwell(error.message),
                 None => unwell("it has stopped, or cannot reach etcd".to_owned()),
             });

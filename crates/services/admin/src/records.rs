@@ -3,20 +3,8 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::TenantLife;
+use flamelake_wire::admin::{Removal, TenantState};
 use serde::{Deserialize, Serialize};
-
-/// Ordered by how far a tenant is from working.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(crate) enum TenantState {
-    #[default]
-    Active,
-    Suspended,
-    /// The removal can still be undone.
-    Removing,
-    Erasing,
-    Removed,
-}
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TenantRecord {
@@ -44,24 +32,6 @@ impl TenantRecord {
         let state = if removal.was_suspended { TenantState::Suspended } else { TenantState::Active };
         Self { state, removal: None, ..self }
     }
-}
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Removal {
-    pub(crate) requested_by: String,
-    pub(crate) requested_at_ms: i64,
-    pub(crate) erase_at_ms: i64,
-    /// The grace period that was last requested. Requesting it again changes nothing.
-    pub(crate) grace_ms: Option<i64>,
-    /// Whether undoing the removal leaves the tenant suspended.
-    #[serde(default)]
-    pub(crate) was_suspended: bool,
-    /// Set when the logs are purged and the usage is final. Only then are objects deleted.
-    pub(crate) objects: Option<usize>,
-    pub(crate) bytes: u64,
-    pub(crate) done_at_ms: Option<i64>,
-    /// A note on what the object store itself still retains.
-    pub(crate) kept: Option<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,13 +3,14 @@
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::ObjectEntry;
+use flamelake_wire::admin::TenantState;
 use futures::future::try_join_all;
 use tracing::warn;
 
 use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
 use crate::members::MemberRequest;
-use crate::records::{Records, TenantRecord, TenantState, TokenRecord};
+use crate::records::{Records, TenantRecord, TokenRecord};
 use crate::service::Admin;
 
 const BY: &str = "the server";

@@ -9,10 +9,11 @@ use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
+use flamelake_wire::admin::TenantState;
 
 use crate::copy::{BY_RESTORE, TenantSettings};
 use crate::directory::{ALL_TENANTS, Directory, State};
-use crate::records::{Records, TenantRecord, TenantState};
+use crate::records::{Records, TenantRecord};
 use crate::rounds::POLL_INTERVAL;
 use crate::usage::credit_restored;
 

@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use flamelake_model::{StatusError, TenantId, TenantLife};
 use flamelake_runtime::boxed;
+use flamelake_wire::admin::TenantState;
 use futures::future::{BoxFuture, join_all};
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::changes::to_status;
-use crate::records::TenantState;
 use crate::service::Admin;
 use crate::usage::Meters;
 

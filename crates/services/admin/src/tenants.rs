@@ -3,16 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use flamelake_api::roles::meter::Work;
 use flamelake_config::{LimitsSource as _, TenantLimits, format_duration};
 use flamelake_model::{ErrorCode, MINUTE_MS, StatusError, TenantId, TenantLife};
-use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use flamelake_wire::admin::{Limit, Removal, Tenant, TenantPatch, TenantRow, TenantState, Work};
+use serde_json::Value;
 
 use crate::changes::to_status;
 use crate::directory::{ALL_TENANTS, State};
 use crate::members::MemberRequest;
-use crate::records::{Records, Removal, TenantRecord, TenantState};
+use crate::records::{Records, TenantRecord};
 use crate::service::Admin;
 
 const TENANTS_MAX: usize = 100_000;
@@ -30,33 +29,6 @@ pub(crate) enum Writing {
     Create,
     /// The tenant is created if necessary, and loses what is not given.
     Replace,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub(crate) struct TenantPatch {
-    title: Option<String>,
-    /// `null` removes a limit.
-    limits: BTreeMap<String, Value>,
-}
-
-#[derive(Debug, Serialize)]
-pub(crate) struct TenantRow {
-    tenant: String,
-    /// How many removed tenants have had this name before.
-    life: u64,
-    title: String,
-    state: TenantState,
-    stored_bytes: Option<u64>,
-    max_stored_bytes: u64,
-    retention_seconds: u64,
-    profiles_today: u64,
-    bytes_today: u64,
-    refused_today: u64,
-    queries_today: u64,
-    /// The reason of a refusal in the last minutes, or empty.
-    refused_now: String,
-    removal: Option<Removal>,
 }
 
 fn refuse<T>(why: String) -> Result<T, StatusError> {
@@ -135,19 +107,17 @@ impl Admin {
         Ok(names.into_iter().map(row).collect())
     }
 
-    pub(crate) async fn show_tenant(&self, tenant: &TenantId) -> Result<Value, StatusError> {
+    pub(crate) async fn show_tenant(&self, tenant: &TenantId) -> Result<Tenant, StatusError> {
         let unknown = || StatusError::new(ErrorCode::NotFound, format!("the tenant {tenant} does not exist"));
-        let mut shown = json!(self.list_tenants(Some(tenant)).await?.pop().ok_or_else(unknown)?);
-        shown["limits"] = self.show_limits(tenant);
-        // A client's own clock could be wrong.
-        let erase_at_ms = shown["removal"]["erase_at_ms"].as_i64().filter(|_| shown["state"] == "removing");
-        shown["grace_left_ms"] = json!(erase_at_ms.map(|at_ms| at_ms.saturating_sub(self.now_ms()).max(0)));
-        Ok(shown)
+        let row = self.list_tenants(Some(tenant)).await?.pop().ok_or_else(unknown)?;
+        let pending = row.removal.as_ref().filter(|_| row.state == TenantState::Removing);
+        let grace_left_ms = pending.map(|removal| removal.erase_at_ms.saturating_sub(self.now_ms()).max(0));
+        Ok(Tenant { row, limits: self.show_limits(tenant), grace_left_ms })
     }
 
-    pub(crate) fn show_limits(&self, tenant: &TenantId) -> Value {
+    pub(crate) fn show_limits(&self, tenant: &TenantId) -> Vec<Limit> {
         let limits = self.deps.directory.limits.explain(tenant).into_iter();
-        limits.map(|(name, value, source)| json!({"name": name, "value": value, "source": source})).collect()
+        limits.map(|(name, value, source)| Limit { name: name.to_owned(), value, source: source.to_owned() }).collect()
     }
 
     pub(crate) async fn change_tenant(

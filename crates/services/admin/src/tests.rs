@@ -8,9 +8,10 @@ use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, TenantId};
 use flamelake_object_storage::Bucket;
 use flamelake_runtime::clock::SystemClock;
+use flamelake_wire::admin::TenantState;
 
 use crate::directory::{Directory, State};
-use crate::records::{Records, TenantRecord, TenantState};
+use crate::records::{Records, TenantRecord};
 use crate::usage::Month;
 use crate::visits::Visits;
 

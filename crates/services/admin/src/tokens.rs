@@ -5,14 +5,13 @@ use flamelake_auth::{generate_token, hash_token};
 use flamelake_model::{DAY_MS, ErrorCode, StatusError};
 use flamelake_object_storage::{ObjectEntry, StorageError};
 use flamelake_rpc::OwnTenants;
+use flamelake_wire::admin::{CreatedToken, ListedToken, TenantState, Token, TokenRequest, TokenTimes};
 use futures::future::join_all;
-use serde::Deserialize;
-use serde_json::{Value, json};
 
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::directory::{ALL_TENANTS, State, parse_grant};
 use crate::members::MemberRequest;
-use crate::records::{Records, TenantState, TokenRecord};
+use crate::records::{Records, TokenRecord};
 use crate::service::Admin;
 use crate::visits::{Uses, merge_uses};
 
@@ -21,16 +20,6 @@ const TOKENS_MAX: usize = 200_000;
 /// Only operators create more, so that no customer can fill the directory.
 const TOKENS_PER_TENANT_MAX: usize = 1000;
 const NAME_BYTES_MAX: usize = 200;
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct TokenRequest {
-    tenants: Vec<String>,
-    rights: Vec<String>,
-    expires_at_ms: Option<i64>,
-    /// Given if the caller has generated the token itself.
-    sha256: Option<String>,
-}
 
 fn one_token(name: &str, record: TokenRecord) -> Records {
     Records { tokens: [(name.to_owned(), Some(record))].into(), ..Records::default() }
@@ -57,7 +46,7 @@ impl Admin {
         name: &str,
         request: TokenRequest,
         keeps_existing: bool,
-    ) -> Result<Value, StatusError> {
+    ) -> Result<CreatedToken, StatusError> {
         let refuse = |code, why: &str| StatusError::new(code, format!("the token {name:?} cannot be created: {why}"));
         let no_file =
             || refuse(ErrorCode::FailedPrecondition, "this server requires no tokens, so set auth.tokens-file first");
@@ -138,13 +127,12 @@ impl Admin {
         self.change(by, &format!("token {name}: create with {} for {}{until}", grant.rights, grant.tenants), &decide)
             .await?;
         let stored = find_token(&self.deps.directory.state.read(), own, name)?;
-        let mut shown = self.show_token(name, &stored);
-        shown["token"] = json!((request.sha256.is_none() && stored.sha256 == new.sha256).then(|| secret.expose()));
-        Ok(shown)
+        let token = (request.sha256.is_none() && stored.sha256 == new.sha256).then(|| secret.expose().to_owned());
+        Ok(CreatedToken { details: self.show_token(name, &stored), token })
     }
 
     /// The record stays, so that requests with the token can be traced.
-    pub(crate) async fn revoke_token(&self, (by, own): (&str, &OwnTenants), name: &str) -> Result<Value, StatusError> {
+    pub(crate) async fn revoke_token(&self, (by, own): (&str, &OwnTenants), name: &str) -> Result<Token, StatusError> {
         let decide = |state: &State| {
             let known = find_token(state, own, name)?;
             Ok(one_token(name, TokenRecord { revoked_at_ms: known.revoked_at_ms.or(Some(self.now_ms())), ..known }))
@@ -161,15 +149,19 @@ impl Admin {
         }
     }
 
-    fn show_token(&self, name: &str, token: &TokenRecord) -> Value {
-        json!({
-            "name": name, "source": "api", "state": self.state_of(token), "tenants": token.tenants, "rights": token.rights,
-            "created_at_ms": token.created_at_ms, "expires_at_ms": token.expires_at_ms, "revoked_at_ms": token.revoked_at_ms,
-        })
+    fn show_token(&self, name: &str, token: &TokenRecord) -> Token {
+        let (name, source, state) = (name.to_owned(), "api".to_owned(), self.state_of(token).to_owned());
+        let TokenRecord { tenants, rights, created_at_ms, expires_at_ms, revoked_at_ms, .. } = token.clone();
+        let times = Some(TokenTimes { created_at_ms, expires_at_ms, revoked_at_ms });
+        Token { name, source, state, tenants, rights, times }
     }
 
     /// Lists the tokens of the API and of the file, or those that may act for one tenant.
-    pub(crate) async fn list_tokens(&self, own: &OwnTenants, tenant: Option<&str>) -> Result<Vec<Value>, StatusError> {
+    pub(crate) async fn list_tokens(
+        &self,
+        own: &OwnTenants,
+        tenant: Option<&str>,
+    ) -> Result<Vec<ListedToken>, StatusError> {
         let mut uses = self.read_uses(&self.bucket.list(USES_FOLDER).await.map_err(to_status)?).await?;
         self.ask(MemberRequest::TokenUses).await.into_iter().for_each(|more| merge_uses(&mut uses, more));
         let state = self.deps.directory.state.read();
@@ -189,14 +181,16 @@ impl Admin {
             .iter()
             .flat_map(|file| file.list())
             .filter(|(_, grant)| is_wanted(&to_list(&grant.tenants)));
-        let of_file = of_file.map(|(name, it)| json!({"name": &*name, "source": "file", "state": "valid", "tenants": to_list(&it.tenants), "rights": to_list(&it.rights)}));
-        let with_use = |mut token: Value| {
-            let last = uses
-                .get(token["name"].as_str().unwrap_or_default())
-                .filter(|last| Some(last.0) >= token["created_at_ms"].as_i64());
-            (token["last_used_at_ms"], token["last_used_from"]) =
-                (json!(last.map(|it| it.0)), json!(last.map(|it| &it.1)));
-            token
+        let of_file = of_file.map(|(name, grant)| {
+            let (name, source, state) = (name.to_string(), "file".to_owned(), "valid".to_owned());
+            Token { name, source, state, tenants: to_list(&grant.tenants), rights: to_list(&grant.rights), times: None }
+        });
+        let with_use = |details: Token| {
+            // An earlier use was that of another token with this name.
+            let created_at_ms = details.times.as_ref().map(|times| times.created_at_ms);
+            let last = uses.get(&details.name).filter(|last| Some(last.0) >= created_at_ms);
+            let (last_used_at_ms, last_used_from) = last.cloned().unzip();
+            ListedToken { details, last_used_at_ms, last_used_from }
         };
         Ok(stored.chain(of_file).map(with_use).collect())
     }

@@ -11,6 +11,6 @@ mod report;
 mod restored;
 
 pub(crate) use self::meters::Meters;
-pub(crate) use self::report::{Grouping, Reader, UsageRow};
+pub(crate) use self::report::{Grouping, Reader};
 pub(crate) use self::restored::credit_restored;
 pub(crate) use self::statement::Month;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_auth::Visit;
 use flamelake_model::HOUR_MS;
-use serde::{Deserialize, Serialize};
+use flamelake_wire::admin::{RefusedSender, Sender};
 
 const SENDERS_MAX: usize = 1000;
 const USES_MAX: usize = 200_000;
@@ -18,22 +18,6 @@ pub(crate) fn merge_uses(uses: &mut Uses, more: Uses) {
         let known = uses.entry(name).or_default();
         *known = std::mem::take(known).max(last);
     }
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(crate) struct Sender {
-    pub(crate) token: String,
-    pub(crate) address: String,
-    pub(crate) tenant: String,
-    pub(crate) reason: String,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub(crate) struct RefusedSender {
-    #[serde(flatten)]
-    pub(crate) sender: Sender,
-    pub(crate) last_at_ms: i64,
-    pub(crate) requests: u64,
 }
 
 #[derive(Debug, Default)]

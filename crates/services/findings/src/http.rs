@@ -8,6 +8,7 @@ use flamelake_analysis::moment::{MOMENTS, moment_ms};
 use flamelake_analysis::watch::Span;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, Tenancy, Tenants};
+use flamelake_wire::parameters::{FindingParameters, from_pairs};
 use http::HeaderMap;
 
 use crate::answers::FindingFilter;
@@ -34,41 +35,29 @@ impl Findings {
 /// The tenants of a request, and the parameters of its query string.
 struct Request {
     tenants: Tenants,
-    params: Vec<(String, String)>,
+    params: FindingParameters,
 }
 
 impl Request {
     fn new(tenancy: Tenancy, headers: &HeaderMap, RawQuery(query): RawQuery) -> Result<Self, StatusError> {
-        Ok(Self {
-            tenants: tenancy.tenants(headers)?,
-            params: url::form_urlencoded::parse(query.unwrap_or_default().as_bytes()).into_owned().collect(),
-        })
+        let pairs = url::form_urlencoded::parse(query.as_deref().unwrap_or_default().as_bytes()).into_owned();
+        let pairs = Vec::from_iter(pairs.filter(|(_, value)| !value.is_empty()));
+        Ok(Self { tenants: tenancy.tenants(headers)?, params: from_pairs(&pairs) })
     }
 
     fn tenant(&self) -> Result<&TenantId, StatusError> {
         self.tenants.exactly_one("a change of findings")
     }
 
-    /// An empty parameter counts as missing.
-    fn get(&self, name: &str) -> Option<&str> {
-        self.params.iter().find(|(given, value)| given == name && !value.is_empty()).map(|(_, value)| value.as_str())
-    }
-
     fn limit(&self) -> Result<usize, StatusError> {
         let parse = |text: &str| text.trim().parse().ok().filter(|limit| *limit > 0);
-        self.get("limit")
+        given(&self.params.limit)
             .map_or(Some(LIMIT_DEFAULT), parse)
             .ok_or_else(|| StatusError::invalid_argument("limit is a number from 1"))
     }
 
-    fn time(&self, name: &str, default_ms: i64, now_ms: i64) -> Result<i64, StatusError> {
-        let Some(text) = self.get(name) else { return Ok(default_ms) };
-        let invalid = || StatusError::invalid_argument(format!("{name} {text:?} is not a time: write {MOMENTS}"));
-        moment_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
-    }
-
     fn filter(&self) -> Result<FindingFilter<'_>, StatusError> {
-        let state = match &*self.get("state").unwrap_or("open").to_ascii_lowercase() {
+        let state = match &*given(&self.params.state).unwrap_or("open").to_ascii_lowercase() {
             "open" => Some(FindingState::Open),
             "resolved" => Some(FindingState::Resolved),
             "dismissed" => Some(FindingState::Dismissed),
@@ -86,15 +75,26 @@ impl Request {
         };
         Ok(FindingFilter {
             state,
-            kind: self.get("kind").map(kind).transpose()?,
-            service: self.get("service"),
+            kind: given(&self.params.kind).map(kind).transpose()?,
+            service: given(&self.params.service),
             limit: self.limit()?,
         })
     }
 
     fn id(&self) -> Result<&str, StatusError> {
-        self.get("id").ok_or_else(|| StatusError::invalid_argument("id is missing: take it from GET /api/v1/findings"))
+        given(&self.params.id)
+            .ok_or_else(|| StatusError::invalid_argument("id is missing: take it from GET /api/v1/findings"))
     }
+}
+
+fn given(text: &str) -> Option<&str> {
+    (!text.is_empty()).then_some(text)
+}
+
+fn parse_time(name: &str, text: &str, default_ms: i64, now_ms: i64) -> Result<i64, StatusError> {
+    let Some(text) = given(text) else { return Ok(default_ms) };
+    let invalid = || StatusError::invalid_argument(format!("{name} {text:?} is not a time: write {MOMENTS}"));
+    moment_ms(text, now_ms, |_| 0).map(|at_ms| at_ms.clamp(0, now_ms)).ok_or_else(invalid)
 }
 
 async fn findings(
@@ -117,8 +117,8 @@ async fn refresh(
     query: RawQuery,
 ) -> Result<Json<FindingList>, HttpError> {
     let (request, now_ms) = (Request::new(tenancy, &headers, query)?, findings.now_ms());
-    let (filter, until_ms) = (request.filter()?, request.time("until", now_ms, now_ms)?);
-    let span = Span::new(request.time("from", until_ms - DAY_MS, now_ms)?, until_ms);
+    let (filter, until_ms) = (request.filter()?, parse_time("until", &request.params.until, now_ms, now_ms)?);
+    let span = Span::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
     if span.length_ms() == 0 {
         return Err(StatusError::invalid_argument("from must be in the past, and before until").into());
     }
@@ -150,7 +150,7 @@ async fn releases(
     query: RawQuery,
 ) -> Result<Json<ReleaseList>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    let which = ["service", "version"].map(|name| request.get(name));
+    let which = [given(&request.params.service), given(&request.params.version)];
     // A gate must not get the verdict of another tenant's release.
     if which[1].is_some() {
         request.tenants.exactly_one("the verdict on a version")?;

@@ -14,6 +14,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "pprof" => &["model"],
         "formats" => &["model", "pprof"],
         "analysis" => &["model"],
+        "wire" => &["model"],
         // foundation: knows tenants and limits, but no profiles.
         "config" => &["model"],
         "runtime" => &[],
@@ -26,40 +27,40 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "catalog" => &["block", "config", "model", "object-storage", "runtime"],
         "query-engine" => &["block", "model", "pprof", "runtime", "symbols"],
         // net: knows no storage.
-        "api" => &["model", "pprof"],
+        "api" => &["model", "pprof", "wire"],
         "outgoing" => &[],
-        "auth" => &["config", "model", "outgoing", "runtime"],
-        "rpc" => &["auth", "config", "model", "runtime", "telemetry"],
-        "ring" => &["config", "model", "runtime"],
+        "auth" => &["config", "model", "outgoing", "runtime", "wire"],
+        "rpc" => &["auth", "config", "model", "runtime", "telemetry", "wire"],
+        "ring" => &["config", "model", "runtime", "wire"],
         // services: they reach the roles only through the traits in `api::roles`.
-        "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry"],
+        "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
-        "findings" => &["analysis", "api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
+        "findings" => &["analysis", "api", "config", "model", "object-storage", "outgoing", "rpc", "runtime", "wire"],
         "promql" => &["model", "runtime"],
         "recording-rules" => &["api", "config", "model", "object-storage", "outgoing", "rpc", "runtime"],
         "tenant-documents" => &["analysis", "api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
         "vcs" => &["api", "auth", "config", "model", "outgoing", "rpc", "runtime"],
         "web" => &[],
         // roles: no role depends on another.
-        "distributor" => &["analysis", "api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry"],
+        "distributor" => &["analysis", "api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry", "wire"],
         "ingester" => &[
             "api", "block", "catalog", "config", "debuginfo", "journal", "model", "object-storage", "pprof", "query-engine", "rpc",
             "runtime", "symbols",
         ],
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
-        "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry"],
-        "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols"],
+        "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry", "wire"],
+        "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols", "wire"],
         // clients: they use only the public API.
-        "client" => &["analysis", "api", "config", "model", "outgoing", "pprof", "runtime"],
+        "client" => &["analysis", "api", "config", "model", "outgoing", "pprof", "runtime", "wire"],
         "mcp" => &["analysis", "client", "config", "model", "runtime"],
-        "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "outgoing", "runtime", "telemetry"],
+        "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "outgoing", "runtime", "telemetry", "wire"],
         // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
         "backup" => &["admin", "block", "catalog", "compactor", "ingester", "journal", "model", "object-storage", "runtime"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
             "admin", "api", "auth", "backup", "block", "catalog", "cli", "client", "cluster", "compactor", "config", "debuginfo",
             "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
-            "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web",
+            "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",
         ],
         // tools: the simulation builds the roles itself. The other tools reach a server only over the network.
         "sim" => &[
@@ -69,6 +70,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "testkit" => &["model", "pprof", "runtime"],
         "integration-tests" => &["api", "testkit"],
         "loadgen" => &["api"],
+        "openapi" => &["analysis", "api", "wire"],
         "tidy" => &[],
         _ => return None,
     })

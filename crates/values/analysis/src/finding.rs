@@ -7,13 +7,14 @@ mod text;
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::money::Prices;
 use crate::waste::Waste;
 
 /// What a finding is about.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
     /// A function costs more than it did, for the same work.
@@ -43,7 +44,7 @@ impl FindingKind {
 }
 
 /// Whether a finding still needs attention.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingState {
     /// The cost is still there.
@@ -56,7 +57,7 @@ pub enum FindingState {
 }
 
 /// Something that the server has found in the profiles of one service.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Finding {
     /// Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes.
@@ -118,7 +119,7 @@ pub struct Finding {
 }
 
 /// Queries at fixed times that show a finding. They read the finding's `profile_type`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Evidence {
     /// The version before a regression, the early part of a leak, or the peers of an outlier. Advice and blocked goroutines have no baseline.
@@ -134,7 +135,7 @@ pub struct Evidence {
 }
 
 /// The profiles of a selector in a time range.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Scope {
     /// What people call these profiles, such as `1.41.0`, `early` or `peers`.
@@ -148,7 +149,7 @@ pub struct Scope {
 }
 
 /// A moment at which a process lost what it had kept.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Restart {
     /// The values of the evidence's `process_labels`, joined by `/`.
@@ -158,7 +159,7 @@ pub struct Restart {
 }
 
 /// The answer of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FindingList {
     /// Open findings come first. Within a state, the most expensive one comes first.
@@ -174,7 +175,7 @@ pub struct FindingList {
 }
 
 /// What the server has checked, so that an empty list means something.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Checked {
     /// Whether the watch is on for the tenant.
@@ -196,7 +197,7 @@ pub struct Checked {
 }
 
 /// What the server says about a release.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
     /// The release has too few profiles so far. Every other verdict is final, unless the range is judged again or the release
@@ -219,7 +220,7 @@ impl Verdict {
 }
 
 /// What the server says about a release in one environment.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvironmentVerdict {
     /// The values of the labels of the environment, joined by `/`. It can be empty.
@@ -235,7 +236,7 @@ pub struct EnvironmentVerdict {
 }
 
 /// A new value of a service's version label.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Release {
     /// Its tenant, if the list is that of several.
@@ -271,7 +272,7 @@ pub struct Release {
 ///
 /// If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is
 /// `pending`, or `not_judged` if the service has no version label or is not watched.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReleaseList {
     /// The newest release comes first.

@@ -1,5 +1,6 @@
 //! Turns cores and memory into a cost per year (docs/money.md). The prices are assumptions, so every document with a cost also names them.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 const HOURS_PER_YEAR: f64 = 365.0 * 24.0;
@@ -8,7 +9,7 @@ const GIB: f64 = (1_u64 << 30) as f64;
 const SIGNS: [(&str, &str); 5] = [("USD", "$"), ("EUR", "€"), ("GBP", "£"), ("JPY", "¥"), ("INR", "₹")];
 
 /// What a tenant assumes that its machines cost.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Prices {
     /// A code such as `USD`.
     pub currency: String,
@@ -21,7 +22,7 @@ pub struct Prices {
 }
 
 /// What something costs if it goes on for a year.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct YearlyCost {
     /// The amount in the currency of the prices, not rounded. A saving is negative.
     #[serde(rename = "cost_per_year")]

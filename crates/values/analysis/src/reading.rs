@@ -17,6 +17,7 @@ use std::sync::OnceLock;
 use flamelake_model::coverage::{Coverage, Group, GroupSums, POOL_LABEL, POOL_UNIT};
 use flamelake_model::process::SampleLabels;
 use flamelake_model::{Labels, ProfileType, is_state, label_name};
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 pub use self::hourly::{HourlyPlan, HourlySum};
@@ -37,7 +38,7 @@ const COVERED_PART_MIN: f64 = 0.8;
 const PROFILED_PART_MIN: f64 = 0.09;
 
 /// What the value of a [`Reading`] is.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Measure {
     /// An amount per second of the time that has profiles.
@@ -50,7 +51,7 @@ pub enum Measure {
 }
 
 /// What a selection or one of its groups amounts to.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reading {
     /// The exact sum of the stored values.
     pub sum: i64,
@@ -85,9 +86,10 @@ pub struct Reading {
 }
 
 /// Something that a person must know to read an answer correctly.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Note {
-    /// For programs, such as `partial_coverage`.
+    /// For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `older_members`,
+    /// `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others.
     pub kind: String,
     /// One or two sentences for people.
     pub text: String,

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::amount::format_reading;
@@ -12,7 +13,7 @@ use crate::money::{Prices, YearlyCost};
 use crate::reading::{Measure, Note, Reading};
 
 /// The response of `/api/v1/readings`.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Report {
     /// The IDs of the stored types that were read. Empty if a name for people matched no profiles.
     pub profile_types: Vec<String>,
@@ -36,7 +37,7 @@ pub struct Report {
     /// The start of each step.
     #[serde(default)]
     pub timestamps: Vec<i64>,
-    /// The value of the selection in each step, or `None` for a step without profiles.
+    /// The value of the selection from each timestamp until `step_ms` later, or `None` for a step without profiles.
     #[serde(default)]
     pub series: Vec<Option<f64>>,
     /// The sum of the profiles that start in each step, or `None` for a step without profiles.
@@ -133,7 +134,7 @@ impl Report {
 }
 
 /// The reading of one group.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct GroupRow {
     /// The values of the `groupBy` labels. A label that the group lacks is left out.
     pub labels: BTreeMap<String, String>,
@@ -151,7 +152,7 @@ pub struct GroupRow {
 }
 
 /// A cost within a selection.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Amount {
     /// The exact sum of the stored values.
     pub sum: i64,
@@ -175,7 +176,7 @@ impl Amount {
 }
 
 /// The cost of one function.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionRow {
     /// The name of the function.
     pub function: String,
@@ -186,10 +187,11 @@ pub struct FunctionRow {
     pub total: Amount,
     /// The number of services in which the function costs something.
     pub services: usize,
-    /// The own value in each step.
+    /// The function's share of the samples in each step, times the step's value; `None` if no profile starts in the step. If several
+    /// processes push less often than once a step, the share is taken over their interval.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub self_series: Vec<Option<f64>>,
-    /// The total value in each step.
+    /// The same for the total cost.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub total_series: Vec<Option<f64>>,
     /// The sum of the total in each step.
@@ -198,7 +200,7 @@ pub struct FunctionRow {
 }
 
 /// A line of source code.
-#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Place {
     /// The path that the profile states.
     pub file: String,
@@ -213,7 +215,7 @@ impl std::fmt::Display for Place {
 }
 
 /// The cost of one line of a function.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LineRow {
     /// The file and the line.
     #[serde(flatten)]
@@ -231,7 +233,7 @@ pub struct LineRow {
 }
 
 /// The cost of one package.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PackageRow {
     /// The name of the package.
     pub package: String,
@@ -243,7 +245,7 @@ pub struct PackageRow {
 }
 
 /// The cost of the addresses without names in one program or library.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct BinaryRow {
     /// The name of the file.
     pub binary: String,
@@ -255,7 +257,7 @@ pub struct BinaryRow {
 }
 
 /// One line in a tree of callers or callees.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct CallRow {
     /// The distance from the requested function, which has depth 0.
     pub depth: usize,
@@ -272,7 +274,7 @@ pub struct CallRow {
 }
 
 /// A flame graph that is weighted like the tables.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ScaledTree {
     /// The bars.
     pub flamebearer: Flamebearer,
@@ -281,7 +283,7 @@ pub struct ScaledTree {
 }
 
 /// The bars of a flame graph, as in the field `flamebearer` of `/pyroscope/render`.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Flamebearer {
     /// The names that the bars refer to.
@@ -295,7 +297,7 @@ pub struct Flamebearer {
 }
 
 /// The response of `/api/v1/readings/types`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindList {
     /// The kinds of measurement that the selection has, the most common kinds first.
     pub kinds: Vec<KindRow>,
@@ -305,7 +307,7 @@ pub struct KindList {
 }
 
 /// One kind of measurement, and the stored types that hold it.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindRow {
     /// The name to use as the type of a query.
     pub name: String,

@@ -5,6 +5,7 @@ pub(crate) mod rules;
 use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::tree::Tree;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use self::rules::{Blame, PARSERS, RULES, Rule, STARTUP, matches};
@@ -18,7 +19,7 @@ const CALLERS_MAX: usize = 3;
 const CALLER_SHARE_MIN: f64 = 0.05;
 
 /// One kind of waste in one service.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Waste {
     /// The name of the rule, which never changes: `regexp-compile`.
     pub rule: String,
@@ -37,7 +38,7 @@ pub struct Waste {
 }
 
 /// A function of the service's own code that causes waste.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Caller {
     /// The name of the function.
     pub function: String,

@@ -8,7 +8,7 @@ use std::time::Duration;
 use anyhow::Context as _;
 use clap::Args;
 use flamelake_auth::{pkce_challenge, random_text};
-use serde::Deserialize;
+use flamelake_wire::admin::{Session, SessionRequest};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
@@ -34,11 +34,6 @@ pub(crate) struct Login {
     target: Target,
 }
 
-#[derive(Deserialize)]
-struct Session {
-    token: String,
-}
-
 impl Login {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let url = self.target.url.trim_end_matches('/').to_owned();
@@ -57,7 +52,7 @@ impl Login {
         let code = tokio::time::timeout(SIGN_IN_WITHIN, receive_code(&listener))
             .await
             .context("no sign-in within 15 minutes")??;
-        let body = json!({ "code": code, "verifier": verifier }).to_string();
+        let body = json!(SessionRequest { code, verifier }).to_string();
         let answer = self.target.client()?.post_json("auth/token", body).await?;
         let session: Session = serde_json::from_str(&answer).context("cannot read the server's response")?;
         let file = session::save(&url, Some(session.token))?;

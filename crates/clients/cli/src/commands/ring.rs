@@ -2,8 +2,9 @@
 
 use anyhow::Context as _;
 use clap::Args;
+use flamelake_wire::cluster::RingReport;
 
-use crate::output::ring::{Report, rows, table};
+use crate::output::ring::{rows, table};
 use crate::output::rows::Format;
 use crate::output::terminal::print;
 use crate::target::Target;
@@ -39,7 +40,7 @@ impl Ring {
         if self.json {
             return print(&(text + "\n"));
         }
-        let report: Report = serde_json::from_str(&text).context("cannot read the server's response")?;
+        let report: RingReport = serde_json::from_str(&text).context("cannot read the server's response")?;
         print(&rows(&report).text(self.output).unwrap_or_else(|| table(&report)))
     }
 }

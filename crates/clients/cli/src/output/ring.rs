@@ -3,38 +3,13 @@
 use std::fmt::Write as _;
 
 use flamelake_analysis::amount;
-use serde::Deserialize;
+use flamelake_wire::cluster::{MemberReport, RingReport};
 use serde_json::json;
 
 use super::rows::Rows;
 
-/// The fields of `GET /ring?format=json` that the command shows.
-#[derive(Debug, Deserialize)]
-pub(crate) struct Report {
-    epoch: u64,
-    now_ms: i64,
-    members: Vec<Row>,
-}
-
-#[derive(Debug, Deserialize)]
-struct Row {
-    id: String,
-    roles: Vec<String>,
-    address: String,
-    zone: String,
-    /// Absent for members without a log.
-    log_url: Option<String>,
-    state: String,
-    healthy: bool,
-    forget: bool,
-    read_only_since_ms: Option<i64>,
-    registered_at_ms: i64,
-    tokens: usize,
-    shares: std::collections::BTreeMap<String, f64>,
-}
-
 /// Returns the members as rows for JSON and CSV.
-pub(crate) fn rows(report: &Report) -> Rows {
+pub(crate) fn rows(report: &RingReport) -> Rows {
     let columns = ["member", "state", "alive", "zone", "address", "log_url", "tokens", "roles", "registered_at_ms"];
     let mut rows = Rows::new(&columns);
     for row in &report.members {
@@ -54,7 +29,7 @@ pub(crate) fn rows(report: &Report) -> Rows {
     rows
 }
 
-pub(crate) fn table(report: &Report) -> String {
+pub(crate) fn table(report: &RingReport) -> String {
     let head = ["MEMBER", "STATE", "ALIVE", "ZONE", "ADDRESS", "TOKENS", "SHARE", "AGE", "ROLES"].map(str::to_owned);
     let rows: Vec<[String; 9]> =
         std::iter::once(head).chain(report.members.iter().map(|row| cells(row, report.now_ms))).collect();
@@ -71,7 +46,7 @@ pub(crate) fn table(report: &Report) -> String {
 }
 
 /// Formats the state with its flags: `LEAVING,read-only,forget`.
-fn state(row: &Row) -> String {
+fn state(row: &MemberReport) -> String {
     let mut state = row.state.clone();
     if row.read_only_since_ms.is_some() {
         state.push_str(",read-only");
@@ -82,7 +57,7 @@ fn state(row: &Row) -> String {
     state
 }
 
-fn cells(row: &Row, now_ms: i64) -> [String; 9] {
+fn cells(row: &MemberReport, now_ms: i64) -> [String; 9] {
     let share = row.shares.values().copied().fold(0.0, f64::max);
     let age = (now_ms - row.registered_at_ms).max(0) as f64 * 1e6;
     [
@@ -106,9 +81,9 @@ mod tests {
     #[test]
     fn members_stand_in_columns() {
         let report = r#"{"epoch":3,"now_ms":3600000,"members":[{"id":"a","roles":["ingester"],"address":"a:1","zone":"","state":"ACTIVE",
-            "healthy":true,"forget":false,"read_only_since_ms":null,"registered_at_ms":0,"tokens":128,"shares":{"ingester":0.5},"extra":1},
+            "healthy":true,"forget":false,"read_only_since_ms":null,"incarnation":"","registered_at_ms":0,"tokens":128,"shares":{"ingester":0.5},"extra":1},
             {"id":"longer","roles":["querier"],"address":"b:1","zone":"z","state":"LEAVING","healthy":false,"forget":true,"read_only_since_ms":5,
-            "registered_at_ms":0,"tokens":0,"shares":{}}]}"#;
+            "incarnation":"","registered_at_ms":0,"tokens":0,"shares":{}}]}"#;
         let expected = "\
 MEMBER  STATE                     ALIVE  ZONE  ADDRESS  TOKENS  SHARE  AGE    ROLES
 a       ACTIVE                    yes          a:1      128     50.0%  1.00h  ingester

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::report::{FunctionRow, Report};
-use flamelake_client::functions::{FunctionIndex, FunctionSearch};
+use flamelake_client::functions::{FunctionList, FunctionSearch};
 use flamelake_client::readings::{Part, ROWS_MAX, ReadingsRequest};
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::label_name::SERVICE_NAME;
@@ -119,7 +119,7 @@ impl ToolCall for FindFunction {
 }
 
 /// The source file of each function in each service that runs it.
-fn files(index: &FunctionIndex) -> BTreeMap<(&str, &str), Option<&str>> {
+fn files(index: &FunctionList) -> BTreeMap<(&str, &str), Option<&str>> {
     let mut files = BTreeMap::new();
     for function in &index.functions {
         for service in &function.services {

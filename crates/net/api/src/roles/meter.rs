@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::{DAY_MS, Lives, TenantId, TenantLife};
+use flamelake_wire::admin::Work;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -13,40 +14,6 @@ pub const OTHER_SERVICES: &str = "other";
 /// With this many services in a day, only tenants are added. With twice as many entries, nothing is.
 const ENTRIES_MAX: usize = 50_000;
 const NAME_BYTES_MAX: usize = 256;
-
-/// The work for one service. Work that belongs to no single service has the empty name.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Work {
-    /// Acknowledged profiles, including repetitions.
-    pub profiles: u64,
-    /// Their size without compression.
-    pub bytes: u64,
-    /// Profiles that were not stored, by reason.
-    pub refused: BTreeMap<String, u64>,
-    /// When and why a push last failed.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub last_refusal: Option<(i64, String)>,
-    /// Queries of clients.
-    pub queries: u64,
-    /// The time that they took.
-    pub query_ms: u64,
-    /// The stored samples and profiles that they read.
-    pub query_rows: u64,
-}
-
-impl Work {
-    /// Adds other work.
-    pub fn add(&mut self, other: &Self) {
-        self.profiles += other.profiles;
-        self.bytes += other.bytes;
-        self.queries += other.queries;
-        self.query_ms += other.query_ms;
-        self.query_rows += other.query_rows;
-        self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
-        other.refused.iter().for_each(|(reason, count)| *self.refused.entry(reason.clone()).or_default() += count);
-    }
-}
 
 /// The work of one day, by [`TenantLife`] and service.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]

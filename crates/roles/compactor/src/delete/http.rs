@@ -11,10 +11,9 @@ use bytes::Bytes;
 use flamelake_block::meta::Ulid;
 use flamelake_model::{StatusError, TenantId, TimestampMs};
 use flamelake_rpc::{HttpError, Tenancy, large_answers};
+use flamelake_wire::deletes::{DeleteBody, DeleteList, DeleteState};
 use http::{HeaderMap, StatusCode};
-use serde::{Deserialize, Serialize};
 
-use super::objects::{DeleteState, DeleteStatus};
 use super::request::DeleteRequest;
 use crate::Compactor;
 use crate::error::DeleteError;
@@ -28,24 +27,6 @@ const LISTED_MAX: usize = 1000;
 struct Deletes {
     compactor: Arc<Compactor>,
     tenancy: Tenancy,
-}
-
-/// The body of a delete request. Unknown fields are rejected, because a misspelt field must not widen a delete.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct DeleteBody {
-    selector: String,
-    #[serde(default)]
-    profile_type: Option<String>,
-    #[serde(default)]
-    start: Option<i64>,
-    #[serde(default)]
-    end: Option<i64>,
-}
-
-#[derive(Serialize)]
-struct DeleteList {
-    deletes: Vec<DeleteStatus>,
 }
 
 /// The delete routes, for the public port of a process that runs a compactor.

@@ -1,4 +1,4 @@
-//! The objects that record a delete's progress in the bucket, and the status that clients see.
+//! The objects that record a delete's progress in the bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,10 +11,10 @@ use flamelake_catalog::delete_objects::{
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
 use flamelake_object_storage::{Bucket, StorageError};
+use flamelake_wire::deletes::{DeleteState, DeleteStatus, Receipt, Remaining};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::remaining::Remaining;
 use crate::error::DeleteError;
 
 /// An object that has a fixed name in the delete's folder.
@@ -49,89 +49,6 @@ pub(super) struct RemovedRows {
     pub(super) bytes: u64,
 }
 
-/// The proof of what a delete has removed, and of what it could not.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Receipt {
-    #[serde(default)]
-    pub(super) format: u32,
-    /// The id of the delete.
-    pub id: Ulid,
-    /// When the delete was accepted, in Unix milliseconds.
-    pub requested_at_ms: i64,
-    /// The time from which queries no longer returned matching rows, in Unix milliseconds.
-    pub rewritten_at_ms: i64,
-    /// When no stored copy of the rows was left, in Unix milliseconds.
-    pub done_at_ms: i64,
-    /// The number of blocks that contained matching rows.
-    pub blocks: u64,
-    /// The number of profiles removed.
-    pub profiles: u64,
-    /// The number of samples removed.
-    pub samples: u64,
-    /// The number of bytes by which these blocks shrank.
-    pub bytes: u64,
-    /// Sentences on all that is still stored: what `remaining` names, and copies that the object store retains.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kept: Option<String>,
-    /// What can match, but could not be removed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<Remaining>,
-}
-
-/// The progress of a delete.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum DeleteState {
-    /// Waiting for the ingesters to flush.
-    Accepted,
-    /// Blocks are being rewritten.
-    Rewriting,
-    /// Queries no longer return matching rows, but some old files or logs still exist.
-    Purging,
-    /// No stored copy of the rows is left, apart from what the receipt names.
-    Done,
-}
-
-/// The status of a delete, as returned to clients.
-#[derive(Clone, Debug, Serialize)]
-pub struct DeleteStatus {
-    /// The id of the delete.
-    pub id: Ulid,
-    /// Its progress.
-    pub state: DeleteState,
-    /// The selector from the request.
-    pub selector: String,
-    /// The profile type from the request.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub profile_type: Option<String>,
-    /// The inclusive start in Unix milliseconds, if the range has one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub start: Option<i64>,
-    /// The inclusive end in Unix milliseconds, if the range has one.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub end: Option<i64>,
-    /// When the delete was accepted, in Unix milliseconds.
-    pub requested_at_ms: i64,
-    /// When the fence was set. Rows pushed after that are not affected.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub fenced_at_ms: Option<i64>,
-    /// The time from which queries no longer return matching rows.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub rewritten_at_ms: Option<i64>,
-    /// Roughly when the receipt will be written, until it is.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub expected_done_at_ms: Option<i64>,
-    /// What can match, but could not be removed. It is known from the state `purging` on.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub remaining: Option<Remaining>,
-    /// When an operator restored the rows from a backup. The receipt no longer holds then.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub undone_at_ms: Option<i64>,
-    /// The receipt, once the delete is done.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub receipt: Option<Receipt>,
-}
-
 impl Stored for Request {
     const NAME: &'static str = delete_objects::REQUEST;
 }
@@ -153,6 +70,23 @@ impl Rewritten {
         Self { format: FORMAT, at_ms, version, waiting, knows_remaining: true, remaining }
     }
 
+    pub(super) fn to_receipt(&self, request: &Request, done_at_ms: i64, removed: &[RemovedRows]) -> Receipt {
+        let sum = |of: fn(&RemovedRows) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
+        Receipt {
+            format: FORMAT,
+            id: request.id,
+            requested_at_ms: request.at_ms,
+            rewritten_at_ms: self.at_ms,
+            done_at_ms,
+            blocks: removed.len() as u64,
+            profiles: sum(|removed| removed.profiles),
+            samples: sum(|removed| removed.samples),
+            bytes: sum(|removed| removed.bytes),
+            kept: None,
+            remaining: self.remaining.clone(),
+        }
+    }
+
     /// The live blocks that may still contain matching rows, because a repair or restore has made them or their sources live again.
     pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
@@ -164,25 +98,6 @@ impl Rewritten {
 impl RemovedRows {
     pub(super) fn new(block: &BlockMeta, profiles: u64, samples: u64, bytes: u64) -> Self {
         Self { format: FORMAT, block: block.ulid, sources: block.sources.clone(), profiles, samples, bytes }
-    }
-}
-
-impl Receipt {
-    pub(super) fn new(request: &Request, rewritten: &Rewritten, done_at_ms: i64, removed: &[RemovedRows]) -> Self {
-        let sum = |of: fn(&RemovedRows) -> u64| removed.iter().map(of).fold(0, u64::saturating_add);
-        Self {
-            format: FORMAT,
-            id: request.id,
-            requested_at_ms: request.at_ms,
-            rewritten_at_ms: rewritten.at_ms,
-            done_at_ms,
-            blocks: removed.len() as u64,
-            profiles: sum(|removed| removed.profiles),
-            samples: sum(|removed| removed.samples),
-            bytes: sum(|removed| removed.bytes),
-            kept: None,
-            remaining: rewritten.remaining.clone(),
-        }
     }
 }
 

@@ -3,10 +3,11 @@
 use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::Request;
 use flamelake_model::TenantId;
+use flamelake_wire::deletes::Receipt;
 use futures::future::join_all;
 use tracing::info;
 
-use super::objects::{Folder, Receipt, Rewritten};
+use super::objects::{Folder, Rewritten};
 use crate::Compactor;
 use crate::error::DeleteError;
 
@@ -42,7 +43,7 @@ impl Compactor {
         let reason = rewritten.remaining.as_ref().map(|remaining| remaining.reason.as_str());
         let kept: Vec<&str> = reason.into_iter().chain(self.deps.bucket.soft_delete_notice()).collect();
         let kept = (!kept.is_empty()).then(|| kept.join(" "));
-        let receipt = Receipt { kept, ..Receipt::new(request, rewritten, self.now_ms(), &removed) };
+        let receipt = Receipt { kept, ..rewritten.to_receipt(request, self.now_ms(), &removed) };
         let receipt = folder.put_or_get(&receipt).await?;
         self.metrics.deletes_total.with_label_values(&["done"]).inc();
         info!(%tenant, delete = %folder.id, profiles = receipt.profiles, samples = receipt.samples, bytes = receipt.bytes, kept = receipt.kept, "delete done");

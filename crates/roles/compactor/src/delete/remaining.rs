@@ -10,34 +10,13 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{HOUR_MS, TenantId, TimestampMs, TimestampNs, hourly, label_name};
-use serde::{Deserialize, Serialize};
+use flamelake_wire::deletes::{Remaining, WholeHours};
 
 use crate::Compactor;
 use crate::error::MergeError;
 
 /// The offered selector names the services only if their names have at most this many bytes. Escaped, they then fit into a request.
 const SERVICE_BYTES_MAX: usize = 4 << 10;
-
-/// What can match a delete, but is still stored and shown by queries.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Remaining {
-    /// Sentences that say what was kept and why.
-    pub reason: String,
-    /// The hourly sums that were kept, if any.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub whole_hours: Option<WholeHours>,
-}
-
-/// The selector and the range of a delete that removes the kept sums, including their profiles that the first delete did not mean.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct WholeHours {
-    /// It matches only hourly sums.
-    pub selector: String,
-    /// The inclusive start in Unix milliseconds.
-    pub start: i64,
-    /// The inclusive end in Unix milliseconds.
-    pub end: i64,
-}
 
 /// The kept sums that have been found so far.
 #[derive(Debug, Default)]

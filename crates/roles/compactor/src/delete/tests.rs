@@ -4,9 +4,10 @@ use flamelake_block::meta::{LogRange, with_checksum};
 use flamelake_catalog::delete_objects::{Fence, decode};
 use flamelake_model::{ErrorCode, Labels, TimestampMs};
 use flamelake_testkit::fuzz;
+use flamelake_wire::deletes::Receipt;
 
 use super::http::parse;
-use super::objects::{Receipt, Rewritten};
+use super::objects::Rewritten;
 use super::*;
 
 #[test]

@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use flamelake_block::reader::BlockReader;
 use flamelake_catalog::Ulid;
-use flamelake_compactor::{DeleteRequest, DeleteState, DeleteStatus};
+use flamelake_compactor::DeleteRequest;
 use flamelake_model::{TimeRange, TimestampMs};
 use flamelake_object_storage::faulty::{Fault, Operation};
 use flamelake_testkit::seeded_rng;
+use flamelake_wire::deletes::{DeleteState, DeleteStatus};
 use rand::rngs::StdRng;
 
 use crate::check;

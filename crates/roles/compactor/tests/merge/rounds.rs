@@ -4,11 +4,12 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, DeleteState, Ownership};
+use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, Ownership};
 use flamelake_config::{Limits, LimitsSource};
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{Fault, Operation};
 use flamelake_testkit::seeded_rng;
+use flamelake_wire::deletes::DeleteState;
 
 use crate::world::{World, random_block};
 

@@ -37,7 +37,7 @@ impl Harness {
     }
 
     fn report(&self) -> Value {
-        json!(crate::cardinality::Cardinality::join(vec![vec![self.active.sample(&self.tenant, self.limits)]]))
+        json!(crate::cardinality::join(vec![vec![self.active.sample(&self.tenant, self.limits)]], 0))
     }
 }
 

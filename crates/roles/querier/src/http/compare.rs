@@ -6,11 +6,10 @@ use axum::body::Body;
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_analysis::compare::{CompareOptions, Comparison};
-use flamelake_model::function_series::FunctionValue;
 use flamelake_model::{StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
+use flamelake_wire::compare::{CompareRequest, Moment, SideRequest};
 use http::{HeaderMap, header};
-use serde::Deserialize;
 
 use super::time;
 use super::{Params, Routes, answer, json};
@@ -23,65 +22,6 @@ const LIMIT_MAX: usize = 1_000;
 const LIMIT_OF_ALL_MAX: usize = 100_000;
 /// The maximum number of ranges per side.
 const RANGES_MAX: usize = 400;
-
-/// The JSON body of a request.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Request {
-    /// A type ID, or a name for people such as `memory`.
-    profile_type: String,
-    baseline: Side,
-    candidate: Side,
-    #[serde(default)]
-    by: FunctionValue,
-    /// One minus the probability of reporting any false change.
-    confidence: Option<f64>,
-    /// The smallest change to report, as a fraction of the baseline's total.
-    min_change: Option<f64>,
-    limit: Option<usize>,
-    /// Whether both sides did the same work.
-    #[serde(default)]
-    same_load: bool,
-    /// Whether the answer also lists all functions, without a test.
-    #[serde(default)]
-    all_functions: bool,
-    /// The filter of stacks of both sides.
-    #[serde(default)]
-    stacks: String,
-}
-
-/// One set of profiles.
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Side {
-    /// A label selector such as `{version="1"}`. Empty selects all profiles.
-    #[serde(default)]
-    query: String,
-    /// Replaces the request's type for this side.
-    profile_type: Option<String>,
-    from: Moment,
-    /// Defaults to now.
-    until: Option<Moment>,
-    /// Further, later ranges of the same side. The limit on a query's length applies to each range, so a longer period can be compared in
-    /// pieces.
-    #[serde(default)]
-    more: Vec<Range>,
-}
-
-#[derive(Debug, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Range {
-    from: Moment,
-    until: Moment,
-}
-
-/// A time in the syntax of the plain HTTP routes. A Unix timestamp may also be a JSON number.
-#[derive(Debug, Deserialize)]
-#[serde(untagged)]
-enum Moment {
-    Number(u64),
-    Text(String),
-}
 
 /// The format of the response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -103,10 +43,10 @@ pub(super) async fn compare(
         StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
     })?;
     let request = parse(&body)?;
-    let options = request.options()?;
+    let options = check_options(&request)?;
     let now = querier.now().0;
-    let baseline = request.baseline.inputs(&request.profile_type, &request.stacks, "baseline", now)?;
-    let candidate = request.candidate.inputs(&request.profile_type, &request.stacks, "candidate", now)?;
+    let baseline = list_inputs(&request, &request.baseline, "baseline", now)?;
+    let candidate = list_inputs(&request, &request.candidate, "candidate", now)?;
     let work = querier.compare(&caller, [&baseline, &candidate], options);
     let mut found = Box::pin(querier.run(&caller, "compare", work)).await?;
     if found.value.blames_collector() {
@@ -129,7 +69,7 @@ pub(super) async fn compare(
 }
 
 /// Parses the request body. Malformed input gives an error with an example of a valid request.
-fn parse(body: &[u8]) -> Result<Request, StatusError> {
+fn parse(body: &[u8]) -> Result<CompareRequest, StatusError> {
     serde_json::from_slice(body).map_err(|error| {
         StatusError::invalid_argument(format!(
             "{error}: send {{\"profile_type\": …, \"baseline\": {{\"query\": \"{{version=\\\"1\\\"}}\", \"from\": \"now-2h\", \
@@ -147,75 +87,73 @@ fn form(text: &str) -> Result<OutputFormat, StatusError> {
     }
 }
 
-impl Request {
-    fn options(&self) -> Result<CompareOptions, StatusError> {
-        let usual = CompareOptions::default();
-        let confidence = self.confidence.unwrap_or(usual.confidence);
-        if !(0.5..1.0).contains(&confidence) {
-            return Err(StatusError::invalid_argument("confidence is at least 0.5 and below 1"));
-        }
-        let change_min = self.min_change.unwrap_or(usual.change_min);
-        if !(0.0..=1.0).contains(&change_min) {
-            return Err(StatusError::invalid_argument("min_change is a fraction of the total, from 0 to 1"));
-        }
-        let limit = self.limit.unwrap_or(usual.limit);
-        let limit_max = if self.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
-        if !(1..=limit_max).contains(&limit) {
-            return Err(StatusError::invalid_argument(format!("limit is a number from 1 to {limit_max}")));
-        }
-        let Self { by, same_load, all_functions, .. } = *self;
-        Ok(CompareOptions { by, confidence, change_min, limit, same_load, all_functions })
+fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError> {
+    let usual = CompareOptions::default();
+    let confidence = request.confidence.unwrap_or(usual.confidence);
+    if !(0.5..1.0).contains(&confidence) {
+        return Err(StatusError::invalid_argument("confidence is at least 0.5 and below 1"));
     }
+    let change_min = request.min_change.unwrap_or(usual.change_min);
+    if !(0.0..=1.0).contains(&change_min) {
+        return Err(StatusError::invalid_argument("min_change is a fraction of the total, from 0 to 1"));
+    }
+    let limit = request.limit.unwrap_or(usual.limit);
+    let limit_max = if request.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
+    if !(1..=limit_max).contains(&limit) {
+        return Err(StatusError::invalid_argument(format!("limit is a number from 1 to {limit_max}")));
+    }
+    let CompareRequest { by, same_load, all_functions, .. } = *request;
+    Ok(CompareOptions { by, confidence, change_min, limit, same_load, all_functions })
 }
 
-impl Side {
-    /// Builds one query input per range. `name` identifies the side in error messages.
-    fn inputs(
-        &self,
-        profile_type: &str,
-        stacks: &str,
-        name: &str,
-        now: TimestampMs,
-    ) -> Result<Vec<FunctionSeriesInput>, StatusError> {
-        let at = |what: &str, moment: &Moment| {
-            let text = match moment {
-                Moment::Number(number) => number.to_string(),
-                Moment::Text(text) => text.clone(),
-            };
-            time::parse(&format!("{name}.{what}"), &text, now)
+/// Builds one query input per range. `name` identifies the side in error messages.
+fn list_inputs(
+    request: &CompareRequest,
+    side: &SideRequest,
+    name: &str,
+    now: TimestampMs,
+) -> Result<Vec<FunctionSeriesInput>, StatusError> {
+    let at = |what: &str, moment: &Moment| {
+        let text = match moment {
+            Moment::Number(number) => number.to_string(),
+            Moment::Text(text) => text.clone(),
         };
-        let until = self.until.as_ref().map_or(Ok(now), |until| at("until", until))?;
-        let mut ranges = vec![(at("from", &self.from)?, until)];
-        for range in &self.more {
-            ranges.push((at("more.from", &range.from)?, at("more.until", &range.until)?));
-        }
-        if ranges.len() > RANGES_MAX {
-            let text = format!("{name} has {} ranges, at most {RANGES_MAX} are compared", ranges.len());
-            return Err(StatusError::invalid_argument(text));
-        }
-        if ranges.iter().zip(&ranges[1..]).any(|((_, until), (from, _))| from <= until) {
-            let text = format!("{name}.more: each range must start after the end of the one before it");
-            return Err(StatusError::invalid_argument(text));
-        }
-        let input = |(start, end): (TimestampMs, TimestampMs)| FunctionSeriesInput {
-            profile_type: self.profile_type.as_deref().unwrap_or(profile_type).to_owned(),
-            filter: SampleFilterInput { stacks: stacks.to_owned(), ..SampleFilterInput::default() },
-            label_selector: if self.query.is_empty() { "{}".to_owned() } else { self.query.clone() },
-            start: start.0,
-            end: end.0,
-            // A placeholder, because the comparison chooses its own step.
-            step: 1.0,
-            ..FunctionSeriesInput::default()
-        };
-        Ok(ranges.into_iter().map(input).collect())
+        time::parse(&format!("{name}.{what}"), &text, now)
+    };
+    let until = side.until.as_ref().map_or(Ok(now), |until| at("until", until))?;
+    let mut ranges = vec![(at("from", &side.from)?, until)];
+    for range in &side.more {
+        ranges.push((at("more.from", &range.from)?, at("more.until", &range.until)?));
     }
+    if ranges.len() > RANGES_MAX {
+        let text = format!("{name} has {} ranges, at most {RANGES_MAX} are compared", ranges.len());
+        return Err(StatusError::invalid_argument(text));
+    }
+    if ranges.iter().zip(&ranges[1..]).any(|((_, until), (from, _))| from <= until) {
+        let text = format!("{name}.more: each range must start after the end of the one before it");
+        return Err(StatusError::invalid_argument(text));
+    }
+    let input = |(start, end): (TimestampMs, TimestampMs)| FunctionSeriesInput {
+        profile_type: side.profile_type.as_deref().unwrap_or(&request.profile_type).to_owned(),
+        filter: SampleFilterInput { stacks: request.stacks.clone(), ..SampleFilterInput::default() },
+        label_selector: if side.query.is_empty() { "{}".to_owned() } else { side.query.clone() },
+        start: start.0,
+        end: end.0,
+        // A placeholder, because the comparison chooses its own step.
+        step: 1.0,
+        ..FunctionSeriesInput::default()
+    };
+    Ok(ranges.into_iter().map(input).collect())
 }
 
 #[cfg(test)]
 mod tests {
+    use flamelake_model::function_series::FunctionValue;
+    use flamelake_wire::compare::TimeRange;
+
     use super::*;
 
-    fn request(more: &str) -> Result<Request, StatusError> {
+    fn request(more: &str) -> Result<CompareRequest, StatusError> {
         parse(
             format!(r#"{{"profile_type": "a:b:c:d:e", "baseline": {{"from": 1795359600}}, "candidate": {{"from": "now-1h"}}{more}}}"#)
                 .as_bytes(),
@@ -233,12 +171,12 @@ mod tests {
             same_load: false,
             all_functions: false,
         };
-        assert_eq!(request.options().unwrap(), expected);
+        assert_eq!(check_options(&request).unwrap(), expected);
         let now = TimestampMs(1_795_363_200_000);
-        let sides = request.baseline.inputs(&request.profile_type, &request.stacks, "baseline", now).unwrap();
+        let sides = list_inputs(&request, &request.baseline, "baseline", now).unwrap();
         let side = &sides[0];
         assert_eq!((side.start, side.end, side.label_selector.as_str()), (1_795_359_600_000, now.0, "{}"));
-        let sides = request.candidate.inputs(&request.profile_type, &request.stacks, "candidate", now).unwrap();
+        let sides = list_inputs(&request, &request.candidate, "candidate", now).unwrap();
         let side = &sides[0];
         assert_eq!((side.start, side.profile_type.as_str()), (now.0 - 3_600_000, "a:b:c:d:e"));
     }
@@ -247,11 +185,17 @@ mod tests {
     fn a_side_may_have_several_ranges() {
         let ranges = |more: &[(u64, u64)]| {
             let range =
-                |(from, until): &(u64, u64)| Range { from: Moment::Number(*from), until: Moment::Number(*until) };
+                |(from, until): &(u64, u64)| TimeRange { from: Moment::Number(*from), until: Moment::Number(*until) };
             let (from, until) = (Moment::Number(1), Some(Moment::Number(2)));
-            let side =
-                Side { query: String::new(), profile_type: None, from, until, more: more.iter().map(range).collect() };
-            let inputs = side.inputs("t", "", "baseline", TimestampMs(1)).map_err(|error| error.message)?;
+            let side = SideRequest {
+                query: String::new(),
+                profile_type: None,
+                from,
+                until,
+                more: more.iter().map(range).collect(),
+            };
+            let inputs =
+                list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).map_err(|error| error.message)?;
             Ok::<_, String>(inputs.iter().map(|input| (input.start, input.end)).collect::<Vec<_>>())
         };
         assert_eq!(ranges(&[(3, 4), (5, 9)]).unwrap(), [(1000, 2000), (3000, 4000), (5000, 9000)]);
@@ -262,7 +206,7 @@ mod tests {
 
     #[test]
     fn mistakes_are_named() {
-        let options = |more: &str| request(more).and_then(|request| request.options()).unwrap_err().message;
+        let options = |more: &str| request(more).and_then(|request| check_options(&request)).unwrap_err().message;
         assert!(options(r#", "confidence": 1"#).contains("confidence"));
         assert!(options(r#", "min_change": -0.1"#).contains("min_change"));
         assert!(options(r#", "limit": 0"#).contains("limit"));
@@ -271,8 +215,8 @@ mod tests {
         assert!(options(r#", "by": "cost""#).contains("unknown variant `cost`"));
         assert!(options(r#", "selektor": 1"#).contains("unknown field `selektor`"));
         let from = Moment::Text("soon".to_owned());
-        let side = Side { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
-        let error = side.inputs("t", "", "baseline", TimestampMs(1)).unwrap_err();
+        let side = SideRequest { query: String::new(), profile_type: None, from, until: None, more: Vec::new() };
+        let error = list_inputs(&request("").unwrap(), &side, "baseline", TimestampMs(1)).unwrap_err();
         assert_eq!(
             error.message,
             "baseline.from \"soon\" is not a time: write now-1h, 2026-11-22T15:00:00Z or Unix seconds"

@@ -1,6 +1,6 @@
 //! `GET /api/v1/functions` reports which services run a function and since when. On request, it adds the function's share of their cost.
 
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
@@ -10,12 +10,13 @@ use flamelake_model::function_series::{FunctionPoint, FunctionSeries, FunctionVa
 use flamelake_model::query::PartialQuery;
 use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
+use flamelake_wire::functions::{FunctionList, IndexedFunction, IndexedService};
+use flamelake_wire::parameters::FunctionSearchParameters;
 use http::HeaderMap;
-use serde::Serialize;
 
 use super::functions::{limit, step};
 use super::selector::split;
-use super::{Params, Routes, json};
+use super::{Params, Routes, json, parse_range};
 use crate::Querier;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;
@@ -28,45 +29,16 @@ const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 10_000;
 const LIMIT_MAX_SHARES: usize = 200;
 
-#[derive(Debug, Serialize)]
-struct Document {
-    functions: Vec<Function>,
-    /// True if more functions match than the limit allows.
-    more: bool,
-    /// The timestamps of the shares. Empty unless shares were requested.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    timestamps: Vec<i64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Function {
-    name: String,
-    services: Vec<Service>,
-}
-
-#[derive(Debug, Serialize)]
-struct Service {
-    service_name: String,
-    profile_types: BTreeSet<String>,
-    files: BTreeSet<String>,
-    first_ms: i64,
-    last_ms: i64,
-    /// The function's share of the service's total at each timestamp, or `null` where the service has no total.
-    #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
-    own: Option<Vec<Option<f64>>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    total: Option<Vec<Option<f64>>>,
-}
-
 pub(super) async fn list(
     State(routes): State<Arc<Routes>>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
-    let (profile_type, label_selector) = split("query", params.get("query"))?;
-    let (from, until) = params.range(["from", "until"], LENGTH_MS, querier.now().0)?;
-    let with_shares = matches!(params.get("shares"), "1" | "true");
+    let (caller, params, querier) =
+        (routes.caller(&headers)?, Params::new(query).read::<FunctionSearchParameters>(), &routes.querier);
+    let (profile_type, label_selector) = split("query", &params.query)?;
+    let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], LENGTH_MS, querier.now().0)?;
+    let with_shares = matches!(&*params.shares, "1" | "true");
     if with_shares && profile_type.is_none() {
         return Err(StatusError::invalid_argument("shares are of a profile type: give query=type_id{selector}").into());
     }
@@ -77,9 +49,9 @@ pub(super) async fn list(
         start: from.0,
         end: until.0,
         name: name(&params)?,
-        limit: limit(params.get("limit"), LIMIT, limit_max)?,
+        limit: limit(&params.limit, LIMIT, limit_max)?,
     };
-    let step = step(params.get("step"), from, until)?;
+    let step = step(&params.step, from, until)?;
     let found = async {
         let index = querier.function_index(&caller, &input).await?;
         let shares = if with_shares { shares(querier, &caller, &input, &index, step).await? } else { None };
@@ -90,8 +62,8 @@ pub(super) async fn list(
 }
 
 /// Reads the search term, which is a text or a regular expression. It is required, because there are too many functions to list them all.
-fn name(params: &Params) -> Result<NameInput, StatusError> {
-    match (params.get("q"), params.get("regex")) {
+fn name(params: &FunctionSearchParameters) -> Result<NameInput, StatusError> {
+    match (&*params.q, &*params.regex) {
         ("", "") => Err(StatusError::invalid_argument("say which functions: q=TEXT, or regex=")),
         (text, "") => Ok(NameInput::Containing(text.to_owned())),
         ("", regex) => Ok(NameInput::Regex(regex.to_owned())),
@@ -155,8 +127,8 @@ async fn shares(
     Ok(Some(Shares::of(grid, series)))
 }
 
-fn document(index: &FunctionIndex, shares: Option<&Shares>) -> Document {
-    let service = |name: &str, service: &str, place: &FunctionOccurrence| Service {
+fn document(index: &FunctionIndex, shares: Option<&Shares>) -> FunctionList {
+    let service = |name: &str, service: &str, place: &FunctionOccurrence| IndexedService {
         service_name: service.to_owned(),
         profile_types: place.profile_types.clone(),
         files: place.files.clone(),
@@ -165,11 +137,11 @@ fn document(index: &FunctionIndex, shares: Option<&Shares>) -> Document {
         own: shares.map(|shares| shares.line(service, name, FunctionValue::Own)),
         total: shares.map(|shares| shares.line(service, name, FunctionValue::Total)),
     };
-    let functions = index.functions().iter().map(|(name, places)| Function {
+    let functions = index.functions().iter().map(|(name, places)| IndexedFunction {
         name: name.clone(),
         services: places.iter().map(|(at, place)| service(name, at, place)).collect(),
     });
-    Document {
+    FunctionList {
         functions: functions.collect(),
         more: index.more,
         timestamps: shares.map(|shares| shares.grid.timestamps()).unwrap_or_default(),

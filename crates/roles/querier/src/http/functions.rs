@@ -9,12 +9,13 @@ use flamelake_config::parse_duration;
 use flamelake_model::function_series::{FunctionTotals, FunctionValue, PartialFunctionSeries};
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
+use flamelake_wire::functions::{FunctionTimeline, FunctionValues, GroupTotals};
+use flamelake_wire::parameters::ReadingsParameters;
 use http::HeaderMap;
-use serde::Serialize;
 
 use super::selector::TypedSelector;
 use super::timeline::step_seconds;
-use super::{GROUP_BY_MAX, Params, Routes, json};
+use super::{GROUP_BY_MAX, Params, Routes, json, parse_range};
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{Grid, TopFunctions};
 
@@ -24,71 +25,42 @@ const POINTS: i64 = 150;
 const LIMIT: usize = 10;
 const LIMIT_MAX: usize = 500;
 
-#[derive(Debug, Serialize)]
-struct Document {
-    unit: String,
-    step_ms: i64,
-    timestamps: Vec<i64>,
-    /// The totals over all groups.
-    totals: Vec<i64>,
-    /// The totals of each group. Empty unless the request groups by a label.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    groups: Vec<Group>,
-    functions: Vec<Function>,
-    /// The number of functions before the limit was applied.
-    found: usize,
-}
-
-#[derive(Debug, Serialize)]
-struct Group {
-    group: BTreeMap<String, String>,
-    totals: Vec<i64>,
-}
-
-#[derive(Debug, Serialize)]
-struct Function {
-    function: String,
-    group: BTreeMap<String, String>,
-    #[serde(rename = "self")]
-    own: Vec<i64>,
-    total: Vec<i64>,
-}
-
 pub(super) async fn series(
     State(routes): State<Arc<Routes>>,
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
-    let query = TypedSelector::parse("query", params.get("query"))?;
-    let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
+    let (filter, params) = (params.stack_filter(), params.read::<ReadingsParameters>());
+    let query = TypedSelector::parse("query", &params.query)?;
+    let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, querier.now().0)?;
     let input = FunctionSeriesInput {
         profile_type: query.profile_type.to_string(),
         label_selector: query.selector.clone(),
         start: from.0,
         end: until.0,
-        group_by: params.all("groupBy").take(GROUP_BY_MAX).map(str::to_owned).collect(),
-        step: step(params.get("step"), from, until)?,
-        filter: params.stack_filter(),
+        group_by: params.group_by.iter().take(GROUP_BY_MAX).cloned().collect(),
+        step: step(&params.step, from, until)?,
+        filter,
         functions: functions(&params)?,
     };
-    let (by, limit) = (by(params.get("by"))?, limit(params.get("limit"), LIMIT, LIMIT_MAX)?);
+    let (by, limit) = (by(&params.by)?, limit(&params.limit, LIMIT, LIMIT_MAX)?);
     let top = querier.run(&caller, "functions-series", querier.top_functions(&caller, &input, by, limit)).await?;
     let unit = query.profile_type.sample_unit;
     json(top.map(|top| move || document(top, unit))).await
 }
 
-fn document(top: Option<TopFunctions>, unit: String) -> Result<Document, StatusError> {
+fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline, StatusError> {
     let Some(TopFunctions { query, functions, totals, found, shift_ms }) = top else {
         let (timestamps, totals, groups, functions) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
-        return Ok(Document { unit, step_ms: 0, timestamps, totals, groups, functions, found: 0 });
+        return Ok(FunctionTimeline { unit, step_ms: 0, timestamps, totals, groups, functions, found: 0 });
     };
     let grid = Grid::of(&query)?;
     let group = |values: Vec<Option<String>>| -> BTreeMap<String, String> {
         let pairs = query.group_by.iter().cloned().zip(values);
         pairs.filter_map(|(name, value)| Some((name, value?))).collect()
     };
-    let function = |PartialFunctionSeries { group: values, function, points }: PartialFunctionSeries| Function {
+    let function = |PartialFunctionSeries { group: values, function, points }: PartialFunctionSeries| FunctionValues {
         function,
         group: group(values),
         own: grid.dense(points.iter().map(|point| (point.timestamp, point.self_value))),
@@ -98,7 +70,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<Document, StatusE
     let all: Vec<Vec<(TimestampMs, i64)>> = totals.iter().map(points).collect();
     let of_groups = if query.group_by.is_empty() { Vec::new() } else { totals };
     grid.check(of_groups.len())?;
-    Ok(Document {
+    Ok(FunctionTimeline {
         unit,
         step_ms: query.step_ms,
         timestamps: grid.timestamps().into_iter().map(|ms| ms + shift_ms).collect(),
@@ -106,7 +78,10 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<Document, StatusE
         groups: of_groups
             .into_iter()
             .zip(&all)
-            .map(|(totals, points)| Group { group: group(totals.group), totals: grid.dense(points.iter().copied()) })
+            .map(|(totals, points)| GroupTotals {
+                group: group(totals.group),
+                totals: grid.dense(points.iter().copied()),
+            })
             .collect(),
         functions: functions.into_iter().map(function).collect(),
         found,
@@ -114,11 +89,10 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<Document, StatusE
 }
 
 /// Reads the selected functions, given as exact names or as one regular expression.
-pub(super) fn functions(params: &Params) -> Result<FunctionsInput, StatusError> {
-    let names: Vec<String> = params.all("function").map(str::to_owned).collect();
-    match (names.is_empty(), params.get("regex")) {
+pub(super) fn functions(params: &ReadingsParameters) -> Result<FunctionsInput, StatusError> {
+    match (params.function.is_empty(), &*params.regex) {
         (true, "") => Ok(FunctionsInput::All),
-        (false, "") => Ok(FunctionsInput::Names(names)),
+        (false, "") => Ok(FunctionsInput::Names(params.function.clone())),
         (true, regex) => Ok(FunctionsInput::Regex(regex.to_owned())),
         (false, _) => Err(StatusError::invalid_argument("give function or regex, not both")),
     }
@@ -155,8 +129,8 @@ pub(super) fn limit(text: &str, default: usize, max: usize) -> Result<usize, Sta
 mod tests {
     use super::*;
 
-    fn params(text: &str) -> Params {
-        Params::new(Some(text.to_owned()))
+    fn params(text: &str) -> ReadingsParameters {
+        Params::new(Some(text.to_owned())).read()
     }
 
     #[test]

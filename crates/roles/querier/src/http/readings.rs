@@ -7,33 +7,22 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::{HOUR_MS, StatusError, TimestampMs};
 use flamelake_rpc::HttpError;
+use flamelake_wire::parameters::{Part, ReadingsParameters};
 use http::HeaderMap;
+use serde::Deserialize as _;
+use serde::de::value::{Error as ValueError, StrDeserializer};
 
 use super::functions::{by, functions, limit, step};
 use super::selector::split;
-use super::{GROUP_BY_MAX, Params, Routes, json};
+use super::{GROUP_BY_MAX, Params, Routes, json, parse_range};
 use crate::check::FunctionSeriesInput;
-use crate::readings::{Part, ReadingsInput};
+use crate::readings::ReadingsInput;
 
 /// The default number of rows in each table, followed by the maximum.
 const LIMIT: usize = 100;
 const LIMIT_MAX: usize = 100_000;
 /// The maximum size of a form.
 const BODY_BYTES_MAX: usize = 1 << 20;
-
-/// The values of the parameter `include`.
-const PARTS: [(&str, Part); 10] = [
-    ("series", Part::Series),
-    ("sums", Part::Sums),
-    ("functions", Part::Functions),
-    ("function_series", Part::FunctionSeries),
-    ("packages", Part::Packages),
-    ("callers", Part::Callers),
-    ("callees", Part::Callees),
-    ("tree", Part::Tree),
-    ("lines", Part::Lines),
-    ("places", Part::Places),
-];
 
 pub(super) async fn readings(
     State(routes): State<Arc<Routes>>,
@@ -76,46 +65,37 @@ pub(super) async fn with_form(query: Option<String>, body: Body) -> Result<Param
 }
 
 fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError> {
-    let (profile_type, label_selector) = split("query", params.get("query"))?;
-    let (from, until) = params.range(["from", "until"], HOUR_MS, now)?;
+    let (filter, params) = (params.sample_filter(), &params.read::<ReadingsParameters>());
+    let (profile_type, label_selector) = split("query", &params.query)?;
+    let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, now)?;
     let query = FunctionSeriesInput {
         profile_type: profile_type.unwrap_or_default(),
         label_selector,
         start: from.0,
         end: until.0,
-        group_by: params.all("groupBy").filter(|name| !name.is_empty()).take(GROUP_BY_MAX).map(str::to_owned).collect(),
-        step: step(params.get("step"), from, until)?,
-        filter: params.sample_filter(),
+        group_by: params.group_by.iter().filter(|name| !name.is_empty()).take(GROUP_BY_MAX).cloned().collect(),
+        step: step(&params.step, from, until)?,
+        filter,
         functions: functions(params)?,
     };
     Ok(ReadingsInput {
         query,
-        is_step_given: !params.get("step").is_empty(),
-        parts: parts(params)?,
-        by: by(params.get("by"))?,
-        limit: limit(params.get("limit"), LIMIT, LIMIT_MAX)?,
-        depth: number(params, "depth")?.unwrap_or(usize::MAX),
-        max_nodes: number(params, "maxNodes")?.unwrap_or(0),
+        is_step_given: !params.step.is_empty(),
+        parts: parts(&params.include)?,
+        by: by(&params.by)?,
+        limit: limit(&params.limit, LIMIT, LIMIT_MAX)?,
+        depth: number("depth", &params.depth)?.unwrap_or(usize::MAX),
+        max_nodes: number("maxNodes", &params.max_nodes)?.unwrap_or(0),
     })
 }
 
-fn parts(params: &Params) -> Result<Vec<Part>, StatusError> {
-    let part = |name: &str| {
-        let known = PARTS.iter().find(|(known, _)| *known == name).map(|(_, part)| *part);
-        let choices = || PARTS.map(|(name, _)| name).join(", ");
-        known.ok_or_else(|| StatusError::invalid_argument(format!("include is one of {}, not {name:?}", choices())))
-    };
-    params
-        .all("include")
-        .flat_map(|text| text.split(','))
-        .map(str::trim)
-        .filter(|name| !name.is_empty())
-        .map(part)
-        .collect()
+fn parts(lists: &[String]) -> Result<Vec<Part>, StatusError> {
+    let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
+    let invalid = |error: ValueError| StatusError::invalid_argument(format!("include has an {error}"));
+    names.map(|name| Part::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
 }
 
-fn number<T: std::str::FromStr>(params: &Params, name: &str) -> Result<Option<T>, StatusError> {
-    let text = params.get(name);
+fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Option<T>, StatusError> {
     let invalid = |_| StatusError::invalid_argument(format!("{name} is a whole number of at least 0, not {text:?}"));
     (!text.is_empty()).then(|| text.parse().map_err(invalid)).transpose()
 }

@@ -41,7 +41,7 @@ pub(super) async fn build(
     let contribution = Contribution {
         public: App::new().plain(admin.tenant_routes(deps.settings.tenancy())),
         guarded: admin
-            .operator_routes(Arc::new(move || flamelake_ring::report_as_json(&ring)))
+            .operator_routes(Arc::new(move || flamelake_ring::report(&ring)))
             .merge(flamelake_web::admin_routes()),
         members: App::new().grpc(Arc::clone(&deps.inquiries).service()),
         ..Contribution::default()

@@ -2,10 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_api::roles::meter::Work;
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
+use flamelake_wire::admin::{UsageRow, Work};
 use futures::future::try_join_all;
-use serde::Serialize;
 use tracing::warn;
 
 use super::meters::Meters;
@@ -28,27 +27,6 @@ pub(crate) enum Reader {
     /// Also gets the earlier lives of a name, which must be billed too.
     Operator,
     Tenant,
-}
-
-#[derive(Debug, Default, Serialize)]
-pub(crate) struct UsageRow {
-    tenant: String,
-    /// How many removed tenants had this name before.
-    life: u64,
-    /// Whether the row is that of a removed tenant whose name another one has now.
-    is_earlier_life: bool,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    day: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    service: Option<String>,
-    #[serde(flatten)]
-    work: Work,
-    /// Whether `profiles` includes pushes that have not been counted in blocks, or whose block is damaged.
-    is_estimate: bool,
-    /// At the last count.
-    stored_bytes: u64,
-    /// The sum of the stored bytes of all days.
-    stored_byte_days: u64,
 }
 
 impl Admin {

@@ -4,9 +4,10 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use chrono::{DateTime, Datelike as _, NaiveDate};
-use flamelake_api::roles::meter::{Meter, OTHER_SERVICES, SERVICES_MAX, Work};
+use flamelake_api::roles::meter::{Meter, OTHER_SERVICES, SERVICES_MAX};
 use flamelake_model::{DAY_MS, TenantLife};
 use flamelake_object_storage::NumberedDocument;
+use flamelake_wire::admin::Work;
 use serde::{Deserialize, Serialize};
 
 use crate::directory::Directory;

@@ -58,7 +58,7 @@ impl FilteredSymbols {
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 
-    /// Like [`new`](Self::new), but all stacks that count end in one node without a name. That is enough for totals, and reads no names.
+    /// Like [`new`](Self::new), but all stacks that count end in the same unnamed node. That is enough for totals, and reads no names.
     pub fn without_names(matcher: &LocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         let mut has_frames = vec![false; stacks.len()];

@@ -1,6 +1,7 @@
 //! The answer of a comparison, as `POST /api/v1/compare` sends it.
 
 use flamelake_model::function_series::FunctionValue;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::finding::Verdict;
@@ -9,7 +10,7 @@ use crate::judge::objection::Objection;
 use crate::reading::{Note, Reading};
 
 /// One side of a comparison.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Side {
     /// Number of profiles.
@@ -27,7 +28,7 @@ pub struct Side {
 }
 
 /// A regression with the function that explains it best, or the pass of a release.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReleaseJudgement {
     /// `pass` or `fail`.
@@ -45,7 +46,7 @@ pub struct ReleaseJudgement {
 }
 
 /// How the cost of a function changed for the same work.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct SameWork {
     /// The change as a fraction of the baseline's total.
     pub change: f64,
@@ -66,7 +67,7 @@ pub struct SameWork {
 }
 
 /// A function whose cost changed for the same work. Shares are fractions of their own side's total.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Change {
     /// Name of the function.
     pub function: String,
@@ -91,7 +92,7 @@ pub struct Change {
 }
 
 /// A function that could not be tested because there are too few profiles.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct UntestedFunction {
     /// Name of the function.
     pub function: String,
@@ -106,7 +107,7 @@ pub struct UntestedFunction {
 }
 
 /// The exact shares of a function on both sides, and its change without a test.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionShares {
     /// Name of the function.
     pub function: String,
@@ -120,7 +121,7 @@ pub struct FunctionShares {
 }
 
 /// A function that costs more, and against which there is no objection.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Grown {
     /// Name of the function.
     pub function: String,
@@ -129,7 +130,7 @@ pub struct Grown {
 }
 
 /// A function that costs more, but is not a regression.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Excused {
     /// Name of the function.
     pub function: String,
@@ -138,7 +139,7 @@ pub struct Excused {
 }
 
 /// A kind of request that costs more, alike in all its code. That can be more requests or slower code.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Doubt {
     /// Its handler.
     pub function: String,
@@ -149,7 +150,7 @@ pub struct Doubt {
 }
 
 /// The largest growth that the noise allows, in fractions of the baseline's total.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Ceiling {
     /// The measured change of what may have grown most: of the total under the same load, and otherwise of a function.
     pub change: f64,
@@ -158,7 +159,7 @@ pub struct Ceiling {
 }
 
 /// The result of a comparison. Changes are fractions, so that `(1 + total) = (1 + work) × (1 + same_work)`.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Comparison {
     /// The result in a few sentences. It contains names from the profiles.

@@ -2,6 +2,7 @@
 //! do its callees.
 
 use flamelake_model::package::is_own_code;
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::call_paths::{CallPaths, Column, Function, intersect};
@@ -25,7 +26,7 @@ pub(crate) struct Suspect<'a> {
 }
 
 /// What is behind the growth of a function.
-#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Explanation {
     /// The work of the runtime that has most of the additional cost.

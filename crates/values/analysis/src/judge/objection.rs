@@ -1,9 +1,10 @@
 //! The reasons for which a growth is not a regression.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 /// Why a function that costs more is not blamed.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Objection {
     /// The additional cost is below the bar.

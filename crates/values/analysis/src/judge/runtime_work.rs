@@ -1,5 +1,6 @@
 //! Recognises work that a language's runtime does, which people know by its plain name and not by that of its functions.
 
+use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::waste::rules::{COLLECTORS, matches};
@@ -24,7 +25,7 @@ const LOCKS: &[&str] = &[
 ];
 
 /// A kind of work that a runtime does for a program.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum RuntimeWork {
     /// Finding and freeing unused memory.

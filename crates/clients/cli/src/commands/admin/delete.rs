@@ -17,7 +17,7 @@ use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
-use serde::Deserialize;
+use flamelake_wire::deletes::{DeleteBody, DeleteList, DeleteState, DeleteStatus, WholeHours};
 use serde_json::json;
 
 use crate::arguments::SeriesArgs;
@@ -89,92 +89,51 @@ pub(crate) struct Show {
     target: Target,
 }
 
-#[derive(Deserialize)]
-struct DeleteList {
-    deletes: Vec<Row>,
+fn parse_status(text: &str) -> anyhow::Result<DeleteStatus> {
+    serde_json::from_str(text).context("cannot read the server's response")
 }
 
-#[derive(Deserialize)]
-struct Row {
-    id: String,
-    state: String,
-    selector: String,
-    requested_at_ms: i64,
-    profile_type: Option<String>,
-    expected_done_at_ms: Option<i64>,
-    remaining: Option<Remaining>,
-    undone_at_ms: Option<i64>,
-    /// Present once the delete is done.
-    receipt: Option<Receipt>,
+/// Says which profiles could not be removed. Receipts of release 0.2.0 have that only as a sentence.
+fn kept_profiles(status: &DeleteStatus) -> Option<&str> {
+    let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
+    status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
 }
 
-#[derive(Deserialize)]
-struct Receipt {
-    done_at_ms: i64,
-    kept: Option<String>,
-}
-
-#[derive(Deserialize)]
-struct Remaining {
-    reason: String,
-    whole_hours: Option<WholeHours>,
-}
-
-#[derive(Deserialize)]
-struct WholeHours {
-    selector: String,
-    start: i64,
-    end: i64,
-}
-
-impl Row {
-    fn parse(text: &str) -> anyhow::Result<Self> {
-        serde_json::from_str(text).context("cannot read the server's response")
+/// Says what was kept, and offers the command that deletes it.
+fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
+    let mut text = format!("not everything is deleted. {}", kept_profiles(status)?);
+    if let Some(WholeHours { selector, start, end }) = status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
+    {
+        // The command names its server and tenant, so that it cannot delete somewhere else.
+        let (from, until) = (start.to_string(), end.to_string());
+        let flags = [
+            ("url", Some(&target.url)),
+            ("tenant", target.tenant.as_ref()),
+            ("query", Some(selector)),
+            ("type", status.profile_type.as_ref()),
+            ("from", Some(&from)),
+            ("until", Some(&until)),
+        ];
+        let flags =
+            flags.into_iter().filter_map(|(name, value)| Some(format!(" --{name}={}", quote_for_shell(value?))));
+        text += &format!(
+            "\nTo delete the whole hours from {} to {} UTC, with all other profiles in these sums, run:\n  flamelake admin delete create{}",
+            show_time(*start),
+            show_time(end.saturating_add(1)),
+            String::from_iter(flags)
+        );
     }
+    Some(text)
+}
 
-    /// Says which profiles could not be removed. Receipts of release 0.2.0 have that only as a sentence.
-    fn kept_profiles(&self) -> Option<&str> {
-        let sentence = || self.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
-        self.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
+/// Fails with its own exit code if profiles were kept.
+fn ensure_nothing_kept(status: &DeleteStatus, target: &Target) -> anyhow::Result<()> {
+    if let Some(at_ms) = status.undone_at_ms {
+        let text =
+            format!("the receipt no longer holds: a restore brought the profiles back at {} UTC", show_time(at_ms));
+        return Err(Exit::Kept(text).into());
     }
-
-    /// Says what was kept, and offers the command that deletes it.
-    fn explain_kept(&self, target: &Target) -> Option<String> {
-        let mut text = format!("not everything is deleted. {}", self.kept_profiles()?);
-        if let Some(WholeHours { selector, start, end }) =
-            self.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
-        {
-            // The command names its server and tenant, so that it cannot delete somewhere else.
-            let (from, until) = (start.to_string(), end.to_string());
-            let flags = [
-                ("url", Some(&target.url)),
-                ("tenant", target.tenant.as_ref()),
-                ("query", Some(selector)),
-                ("type", self.profile_type.as_ref()),
-                ("from", Some(&from)),
-                ("until", Some(&until)),
-            ];
-            let flags =
-                flags.into_iter().filter_map(|(name, value)| Some(format!(" --{name}={}", quote_for_shell(value?))));
-            text += &format!(
-                "\nTo delete the whole hours from {} to {} UTC, with all other profiles in these sums, run:\n  flamelake admin delete create{}",
-                show_time(*start),
-                show_time(end.saturating_add(1)),
-                String::from_iter(flags)
-            );
-        }
-        Some(text)
-    }
-
-    /// Fails with its own exit code if profiles were kept.
-    fn ensure_nothing_kept(&self, target: &Target) -> anyhow::Result<()> {
-        if let Some(at_ms) = self.undone_at_ms {
-            let text =
-                format!("the receipt no longer holds: a restore brought the profiles back at {} UTC", show_time(at_ms));
-            return Err(Exit::Kept(text).into());
-        }
-        self.explain_kept(target).map_or(Ok(()), |text| Err(Exit::Kept(text).into()))
-    }
+    explain_kept(status, target).map_or(Ok(()), |text| Err(Exit::Kept(text).into()))
 }
 
 impl Delete {
@@ -185,7 +144,7 @@ impl Delete {
             Self::Show(show) => {
                 let text = show.target.client()?.get_text(&format!("api/v1/delete/{}", show.id)).await?;
                 print(&pretty(&text)?)?;
-                Row::parse(&text)?.ensure_nothing_kept(&show.target)
+                ensure_nothing_kept(&parse_status(&text)?, &show.target)
             }
         }
     }
@@ -217,19 +176,19 @@ impl Create {
                 );
             }
         }
-        let body = json!({ "selector": selector, "profile_type": profile_type, "start": start, "end": end });
+        let body = json!(DeleteBody { selector, profile_type, start, end });
         let mut answer = client.post_json("api/v1/delete", body.to_string()).await?;
         if self.wait {
             answer = wait_until_done(&client, &self.target, &answer).await?;
         }
         print(&pretty(&answer)?)?;
-        if self.wait { Row::parse(&answer)?.ensure_nothing_kept(&self.target) } else { Ok(()) }
+        if self.wait { ensure_nothing_kept(&parse_status(&answer)?, &self.target) } else { Ok(()) }
     }
 }
 
 /// Polls a delete until it has a receipt, and returns the server's final description of it.
 async fn wait_until_done(client: &Client, target: &Target, created: &str) -> anyhow::Result<String> {
-    let (clock, mut row) = (SystemClock::shared(), Row::parse(created)?);
+    let (clock, mut row) = (SystemClock::shared(), parse_status(created)?);
     if let Some(at_ms) = row.expected_done_at_ms {
         let (zone, wait_s) = (Zone::local(), at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000);
         remark(&format!(
@@ -239,12 +198,11 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
             format_duration(Duration::from_secs(if wait_s < 60 { wait_s } else { wait_s / 60 * 60 }))
         ));
     }
-    let (mut backoff, mut failures, mut reported) = (Backoff::new(WAITS[0], WAITS[1]), 0, String::new());
+    let (mut backoff, mut failures, mut reported) = (Backoff::new(WAITS[0], WAITS[1]), 0, None);
     loop {
-        if row.state != reported {
-            remark(&format!("{}: {}", row.state, describe_state(&row.state)));
-            row.explain_kept(target).iter().flat_map(|text| text.lines()).for_each(remark);
-            reported.clone_from(&row.state);
+        if reported.replace(row.state) != Some(row.state) {
+            remark(&describe_state(row.state).join(": "));
+            explain_kept(&row, target).iter().flat_map(|text| text.lines()).for_each(remark);
         }
         clock.sleep(backoff.next_pause()).await;
         let answer = match client.get_text(&format!("api/v1/delete/{}", row.id)).await {
@@ -256,7 +214,7 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
             }
             Err(error) => return Err(error),
         };
-        (failures, row) = (0, Row::parse(&answer)?);
+        (failures, row) = (0, parse_status(&answer)?);
         if let Some(receipt) = &row.receipt {
             let took = receipt.done_at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000;
             let took = format_duration(Duration::from_secs(took));
@@ -270,14 +228,16 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
     }
 }
 
-fn describe_state(state: &str) -> &'static str {
+/// Returns its name, and what it means.
+fn describe_state(state: DeleteState) -> [&'static str; 2] {
     match state {
-        "accepted" => "waiting for every ingester to write its recent profiles",
-        "rewriting" => "rewriting the blocks without the deleted profiles",
-        "purging" => {
-            "queries no longer find the deleted profiles; their bytes are deleted after catalog.delete-delay (2 h by default)"
-        }
-        _ => "in progress",
+        DeleteState::Accepted => ["accepted", "waiting for every ingester to write its recent profiles"],
+        DeleteState::Rewriting => ["rewriting", "rewriting the blocks without the deleted profiles"],
+        DeleteState::Purging => [
+            "purging",
+            "queries no longer find the deleted profiles; their bytes are deleted after catalog.delete-delay (2 h by default)",
+        ],
+        DeleteState::Done => ["done", "reading the receipt"],
     }
 }
 
@@ -350,13 +310,13 @@ fn table(text: &str) -> anyhow::Result<String> {
     let DeleteList { deletes } = serde_json::from_str(text).context("cannot read the server's response")?;
     let mut table = format!("{:<26}  {:<9}  {:<19}  SELECTOR\n", "DELETE", "STATE", "REQUESTED");
     for row in deletes {
-        let kept = match row.kept_profiles() {
+        let kept = match kept_profiles(&row) {
             _ if row.undone_at_ms.is_some() => "  (undone by a restore)",
             Some(_) => "  (profiles were kept)",
             None => "",
         };
-        let Row { id, state, selector, requested_at_ms, .. } = row;
-        writeln!(table, "{id}  {state:<9}  {:<19}  {selector}{kept}", show_time(requested_at_ms))?;
+        let (DeleteStatus { id, selector, requested_at_ms, .. }, state) = (&row, describe_state(row.state)[0]);
+        writeln!(table, "{id}  {state:<9}  {:<19}  {selector}{kept}", show_time(*requested_at_ms))?;
     }
     Ok(table)
 }

@@ -1,5 +1,6 @@
 //! `flamelake admin tenants`.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Context as _, bail};
@@ -8,7 +9,9 @@ use clap::{Args, Subcommand};
 use flamelake_config::format_duration;
 use flamelake_runtime::Backoff;
 use flamelake_runtime::clock::SystemClock;
-use serde_json::{Map, Value, json};
+use flamelake_wire::admin::{Tenant, TenantPatch, TenantState};
+use serde::Deserialize as _;
+use serde_json::{Value, json};
 
 use super::api::{Api, ApiArgs};
 use crate::exit::Exit;
@@ -116,7 +119,7 @@ impl Tenants {
             Some(Command::Suspend(it)) => api.call(Method::POST, &["tenants", &it.name, "suspend"], &[], None).await?,
             Some(Command::Resume(it)) => {
                 let tenant = api.call(Method::POST, &["tenants", &it.name, "resume"], &[], None).await?;
-                if tenant["state"] == "suspended" {
+                if Tenant::deserialize(&tenant)?.row.state == TenantState::Suspended {
                     remark("the removal is undone, and the tenant is still suspended: resume it again to end that");
                 }
                 tenant
@@ -144,13 +147,13 @@ impl Tenants {
 
 impl Settings {
     fn to_body(&self) -> anyhow::Result<Value> {
-        let mut limits = Map::from_iter(self.unset.iter().map(|name| (name.clone(), Value::Null)));
+        let mut limits = BTreeMap::from_iter(self.unset.iter().map(|name| (name.clone(), Value::Null)));
         for pair in &self.limits {
             let (name, value) =
                 pair.split_once('=').ok_or_else(|| Exit::Usage(format!("{pair} has no value: write LIMIT=VALUE")))?;
             limits.insert(name.trim().to_owned(), value.trim().into());
         }
-        Ok(json!({"title": self.title, "limits": limits}))
+        Ok(json!(TenantPatch { title: self.title.clone(), limits }))
     }
 }
 
@@ -161,14 +164,12 @@ impl Remove {
         if grace < GRACE_UNASKED_MIN {
             bail!(Exit::Usage(format!("{erases}, for good: repeat the command with --yes")));
         }
-        let (tenant, grace_ms) =
-            (api.get(&["tenants", &self.name], &[]).await?, i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
-        let ends_sooner =
-            tenant["removal"]["grace_ms"] != grace_ms && Some(grace_ms) < tenant["grace_left_ms"].as_i64();
-        if let Some(held_ms) = tenant["removal"]["erase_at_ms"].as_i64().filter(|_| ends_sooner) {
+        let Tenant { row, grace_left_ms, .. } = Tenant::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
+        let grace_ms = Some(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
+        if let Some(earlier) = row.removal.filter(|earlier| earlier.grace_ms != grace_ms && grace_ms < grace_left_ms) {
             bail!(Exit::Usage(format!(
                 "{erases}, but an earlier removal keeps it until {}: repeat the command with --yes",
-                time::show(held_ms)
+                time::show(earlier.erase_at_ms)
             )));
         }
         Ok(())
@@ -180,18 +181,18 @@ impl Remove {
             self.check_grace(api, grace).await?;
         }
         let mut tenant = api.call(Method::DELETE, &path, &[("grace", grace.as_deref())], None).await?;
-        if let Some(at_ms) = tenant["removal"]["erase_at_ms"]
-            .as_i64()
-            .filter(|_| tenant["state"] == "removing" && self.grace != Some(Duration::ZERO))
+        let row = Tenant::deserialize(&tenant)?.row;
+        if let Some(removal) =
+            row.removal.filter(|_| row.state == TenantState::Removing && self.grace != Some(Duration::ZERO))
         {
             remark(&format!(
                 "its data is erased at {}; until then, flamelake admin tenants resume undoes the removal",
-                time::show(at_ms)
+                time::show(removal.erase_at_ms)
             ));
         }
         let (mut backoff, mut failures) = (Backoff::new(Duration::from_millis(250), Duration::from_secs(10)), 0);
-        while self.wait && tenant["state"] != "removed" {
-            tenant["removal"].as_object().context("another operator has undone the removal")?;
+        while self.wait && Tenant::deserialize(&tenant)?.row.state != TenantState::Removed {
+            Tenant::deserialize(&tenant)?.row.removal.context("another operator has undone the removal")?;
             SystemClock::shared().sleep(backoff.next_pause()).await;
             match api.get(&path, &[]).await {
                 // The server may be restarting.

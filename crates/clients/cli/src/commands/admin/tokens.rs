@@ -7,6 +7,7 @@ use axum::http::Method;
 use clap::{Args, Subcommand};
 use flamelake_auth::hash_token;
 use flamelake_runtime::clock::SystemClock;
+use flamelake_wire::admin::TokenRequest;
 use serde_json::json;
 
 use super::api::ApiArgs;
@@ -106,8 +107,7 @@ impl Create {
                 "--from-file needs one line of at least {SECRET_BYTES_MIN} ASCII characters without spaces"
             )));
         }
-        Ok(
-            json!({"tenants": self.tenants, "rights": self.rights, "expires_at_ms": expires_at_ms, "sha256": secret.map(|text| hash_token(text.as_bytes()))}),
-        )
+        let sha256 = secret.map(|text| hash_token(text.as_bytes()));
+        Ok(json!(TokenRequest { tenants: self.tenants.clone(), rights: self.rights.clone(), expires_at_ms, sha256 }))
     }
 }

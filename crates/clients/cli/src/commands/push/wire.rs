@@ -8,10 +8,10 @@ use bytes::Bytes;
 use flamelake_client::{CallError, Client};
 use flamelake_formats::{Format, is_compressed, is_type_suffix, quoted_value};
 use flamelake_runtime::clock::SystemClock;
+use flamelake_wire::pushes::IngestResponse;
 use flate2::Compression;
 use flate2::write::GzEncoder;
 use prost::Message as _;
-use serde::Deserialize;
 use serde_json::Value;
 use url::form_urlencoded::Serializer;
 
@@ -37,15 +37,6 @@ enum ResponseFormat {
     Ingest,
     Protobuf,
     Json,
-}
-
-/// The response of `/ingest` if it did not store everything.
-#[derive(Debug, Deserialize)]
-struct IngestResponse {
-    stored: u64,
-    skipped: Vec<String>,
-    #[serde(default)]
-    warnings: Vec<String>,
 }
 
 /// OTLP's `ExportProfilesServiceResponse`.

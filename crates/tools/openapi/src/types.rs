@@ -1,0 +1,58 @@
+//! The schemas of the Rust types.
+
+use flamelake_analysis::compare::Comparison;
+use flamelake_analysis::finding::{FindingList, ReleaseList};
+use flamelake_analysis::report::{KindList, Report};
+use flamelake_wire::{ServerError, admin, cluster, compare, deletes, functions, parameters, pushes};
+use schemars::Schema;
+use schemars::generate::SchemaSettings;
+use schemars::transform::RecursiveTransform;
+use serde_json::{Map, Value, json};
+
+/// Lists the schemas of some types, and of all types in them.
+macro_rules! describe {
+    ($contract:ident: $($name:ty),*) => {{
+        let settings = SchemaSettings::draft2020_12().$contract().with_transform(RecursiveTransform(simplify));
+        let mut generator = settings.with(|it| it.definitions_path = "/components/schemas".into()).into_generator();
+        $(generator.subschema_for::<$name>();)*
+        generator.take_definitions(true)
+    }};
+}
+
+pub(crate) fn describe_types() -> Map<String, Value> {
+    // A field with a default may be missing in a request, but is always in a response.
+    let mut schemas = describe!(for_deserialize:
+        compare::CompareRequest, deletes::DeleteBody, admin::TenantPatch, admin::TokenRequest, cluster::ForgetForm, admin::AdminParameters,
+        admin::PutParameters, parameters::ReadingsParameters, parameters::SampleParameters, parameters::FunctionSearchParameters,
+        parameters::FindingParameters, admin::SessionRequest
+    );
+    schemas.extend(describe!(for_serialize:
+        ServerError, Report, KindList, Comparison, FindingList, ReleaseList, functions::FunctionList, functions::FunctionTimeline,
+        pushes::IngestResponse, pushes::RefusalList, pushes::CostList, pushes::Cardinality, deletes::DeleteList, admin::TenantList,
+        admin::Tenant, admin::Token, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::LimitValues, admin::SenderList,
+        admin::ChangeList, admin::Repair, admin::Session, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus
+    ));
+    schemas
+}
+
+/// Rewrites what only makes sense in Rust, or what generators of clients handle badly.
+fn simplify(schema: &mut Schema) {
+    // A default would be sent by generated clients, or count as required.
+    schema.remove("default");
+    let mut text = schema.get("description").and_then(Value::as_str).unwrap_or_default().replace('\n', " ");
+    // Variants with comments become a union of constants, but clients make an enum only of a plain list.
+    let variants = schema.get("oneOf").and_then(Value::as_array).cloned().unwrap_or_default();
+    let list_names =
+        |variant: &Value| variant["enum"].as_array().cloned().unwrap_or_else(|| vec![variant["const"].clone()]);
+    if !variants.is_empty() && variants.iter().all(|variant| variant["type"] == "string") {
+        let explain =
+            |variant: &Value| Some(format!(" `{}`: {}", variant["const"].as_str()?, variant["description"].as_str()?));
+        text.extend(variants.iter().filter_map(explain));
+        *schema =
+            schemars::json_schema!({"type": "string", "enum": Vec::from_iter(variants.iter().flat_map(list_names))});
+    }
+    if !text.is_empty() {
+        let text = text.replace("`None`", "`null`").replace("[`", "`").replace("`]", "`").replace('\n', " ");
+        schema.insert("description".to_owned(), json!(text));
+    }
+}

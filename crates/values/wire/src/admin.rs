@@ -1,0 +1,294 @@
+//! Tenants, tokens, sessions and usage. Types with a secret cannot be printed.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct AdminParameters {
+    /// Only this tenant.
+    pub tenant: Option<String>,
+    /// `2026-12`, `this` or `last`.
+    pub month: String,
+    /// `day`, `service`, or both with a comma.
+    pub by: String,
+    /// How long from now a removal can be undone: `7d` by default. Without it, or with the same value again, a pending removal keeps its time.
+    pub grace: Option<String>,
+    /// Only the changes below this version.
+    pub before: Option<u64>,
+}
+
+/// Other parameters are ignored, as release 0.2.0 ignores this one.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct PutParameters {
+    /// Whether a tenant keeps what the body does not name, and a token its expiry.
+    pub keep: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TenantList {
+    pub tenants: Vec<TenantRow>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct TenantRow {
+    pub tenant: String,
+    /// How many removed tenants have had this name before.
+    pub life: u64,
+    pub title: String,
+    pub state: TenantState,
+    pub stored_bytes: Option<u64>,
+    pub max_stored_bytes: u64,
+    pub retention_seconds: u64,
+    pub profiles_today: u64,
+    pub bytes_today: u64,
+    pub refused_today: u64,
+    pub queries_today: u64,
+    /// The reason of a refusal in the last minutes, or empty.
+    pub refused_now: String,
+    /// Once the tenant is removed, this is the receipt.
+    pub removal: Option<Removal>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Tenant {
+    #[serde(flatten)]
+    pub row: TenantRow,
+    pub limits: Vec<Limit>,
+    /// How long a removal can still be undone, by the server's clock.
+    pub grace_left_ms: Option<i64>,
+}
+
+/// The value of each limit, by the name that it has under `overrides`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct LimitValues(pub BTreeMap<String, String>);
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Limit {
+    pub name: String,
+    pub value: String,
+    /// `api`, `file` or `default`.
+    pub source: String,
+}
+
+/// Ordered by how far a tenant is from working.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum TenantState {
+    #[default]
+    Active,
+    Suspended,
+    /// The removal can still be undone.
+    Removing,
+    Erasing,
+    Removed,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Removal {
+    pub requested_by: String,
+    pub requested_at_ms: i64,
+    pub erase_at_ms: i64,
+    /// The grace period that was last requested. Requesting it again changes nothing.
+    pub grace_ms: Option<i64>,
+    /// Whether undoing the removal leaves the tenant suspended.
+    #[serde(default)]
+    pub was_suspended: bool,
+    /// Set when the logs are purged and the usage is final. Only then are objects deleted.
+    pub objects: Option<usize>,
+    pub bytes: u64,
+    pub done_at_ms: Option<i64>,
+    /// A note on what the object store itself still retains.
+    pub kept: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(default, deny_unknown_fields)]
+pub struct TenantPatch {
+    pub title: Option<String>,
+    /// By the names that they have under `overrides`. `null` removes a limit.
+    pub limits: BTreeMap<String, Value>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TokenRequest {
+    /// `*` stands for all.
+    pub tenants: Vec<String>,
+    /// `push`, `query`, `delete`, `write-settings` or `admin`.
+    pub rights: Vec<String>,
+    pub expires_at_ms: Option<i64>,
+    /// Given if the caller has generated the token itself.
+    pub sha256: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Token {
+    pub name: String,
+    /// `api` or `file`.
+    pub source: String,
+    /// `valid`, `expired` or `revoked`.
+    pub state: String,
+    pub tenants: Vec<String>,
+    pub rights: Vec<String>,
+    #[serde(flatten)]
+    pub times: Option<TokenTimes>,
+}
+
+/// The tokens of a file have no times.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TokenTimes {
+    pub created_at_ms: i64,
+    pub expires_at_ms: Option<i64>,
+    pub revoked_at_ms: Option<i64>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[expect(missing_debug_implementations, reason = "it has a secret")]
+pub struct CreatedToken {
+    #[serde(flatten)]
+    pub details: Token,
+    /// The secret, if this request has generated it. It is never shown again.
+    pub token: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ListedToken {
+    #[serde(flatten)]
+    pub details: Token,
+    pub last_used_at_ms: Option<i64>,
+    pub last_used_from: Option<String>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct TokenList {
+    pub tokens: Vec<ListedToken>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[expect(missing_debug_implementations, reason = "both fields together are a secret")]
+pub struct SessionRequest {
+    pub code: String,
+    pub verifier: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[expect(missing_debug_implementations, reason = "it has a secret")]
+pub struct Session {
+    pub token: String,
+    /// In seconds.
+    pub expires_in: u64,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct UsageReport {
+    pub month: String,
+    pub rows: Vec<UsageRow>,
+    /// Only if one tenant was asked for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub limits: Option<Vec<Limit>>,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct UsageRow {
+    pub tenant: String,
+    /// How many removed tenants had this name before.
+    pub life: u64,
+    /// Whether the row is that of a removed tenant whose name another one has now.
+    pub is_earlier_life: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub day: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub service: Option<String>,
+    #[serde(flatten)]
+    pub work: Work,
+    /// Whether `profiles` includes pushes that have not been counted in blocks, or whose block is damaged.
+    pub is_estimate: bool,
+    /// At the last count.
+    pub stored_bytes: u64,
+    /// The sum of the stored bytes of all days.
+    pub stored_byte_days: u64,
+}
+
+/// The work for one service. Work that belongs to no single service has the empty name.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(default)]
+pub struct Work {
+    /// Acknowledged profiles, including repetitions.
+    pub profiles: u64,
+    /// Their size without compression.
+    pub bytes: u64,
+    /// Profiles that were not stored, by reason.
+    pub refused: BTreeMap<String, u64>,
+    /// When and why a push last failed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_refusal: Option<(i64, String)>,
+    /// Queries of clients.
+    pub queries: u64,
+    /// The time that they took.
+    pub query_ms: u64,
+    /// The stored samples and profiles that they read.
+    pub query_rows: u64,
+}
+
+impl Work {
+    /// Adds other work.
+    pub fn add(&mut self, other: &Self) {
+        self.profiles += other.profiles;
+        self.bytes += other.bytes;
+        self.queries += other.queries;
+        self.query_ms += other.query_ms;
+        self.query_rows += other.query_rows;
+        self.last_refusal = self.last_refusal.take().max(other.last_refusal.clone());
+        other.refused.iter().for_each(|(reason, count)| *self.refused.entry(reason.clone()).or_default() += count);
+    }
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct SenderList {
+    pub senders: Vec<RefusedSender>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RefusedSender {
+    #[serde(flatten)]
+    pub sender: Sender,
+    pub last_at_ms: i64,
+    pub requests: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct Sender {
+    pub token: String,
+    pub address: String,
+    pub tenant: String,
+    pub reason: String,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ChangeList {
+    /// Newest first.
+    pub changes: Vec<AdminChange>,
+}
+
+/// A change of tenants or tokens. A damaged one has only its version, and the damage as its `action`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct AdminChange {
+    pub version: u64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at_ms: Option<i64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub by: Option<String>,
+    pub action: String,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Repair {
+    /// The damage, if there was any.
+    pub repaired: Option<String>,
+}

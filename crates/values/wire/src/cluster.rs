@@ -1,0 +1,107 @@
+//! The members of a cluster, and what they are doing.
+
+use std::collections::BTreeMap;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The members of a cluster.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct RingReport {
+    pub epoch: u64,
+    /// The time of this response, in Unix milliseconds.
+    pub now_ms: i64,
+    pub members: Vec<MemberReport>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct MemberReport {
+    pub id: String,
+    pub roles: Vec<String>,
+    pub address: String,
+    pub zone: String,
+    pub state: String,
+    pub healthy: bool,
+    /// An operator has marked the member for recovery.
+    pub forget: bool,
+    pub read_only_since_ms: Option<i64>,
+    pub log_url: Option<String>,
+    pub incarnation: String,
+    /// The time of its first registration, in Unix milliseconds.
+    pub registered_at_ms: i64,
+    /// The time of its last start, in Unix milliseconds.
+    #[serde(default)]
+    pub started_at_ms: u64,
+    /// How long the responding process has seen the member as down.
+    pub unhealthy_seconds: Option<u64>,
+    pub tokens: usize,
+    /// For each role, the fraction of the ring that the member owns, from 0 to 1.
+    pub shares: BTreeMap<String, f64>,
+    /// Only the admin API has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub health: Option<Health>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ForgetForm {
+    pub id: String,
+    /// Required to remove a member whose log is on its own disk, where no peer can recover it.
+    #[serde(default)]
+    pub accept_loss: bool,
+}
+
+/// What a member says about itself.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct Health {
+    pub version: String,
+    pub directory_version: Option<u64>,
+    /// Empty if the member is healthy.
+    pub problem: String,
+    pub runbook: String,
+    /// Whether it tells a tenant from an earlier one of the same name, which release 0.2.0 does not.
+    #[serde(default)]
+    pub knows_lives: bool,
+}
+
+/// The current status of a compactor.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct CompactorStatus {
+    pub merges: Vec<MergeStatus>,
+    /// When the last round of merges without a failure ended, in Unix milliseconds truncated to whole seconds. 0 before the first such
+    /// round.
+    pub last_merge_round_ms: i64,
+    /// The same for the last round of retention and sweeping.
+    pub last_cleanup_round_ms: i64,
+    #[serde(rename = "set_aside")]
+    pub excluded: Vec<ExcludedBlock>,
+}
+
+/// A block that is excluded from merging. The server logs give the reason.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ExcludedBlock {
+    pub tenant: String,
+    pub block: String,
+}
+
+/// A merge in progress.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct MergeStatus {
+    pub tenant: String,
+    /// The level of the resulting block.
+    pub level: u32,
+    /// The ids of the source blocks.
+    pub blocks: Vec<String>,
+    /// When the merge started, in Unix milliseconds.
+    pub since_ms: i64,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct ShutdownStatus {
+    pub prepared: bool,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct DownscaleStatus {
+    /// Since when the ingester refuses pushes, in Unix seconds, or 0.
+    pub timestamp: i64,
+}

@@ -1,0 +1,66 @@
+//! The request of `/api/v1/compare`.
+
+use flamelake_model::function_series::FunctionValue;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct CompareRequest {
+    /// A type ID, or a name for people such as `memory`.
+    pub profile_type: String,
+    pub baseline: SideRequest,
+    pub candidate: SideRequest,
+    #[serde(default)]
+    pub by: FunctionValue,
+    /// One minus the probability of reporting any false change.
+    pub confidence: Option<f64>,
+    /// The smallest change to report, as a fraction of the baseline's total.
+    pub min_change: Option<f64>,
+    /// The rows of each list: at most 1,000, or 100,000 with `all_functions`.
+    pub limit: Option<usize>,
+    /// Whether both sides did the same work.
+    #[serde(default)]
+    pub same_load: bool,
+    /// Whether the answer also lists all functions, without a test.
+    #[serde(default)]
+    pub all_functions: bool,
+    /// The filter of stacks of both sides.
+    // Releases that know no filters refuse the field.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub stacks: String,
+}
+
+/// One set of profiles.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SideRequest {
+    /// A label selector such as `{version="1"}`. Empty selects all profiles.
+    #[serde(default)]
+    pub query: String,
+    /// Replaces the request's type for this side. It must have the same unit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub profile_type: Option<String>,
+    pub from: Moment,
+    /// Defaults to now.
+    pub until: Option<Moment>,
+    /// Later ranges of the same side, without overlap, at most 400 in all. The limit on a query's length applies to each range, so a
+    /// longer period can be compared in pieces.
+    #[serde(default)]
+    pub more: Vec<TimeRange>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct TimeRange {
+    pub from: Moment,
+    pub until: Moment,
+}
+
+/// A time such as `now-1h` or `2026-11-22T15:00:00Z`, or a Unix timestamp.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(untagged)]
+pub enum Moment {
+    Number(u64),
+    Text(String),
+}

@@ -1,0 +1,95 @@
+//! The responses of `/api/v1/functions` and `/api/v1/functions/series`.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+pub struct FunctionList {
+    /// Sorted by name.
+    pub functions: Vec<IndexedFunction>,
+    /// True if more functions match than the limit allows.
+    pub more: bool,
+    /// The timestamps of the shares. Empty unless shares were requested.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub timestamps: Vec<i64>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct IndexedFunction {
+    pub name: String,
+    pub services: Vec<IndexedService>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct IndexedService {
+    pub service_name: String,
+    pub profile_types: BTreeSet<String>,
+    /// At most eight.
+    pub files: BTreeSet<String>,
+    /// Like `last_ms`, it is only as precise as the boundaries of blocks, and can be outside of the range.
+    pub first_ms: i64,
+    pub last_ms: i64,
+    /// The function's share of the service's total at each timestamp, or `null` where the service has no total.
+    #[serde(rename = "self", skip_serializing_if = "Option::is_none")]
+    pub own: Option<Vec<Option<f64>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub total: Option<Vec<Option<f64>>>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct FunctionTimeline {
+    pub unit: String,
+    pub step_ms: i64,
+    pub timestamps: Vec<i64>,
+    /// Of all functions and groups, including those that are not listed. Divide by it for shares.
+    pub totals: Vec<i64>,
+    /// The totals of each group. Empty unless the request groups by a label.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub groups: Vec<GroupTotals>,
+    pub functions: Vec<FunctionValues>,
+    /// The number of functions before the limit was applied.
+    pub found: usize,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct GroupTotals {
+    pub group: BTreeMap<String, String>,
+    pub totals: Vec<i64>,
+}
+
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct FunctionValues {
+    pub function: String,
+    pub group: BTreeMap<String, String>,
+    /// The samples whose innermost frame is the function. Inlined frames count.
+    #[serde(rename = "self")]
+    pub own: Vec<i64>,
+    /// The samples whose stack contains it, each once.
+    pub total: Vec<i64>,
+}
+
+impl FunctionList {
+    /// Adds the result for another profile type, or another part of the range.
+    pub fn merge(&mut self, other: Self) {
+        self.more |= other.more;
+        for function in other.functions {
+            let Some(known) = self.functions.iter_mut().find(|known| known.name == function.name) else {
+                self.functions.push(function);
+                continue;
+            };
+            for service in function.services {
+                let Some(known) = known.services.iter_mut().find(|known| known.service_name == service.service_name)
+                else {
+                    known.services.push(service);
+                    continue;
+                };
+                known.first_ms = known.first_ms.min(service.first_ms);
+                known.last_ms = known.last_ms.max(service.last_ms);
+                known.files.extend(service.files);
+                known.profile_types.extend(service.profile_types);
+            }
+        }
+    }
+}

@@ -1,0 +1,26 @@
+//! The requests and responses of Flamelake's own HTTP API, which servers and clients share. Readings, comparisons and findings are
+//! results of `analysis`, and have their types there.
+//!
+//! The OpenAPI document, the manual's page and the web UI's types are generated from both, with their comments (`make docs`). A client may
+//! talk to an earlier release, so a new field of a response needs a default.
+#![expect(missing_docs, reason = "a comment that repeats the name of a field would only lengthen the manual")]
+
+pub mod parameters;
+pub mod compare;
+pub mod functions;
+pub mod pushes;
+pub mod deletes;
+pub mod admin;
+pub mod cluster;
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// The body of an error.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct ServerError {
+    /// The code of the Connect protocol, such as `invalid_argument`.
+    pub code: String,
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub message: String,
+}
