@@ -18,6 +18,8 @@ const HEAD: f64 = 60.0;
 const FOOT: f64 = 40.0;
 const GREW: &str = "#c0392b";
 const SHRANK: &str = "#2471a3";
+const GREY: &str = "fill=\"#555555\"";
+const RIGHT_ALIGNED: &str = "text-anchor=\"end\"";
 
 impl Comparison {
     /// Returns the chart as an SVG document with at most 40 bars.
@@ -28,39 +30,32 @@ impl Comparison {
             "<svg xmlns=\"http://www.w3.org/2000/svg\" width=\"{WIDTH}\" height=\"{height}\" viewBox=\"0 0 {WIDTH} {height}\" \
              font-family=\"sans-serif\" font-size=\"13\">\n<rect width=\"100%\" height=\"100%\" fill=\"#ffffff\"/>\n"
         );
-        let _ =
-            writeln!(out, "<text x=\"16\" y=\"26\" font-size=\"16\" font-weight=\"bold\">{}</text>", self.headline());
+        write_text(&mut out, [16.0, 26.0], "font-size=\"16\" font-weight=\"bold\"", &self.headline());
         let part =
             |name, change: Option<f64>| change.map(|it| format!("{name} {}. ", format_change(it))).unwrap_or_default();
         let (total, work) = (part("Total", self.total_change), part("Work", self.work_change));
-        let legend = "Bars show the change in percent of the baseline's total.";
-        let _ = writeln!(out, "<text x=\"16\" y=\"46\" fill=\"#555555\">{total}{work}{legend}</text>");
-        let scale = Scale::over(bars);
-        let zero = scale.x(0.0);
-        let end = HEAD + ROW * bars.len() as f64;
+        let legend = format!("{total}{work}Bars show the change in percent of the baseline's total.");
+        write_text(&mut out, [16.0, 46.0], GREY, &legend);
+        // The scale holds zero and all intervals.
+        let least = bars.iter().map(|bar| bar.same_work.low).fold(0.0, f64::min);
+        let most = bars.iter().map(|bar| bar.same_work.high).fold(0.0, f64::max);
+        let span = if most > least { most - least } else { 1.0 };
+        let to_x = |change: f64| NAMES_WIDTH + (change - least) / span * (WIDTH - NAMES_WIDTH - VALUES_WIDTH);
+        let (zero, end) = (to_x(0.0), HEAD + ROW * bars.len() as f64);
         let _ =
             writeln!(out, "<line x1=\"{zero:.1}\" y1=\"{HEAD}\" x2=\"{zero:.1}\" y2=\"{end}\" stroke=\"#999999\"/>");
-        (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, &scale));
-        let foot = height - 16.0;
-        let _ = writeln!(
-            out,
-            "<text x=\"16\" y=\"{foot}\" fill=\"#555555\">{}</text>",
-            escape_xml(self.footer().trim_end())
-        );
-        out.push_str("</svg>\n");
-        out
+        (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, to_x));
+        write_text(&mut out, [16.0, height - 16.0], GREY, self.footer().trim_end());
+        out + "</svg>\n"
     }
 }
 
-fn draw_bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
-    let (zero, tip) = (scale.x(0.0), scale.x(change.same_work.change));
-    let (low, high) = (scale.x(change.same_work.low), scale.x(change.same_work.high));
-    let colour = if change.same_work.change > 0.0 { GREW } else { SHRANK };
+fn draw_bar(out: &mut String, top: f64, Change { function, same_work, .. }: &Change, to_x: impl Fn(f64) -> f64) {
+    let [zero, tip, low, high] = [0.0, same_work.change, same_work.low, same_work.high].map(to_x);
+    let colour = if same_work.change > 0.0 { GREW } else { SHRANK };
     let (base, middle) = (top + 17.0, top + ROW / 2.0);
-    let names_end = NAMES_WIDTH - 8.0;
-    let _ = writeln!(out, "<g><title>{}</title>", escape_xml(&change.function));
-    let name = shorten(&change.function);
-    let _ = writeln!(out, "<text x=\"{names_end}\" y=\"{base}\" text-anchor=\"end\">{}</text>", escape_xml(&name));
+    let _ = writeln!(out, "<g><title>{}</title>", escape_xml(function));
+    write_text(out, [NAMES_WIDTH - 8.0, base], RIGHT_ALIGNED, &shorten(function));
     let (left, width) = (zero.min(tip), (zero - tip).abs().max(1.0));
     let _ = writeln!(
         out,
@@ -73,26 +68,13 @@ fn draw_bar(out: &mut String, top: f64, change: &Change, scale: &Scale) {
         "<path d=\"M{low:.1} {middle}H{high:.1}M{low:.1} {0}v8M{high:.1} {0}v8\" stroke=\"#000000\" fill=\"none\"/>",
         middle - 4.0
     );
-    let value = format!("{:+.2} ({})", change.same_work.change * 100.0, change.same_work.format_relative());
-    let _ = writeln!(out, "<text x=\"{}\" y=\"{base}\" text-anchor=\"end\">{value}</text></g>", WIDTH - 12.0);
+    let value = format!("{:+.2} ({})", same_work.change * 100.0, same_work.format_relative());
+    write_text(out, [WIDTH - 12.0, base], RIGHT_ALIGNED, &value);
+    out.push_str("</g>\n");
 }
 
-/// Maps changes to x coordinates.
-struct Scale {
-    least: f64,
-    most: f64,
-}
-
-impl Scale {
-    fn over(bars: &[Change]) -> Self {
-        let least = bars.iter().map(|bar| bar.same_work.low).fold(0.0, f64::min);
-        let most = bars.iter().map(|bar| bar.same_work.high).fold(0.0, f64::max);
-        Self { least, most: if most > least { most } else { least + 1.0 } }
-    }
-
-    fn x(&self, change: f64) -> f64 {
-        NAMES_WIDTH + (change - self.least) / (self.most - self.least) * (WIDTH - NAMES_WIDTH - VALUES_WIDTH)
-    }
+fn write_text(out: &mut String, [x, y]: [f64; 2], attributes: &str, text: &str) {
+    let _ = writeln!(out, "<text x=\"{x}\" y=\"{y}\" {attributes}>{}</text>", escape_xml(text));
 }
 
 /// Keeps the end of a long name, which is more specific than its beginning.
@@ -106,16 +88,6 @@ fn shorten(name: &str) -> String {
 }
 
 fn escape_xml(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for char in text.chars() {
-        match char {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            char if char.is_control() || matches!(char, '\u{fffe}' | '\u{ffff}') => out.push(' '),
-            other => out.push(other),
-        }
-    }
-    out
+    let text = text.replace(|char: char| char.is_control() || matches!(char, '\u{fffe}' | '\u{ffff}'), " ");
+    text.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }
