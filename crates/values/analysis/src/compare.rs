@@ -95,14 +95,21 @@ pub fn compare(sides: [&Observations; 2], table: &Table, subject: &Subject, opti
     let is_testable = explain_too_few(sides, table, same_load).is_none();
     let are_runs = sides.iter().all(|side| side.has_runs());
     let has_history = is_testable && !is_state && !same_load && !are_runs;
+
+    // The judge finds the kinds of work, and the function that outgrew its controls most. That function must not be a control itself.
     let watched = subject.cost.unwrap_or(Watched::Cpu);
-    let contrast = (!is_state).then(|| prepare_contrast(sides, table, &found, watched, has_history));
+    let contrast = (!is_state).then(|| prepare_contrast(table, &found, watched, has_history));
     let leads = contrast.as_ref().filter(|_| is_testable && subject.cost.is_some()).and_then(|it| it.find_leads().ok());
     let outgrown = leads.iter().flatten().next().map_or(&[][..], |lead| &lead.function.paths);
+    // Without a history, the first kind is all work together, which `Work` measures anyway.
     let kinds = contrast.as_ref().map_or(&[][..], |it| &it.kinds[usize::from(!has_history).min(it.kinds.len())..]);
+
+    // Under the same load, the totals are tested too. The noise of whole runs also limits how far the machine's speed can differ.
     let of_total = same_load.then(|| measure_total(sides));
     let total = of_total.map(|it| TestResult::of([1.0, ratio], it.value.sqrt() * ratio.sqrt(), it.freedom));
     let machine = of_total.map(|it| if are_runs { MACHINE_ERRORS * it.value.sqrt() } else { 0.0 });
+
+    // Each function gets one estimate and one test for its own cost, and likewise for its total cost.
     let unchanged = table.totals[1].max(1e-9) / table.totals[0].max(1e-9) / ratio;
     let mut work = Work::new(table, kinds, (is_testable && !is_state).then_some(outgrown), unchanged, machine);
     let is_long = |side: usize| table.positions_of(Row::Slice(side)).count() >= 2 * PROFILES_MIN;
@@ -115,6 +122,8 @@ pub fn compare(sides: [&Observations; 2], table: &Table, subject: &Subject, opti
     if options.all_functions {
         found.functions = rows.list_all();
     }
+
+    // A function that grew is a regression unless there is an objection.
     let is_release = leads.is_some() && is_release(&found, subject);
     let review = Review { work: &work, contrast: contrast.as_ref().zip(subject.cost), is_release, whole };
     review.conclude(&verdicts, options.change_min, &mut found);
@@ -142,7 +151,7 @@ pub fn compare(sides: [&Observations; 2], table: &Table, subject: &Subject, opti
 
 /// The change of the total for the same work. Differences within the noise are not a part of it.
 fn add_up_changes(verdicts: &[Verdicts; 2], level: f64, found: &Comparison) -> f64 {
-    let changes = |by: usize| verdicts[by].list_changed(level).map(|it| it.1.change());
+    let changes = |by: usize| verdicts[by].list_changed(level).map(|it| it.change());
     let lead = found.release.as_ref().map_or(0.0, |release| release.growth);
     // Only own costs add up. But a function can show a change that is too small in each of its callees.
     let add = |pick: fn(f64, f64) -> f64| {
@@ -162,20 +171,18 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, unchanged: f64, found: &mut Com
         );
         found.notes.push(Note::new("machine_speed", text));
     }
-    let functions = work.table.functions.iter().enumerate();
-    let all: Vec<(&String, Estimate)> = functions.map(|(at, (name, _))| (name, work.estimate(at, OWN))).collect();
-    let mean =
-        all.iter().map(|(_, it)| it.before * it.growth).sum::<f64>() / all.iter().map(|(_, it)| it.before).sum::<f64>();
+    let all = Vec::from_iter((0..work.table.functions.len()).map(|function| work.estimate(function, OWN)));
+    let mean = all.iter().map(|it| it.before * it.growth).sum::<f64>() / all.iter().map(|it| it.before).sum::<f64>();
     let gain = |it: &Estimate| it.before * (it.growth / mean - 1.0);
-    let moved: f64 = all.iter().map(|(_, it)| gain(it).max(0.0)).sum();
-    let gainer = all.iter().max_by(|left, right| gain(&left.1).total_cmp(&gain(&right.1)));
-    if let Some((function, estimate)) = gainer.filter(|_| moved >= MIX_NOTED && found.doubt.is_none()) {
+    let moved: f64 = all.iter().map(|it| gain(it).max(0.0)).sum();
+    let gainer = all.into_iter().max_by(|left, right| gain(left).total_cmp(&gain(right)));
+    if let Some(estimate) = gainer.filter(|_| moved >= MIX_NOTED && found.doubt.is_none()) {
         let text = format!(
             "Some kinds of requests or jobs became more frequent than others, which moved {} of the cost. \
              That does not count as slower code. It explains {} in {:?}.",
             format_percent(moved),
             format_change(estimate.growth / mean - 1.0),
-            function.replace('"', "'")
+            work.name(estimate).replace('"', "'")
         );
         found.notes.push(Note::new("mix_changed", text));
     }
@@ -205,7 +212,7 @@ impl RowWriter<'_> {
         let mut tested: Vec<&Verdict> = verdicts.tested.iter().collect();
         found.tested = tested.len();
         tested.retain(|one| one.estimate.change().abs() >= self.options.change_min);
-        tested.sort_by(|left, right| order((left.function, left.estimate), (right.function, right.estimate)));
+        tested.sort_by(|left, right| order(&left.estimate, &right.estimate));
         let (changed, others): (Vec<_>, Vec<_>) =
             tested.into_iter().partition(|one| one.p_adjusted < 1.0 - self.options.confidence);
         found.changed_count = changed.len();
@@ -216,10 +223,10 @@ impl RowWriter<'_> {
         found.uncertain =
             others.into_iter().filter(is_large).take(UNCERTAIN_MAX).map(|one| self.to_change(one)).collect();
         let mut untested: Vec<_> = verdicts.untested.iter().collect();
-        untested.sort_by(|left, right| order((left.0, left.1), (right.0, right.1)));
-        let to_untested = |(function, estimate, reason): &(usize, Estimate, String)| {
-            let [baseline, candidate] = self.shares(*function, self.options.by);
-            let (function, reason) = (self.name(*function), reason.clone());
+        untested.sort_by(|left, right| order(&left.0, &right.0));
+        let to_untested = |(estimate, reason): &(Estimate, String)| {
+            let [baseline, candidate] = self.shares(*estimate, self.options.by);
+            let (function, reason) = (self.work.name(*estimate), reason.clone());
             UntestedFunction { function, baseline, candidate, reason, same_work: self.to_same_work(*estimate) }
         };
         found.unjudged_count = untested.len();
@@ -228,34 +235,30 @@ impl RowWriter<'_> {
     }
 
     fn list_all(&self) -> Vec<FunctionShares> {
-        let estimate = |at: usize| (at, self.work.estimate(at, position(self.options.by)));
-        let mut all: Vec<_> = self.work.table.rank(TOTAL).into_iter().map(estimate).collect();
-        all.sort_by(|left, right| order(*left, *right));
-        let to_shares = |(at, estimate): (usize, Estimate)| FunctionShares {
-            function: self.name(at),
-            own: self.shares(at, FunctionValue::Own),
-            total: self.shares(at, FunctionValue::Total),
+        let estimate = |function: usize| self.work.estimate(function, position(self.options.by));
+        let mut all: Vec<Estimate> = self.work.table.rank(TOTAL).into_iter().map(estimate).collect();
+        all.sort_by(order);
+        let to_shares = |estimate: Estimate| FunctionShares {
+            function: self.work.name(estimate),
+            own: self.shares(estimate, FunctionValue::Own),
+            total: self.shares(estimate, FunctionValue::Total),
             same_work: self.to_same_work(estimate),
         };
         all.into_iter().take(self.options.limit).map(to_shares).collect()
     }
 
-    fn name(&self, function: usize) -> String {
-        self.work.table.functions[function].0.clone()
-    }
-
-    fn shares(&self, function: usize, by: FunctionValue) -> [f64; 2] {
-        self.work.table.functions[function].1[position(by)].shares.map(round)
+    fn shares(&self, estimate: Estimate, by: FunctionValue) -> [f64; 2] {
+        self.work.table.functions[estimate.function].1[position(by)].shares.map(round)
     }
 
     fn to_change(&self, verdict: &Verdict) -> Change {
-        let [baseline, candidate] = self.shares(verdict.function, self.options.by);
+        let [baseline, candidate] = self.shares(verdict.estimate, self.options.by);
         let [low, high] = verdict.result.interval(self.options.confidence);
         let change = candidate - baseline;
         // The interval is as wide in proportion to the share as it is in proportion to the cost.
         let reach = (high - low) / 2.0 * (baseline + candidate) / (verdict.estimate.before + verdict.estimate.after);
         Change {
-            function: self.name(verdict.function),
+            function: self.work.name(verdict.estimate),
             baseline,
             candidate,
             change,
@@ -290,9 +293,9 @@ fn round(fraction: f64) -> f64 {
 }
 
 /// Orders functions by the size of their change, and then by name.
-fn order(left: (usize, Estimate), right: (usize, Estimate)) -> std::cmp::Ordering {
-    let size = |estimate: Estimate| round(estimate.change()).abs();
-    size(right.1).total_cmp(&size(left.1)).then(left.0.cmp(&right.0))
+fn order(left: &Estimate, right: &Estimate) -> std::cmp::Ordering {
+    let size = |estimate: &Estimate| round(estimate.change()).abs();
+    size(right).total_cmp(&size(left)).then(left.function.cmp(&right.function))
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@
 
 use flamelake_model::function_series::FunctionValue;
 
-use super::observations::{Observations, Subject};
+use super::observations::Subject;
 use super::result::{Comparison, Excused, Grown, ReleaseJudgement};
 use super::summary::WORK_NOTED;
 use super::table::{OWN, Row, TOTAL, Table, position};
@@ -13,7 +13,7 @@ use super::work::{Estimate, Work};
 use crate::amount::format_reading;
 use crate::finding::Verdict;
 use crate::judge::call_paths::join_ranges;
-use crate::judge::contrast::{Bar, Contrast, DOMINANT, SHOWN, Side};
+use crate::judge::contrast::{Contrast, DOMINANT, Occasion, SHOWN, Side};
 use crate::judge::growth::{Growth, Usage};
 use crate::judge::handlers::grew_alike;
 use crate::judge::kinds::History;
@@ -37,35 +37,25 @@ pub(super) fn is_release(found: &Comparison, subject: &Subject) -> bool {
 
 /// Without `has_history`, the mix of work is taken to be steady in the baseline.
 pub(super) fn prepare_contrast<'a>(
-    sides: [&Observations; 2],
     table: &'a Table,
     found: &Comparison,
     watched: Watched,
     has_history: bool,
 ) -> Contrast<'a> {
-    let slices: Vec<_> = table.columns_of(Row::History).chain(table.columns_of(Row::Slice(0))).collect();
-    let mut history = History::default();
-    match has_history {
-        // The first slice may be a warm-up, in which nothing moves together.
-        true => history.add_run(slices.iter().copied().skip(usize::from(slices.len() > PROFILES_MIN))),
-        false => history.add_run([(&table.columns[0], 0)]),
-    }
+    let mut slices: Vec<_> = table.columns_of(Row::History).chain(table.columns_of(Row::Slice(0))).collect();
+    // The first slice may be a warm-up, in which nothing moves together.
+    slices.drain(..usize::from(slices.len() > PROFILES_MIN));
+    let history = History::of([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
     let side = |side: usize| {
-        let reading = sides[side].reading.clone().unwrap_or_default();
+        let reading = [&found.baseline.reading, &found.candidate.reading][side];
         let per_process = match reading.measure == Measure::Rate && !found.per_profile {
             true => reading.per_process / watched.to_rate(1.0).0,
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
-        Side::new(
-            table.columns[side].clone(),
-            Usage { per_process, processes: reading.processes.max(1.0) },
-            0.0,
-            Vec::new,
-        )
+        Side::new(&table.columns[side], Usage { per_process, processes: reading.processes.max(1.0) })
     };
-    let mut bar = Bar::UNTESTED;
-    bar.has_same_mix = found.same_load;
-    Contrast::new(&table.call_paths, watched, [side(0), side(1)], &[], history, bar)
+    let occasion = Occasion::Comparison { same_load: found.same_load };
+    Contrast::new(&table.call_paths, watched, [side(0), side(1)], &[], history, occasion)
 }
 
 /// Turns the functions that grew into the verdict of a comparison.
@@ -81,40 +71,35 @@ pub(super) struct Review<'a, 'b> {
 impl<'a> Review<'a, '_> {
     /// Fills `regressions`, `excused` and `release`. `verdicts` are those of own and of total costs.
     pub(super) fn conclude(&self, verdicts: &[Verdicts; 2], change_min: f64, found: &mut Comparison) {
-        let (mut regressions, mut suspects) = (Vec::new(), Vec::new());
-        let (shown, tests_both) = (position(found.by), self.contrast.is_some() && found.tested > 0);
         let all_alike = self.work.is_known && self.has_grown_alike(found.total_change.unwrap_or_default());
+        let (shown, tests_both) = (position(found.by), self.contrast.is_some() && found.tested > 0);
+        let mut blamed = [Vec::new(), Vec::new()];
         for by in [OWN, TOTAL].into_iter().filter(|by| *by == shown || tests_both) {
-            for (at, estimate) in
-                verdicts[by].list_grown(1.0 - found.confidence).filter(|it| it.1.change() >= change_min)
-            {
-                let (function, suspect) = (self.work.table.functions[at].0.clone(), self.to_suspect(at, estimate));
-                let objection = || suspect.and_then(|suspect| self.object(&suspect, found.same_load));
-                match all_alike.then_some(Objection::AllAlike).or_else(objection) {
-                    Some(objection) => found.excused.extend((by == shown).then_some(Excused { function, objection })),
-                    None => {
-                        suspects.extend(
-                            suspect.filter(|_| by == TOTAL).map(|suspect| (suspect, function.clone(), estimate)),
-                        );
-                        regressions.push((by, Grown { function, growth: estimate.change() }));
+            let changed = verdicts[by].list_changed(1.0 - found.confidence);
+            for estimate in changed.filter(|it| it.change() > 0.0 && it.change() >= change_min) {
+                match all_alike.then_some(Objection::AllAlike).or_else(|| self.object(estimate, found.same_load)) {
+                    None => blamed[by].push(estimate),
+                    Some(objection) if by == shown && found.excused.len() < LISTED_MAX => {
+                        found.excused.push(Excused { function: self.work.name(estimate), objection });
                     }
+                    Some(_) => {}
                 }
             }
         }
-        // Callers grow with their callees, so they are blamed only if no single row is enough.
-        regressions.sort_by(|left, right| left.0.cmp(&right.0).then(right.1.growth.total_cmp(&left.1.growth)));
-        let totals = regressions.split_off(regressions.partition_point(|it| it.0 == OWN));
-        let lead = self.state_lead(&suspects, found).filter(|_| found.tested > 0);
-        let first = lead.iter().map(|it| Grown { function: it.function.clone(), growth: it.growth });
-        let rest = [regressions, totals].into_iter().flat_map(|list| list.into_iter().take(LISTED_MAX / 2));
-        let mut listed: Vec<Grown> = first.collect();
-        for (_, grown) in rest {
-            if !listed.iter().any(|it| it.function == grown.function && it.growth >= grown.growth) {
-                listed.push(grown);
+        let lead = self.state_lead(&blamed[TOTAL], found).filter(|_| found.tested > 0);
+        let mut listed =
+            Vec::from_iter(lead.iter().map(|it| Grown { function: it.function.clone(), growth: it.growth }));
+        // Callers grow with their callees, so they come after all own costs.
+        for mut estimates in blamed {
+            estimates.sort_by(|left, right| right.change().total_cmp(&left.change()));
+            for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
+                let (function, growth) = (self.work.name(estimate), estimate.change());
+                if !listed.iter().any(|it| it.function == function && it.growth >= growth) {
+                    listed.push(Grown { function, growth });
+                }
             }
         }
         found.regressions = Some(listed);
-        found.excused.truncate(LISTED_MAX);
         // If the first row is all that there is to say, the summary names it.
         let is_first_row = |lead: &ReleaseJudgement| {
             let row = found.changed.iter().filter(|it| found.by == FunctionValue::Own || it.function == lead.function);
@@ -136,15 +121,14 @@ impl<'a> Review<'a, '_> {
     }
 
     /// Returns `None` for a function that is too small to have call paths.
-    fn to_suspect(&self, function: usize, estimate: Estimate) -> Option<Suspect<'a>> {
-        let table = self.work.table;
-        let growth =
-            Growth { actual: estimate.after, expected: estimate.before }.times(estimate.growth * table.totals[0]);
-        Some(Suspect { function: table.call_paths.find(&table.functions[function].0)?, growth })
+    fn to_suspect(&self, estimate: Estimate) -> Option<Suspect<'a>> {
+        let (table, growth) = (self.work.table, Growth { actual: estimate.after, expected: estimate.before });
+        let function = table.call_paths.find(&table.functions[estimate.function].0)?;
+        Some(Suspect { function, growth: growth.times(estimate.growth * table.totals[0]) })
     }
 
-    fn object(&self, suspect: &Suspect<'_>, same_load: bool) -> Option<Objection> {
-        let ((contrast, _), Suspect { function, growth }) = (self.contrast?, suspect);
+    fn object(&self, estimate: Estimate, same_load: bool) -> Option<Objection> {
+        let ((contrast, _), suspect @ Suspect { function, growth }) = (self.contrast?, &self.to_suspect(estimate)?);
         let [before, after] = &self.work.table.columns;
         let new_paths = function.paths.iter().filter(|path| before.of(path) <= 0.0);
         let is_new = new_paths.map(|path| after.of(path)).sum::<f64>() * 2.0 > growth.excess();
@@ -171,10 +155,10 @@ impl<'a> Review<'a, '_> {
         objections.into_iter().find(|(_, applies)| applies()).map(|(objection, _)| objection)
     }
 
-    fn state_lead(&self, grown: &[(Suspect<'a>, String, Estimate)], found: &Comparison) -> Option<ReleaseJudgement> {
+    fn state_lead(&self, grown: &[Estimate], found: &Comparison) -> Option<ReleaseJudgement> {
         let (contrast, watched) = self.contrast?;
-        let matters = |it: &Estimate| it.change() >= watched.share_min().max(WORK_NOTED * it.before);
-        let suspects: Vec<Suspect<'a>> = grown.iter().filter(|it| matters(&it.2)).map(|it| it.0).collect();
+        let matters = |it: &&Estimate| it.change() >= watched.share_min().max(WORK_NOTED * it.before);
+        let suspects: Vec<Suspect<'a>> = grown.iter().filter(matters).filter_map(|it| self.to_suspect(*it)).collect();
         // A main loop has all additional cost, but does not say where to look.
         let is_too_wide = |outer: &Suspect<'_>| {
             let explains = |it: &Suspect<'_>| {
@@ -184,14 +168,15 @@ impl<'a> Review<'a, '_> {
         };
         let narrow = suspects.iter().filter(|it| !is_too_wide(it)).copied().collect();
         let lead = *choose_leads(narrow, &self.work.table.columns[1]).first()?;
-        let namesakes = grown.iter().filter(|it| it.0.function.name == lead.function.name);
-        let (_, function, estimate) = namesakes.max_by(|left, right| left.2.change().total_cmp(&right.2.change()))?;
+        let is_namesake =
+            |it: &&Estimate| self.to_suspect(**it).is_some_and(|it| it.function.name == lead.function.name);
+        let estimate =
+            *grown.iter().filter(is_namesake).max_by(|left, right| left.change().total_cmp(&right.change()))?;
+        let amount = format_reading(estimate.change() * self.whole, &found.value_unit);
         Some(ReleaseJudgement {
             verdict: Verdict::Fail,
-            function: function.clone(),
-            detail: lead
-                .growth
-                .describe_amount(watched, &format_reading(estimate.change() * self.whole, &found.value_unit)),
+            function: self.work.name(estimate),
+            detail: lead.growth.describe_amount(watched, &amount),
             growth: estimate.change(),
             explanation: contrast.explain(&lead),
             explained: Vec::new(),

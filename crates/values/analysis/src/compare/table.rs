@@ -1,16 +1,15 @@
 //! The costs of call paths and functions on both sides: in all, over time, and in single processes. All trees are put on common paths,
-//! so a row costs as much as it has stacks, whatever their depth.
+//! so names are matched once for all rows.
 
-mod path_index;
+mod function_trie;
 
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::top_k::{CommonPaths, TreeSet};
 use flamelake_model::tree::Tree;
-use foldhash::HashMap;
 
-use self::path_index::{PathIndex, TestedCalls};
-use crate::judge::call_paths::{CallPaths, Column};
+use self::function_trie::{FunctionNumbers, FunctionTrie};
+use crate::judge::call_paths::{CallPaths, Column, Place, contains};
 use crate::judge::names::stable_name;
 use crate::judge::replaced::Replacements;
 use crate::judge::runtime_work::COLLECTOR;
@@ -22,7 +21,9 @@ const TESTED_MAX: usize = 1_000;
 /// The memory of one function with its names.
 const FUNCTION_BYTES: usize = 512;
 /// The memory of one common path in the indexes.
-const PATH_BYTES: usize = 32;
+const PATH_BYTES: usize = 48;
+/// Shares are added up as whole numbers. This one stands for a whole side.
+const WHOLE: f64 = (1_u64 << 60) as f64;
 pub(super) const OWN: usize = 0;
 pub(super) const TOTAL: usize = 1;
 
@@ -44,37 +45,8 @@ pub(super) struct Cost {
     pub(super) shares: [f64; 2],
     /// Its samples on each side, without the profiler's overhead. Those of replaced functions count as their caller's own.
     pub(super) samples: [f64; 2],
-    /// Its samples in the baseline by node. A total has only the calls here that are too small for a path of their own.
-    pub(super) nodes: Vec<(usize, f64)>,
     /// Its samples in each row, if it is tested.
     pub(super) rows: Option<Vec<f64>>,
-}
-
-/// One side of a [`Cost`] while it is added up. It is small, so that those of all functions stay in the CPU's cache.
-#[derive(Clone, Copy, Debug, Default)]
-struct Tally {
-    share: f64,
-    samples: f64,
-    /// The samples of the last node, which the cost does not list yet.
-    last: (usize, f64),
-}
-
-impl Tally {
-    fn add(&mut self, [share, samples]: [f64; 2], node: Option<usize>, cost: &mut Cost) {
-        (self.share, self.samples) = (self.share + share, self.samples + samples);
-        if let Some(node) = node.filter(|_| samples > 0.0) {
-            if self.last.0 != node {
-                self.list_last(cost);
-            }
-            self.last = (node, self.last.1 + samples);
-        }
-    }
-
-    fn list_last(&mut self, cost: &mut Cost) {
-        if self.last.1 > 0.0 {
-            cost.nodes.push(std::mem::take(&mut self.last));
-        }
-    }
 }
 
 /// The numbers that a comparison is computed from.
@@ -86,19 +58,17 @@ pub struct Table {
     pub(super) totals: [f64; 2],
     /// Each with the milliseconds for which its processes ran. None is empty.
     pub(super) rows: Vec<(Row, Column, i64)>,
+    /// The last one stands for all functions of the garbage collector.
     pub(super) functions: Vec<(String, [Cost; 2])>,
     numbers: FunctionNumbers,
     replacements: Replacements,
-    /// The number of the function that stands for all of the collector's.
-    collector: Option<usize>,
     paths: CommonPaths,
-    index: PathIndex,
-    /// Made for the first row, and again after the paths have grown.
-    tested: Option<TestedCalls>,
+    /// Where each common path is in `call_paths`.
+    places: Vec<Place>,
+    trie: FunctionTrie,
+    /// The common paths of the baseline, with their own shares.
+    baseline: Vec<(u32, i64)>,
 }
-
-/// The number of the function for each stored name, and whether both sides have the function.
-type FunctionNumbers = HashMap<String, (usize, bool)>;
 
 pub(super) fn position(by: FunctionValue) -> usize {
     if by == FunctionValue::Own { OWN } else { TOTAL }
@@ -126,36 +96,35 @@ impl Table {
             let whole = shares.iter().map(|value| value.max(0.0)).sum::<f64>().max(f64::MIN_POSITIVE);
             shares.iter_mut().for_each(|value| *value = value.max(0.0) / whole);
         }
-        let (functions, numbers) = number_functions(sums.each_ref().map(|sums| list_names(paths.paths(), sums)));
-        let functions = functions.into_iter().map(|name| (name, Default::default())).collect();
+        let (names, numbers) = number_functions(sums.each_ref().map(|sums| list_names(paths.paths(), sums)));
+        let functions =
+            names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
         let call_paths = CallPaths::of_values(usual_sample, paths.paths(), [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
-        let columns =
-            [0, 1].map(|side| call_paths.add_up(&places, shares[side][1..].iter().map(|it| it * totals[side])));
+        let list = |side: usize, whole: f64| (0..).zip(&shares[side]).map(move |(path, share)| (path, share * whole));
+        let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
-        let index = PathIndex::new(paths.paths(), places, &numbers, &replacements);
-        let (rows, collector, tested) = Default::default();
-        let mut table = Self {
-            call_paths,
-            columns,
-            totals,
-            rows,
-            functions,
-            numbers,
-            replacements,
-            collector,
-            paths,
-            index,
-            tested,
-        };
-        (0..2).for_each(|side| table.add_side(side, &shares[side]));
-        if let Some(collector) = table.call_paths.find(COLLECTOR).filter(|_| !table.numbers.contains_key(COLLECTOR)) {
-            let samples = table.columns.each_ref().map(|column| column.of_all(&collector.paths));
-            let shares = [0, 1].map(|side| samples[side] / totals[side].max(f64::MIN_POSITIVE));
-            table.collector = Some(table.functions.len());
-            let total = Cost { shares, samples, ..Cost::default() };
-            table.functions.push((COLLECTOR.to_owned(), [Cost::default(), total]));
+        // Shares are exact, whereas the samples of replaced functions go to their callers.
+        let [exact, trie] =
+            [&Replacements::default(), &replacements].map(|it| FunctionTrie::new(paths.paths(), &places, &numbers, it));
+        let (rows, baseline) = Default::default();
+        let mut table =
+            Self { call_paths, columns, totals, rows, functions, numbers, replacements, paths, places, trie, baseline };
+        for side in 0..2 {
+            let values = Vec::from_iter(list(side, WHOLE).map(|it| (it.0, it.1 as i64)).filter(|it| it.1 > 0));
+            let judged = table.add_up(&values, |_| true);
+            // The collector is not in the trie, and its samples give its share.
+            let shares = exact.add_up(&values).into_iter().chain(judged.last().copied());
+            for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.zip(&judged)) {
+                for by in [OWN, TOTAL] {
+                    costs[by].shares[side] = shares[by] / WHOLE;
+                    costs[by].samples[side] = judged[by] / WHOLE * totals[side];
+                }
+            }
+            if side == 0 {
+                table.baseline = values;
+            }
         }
         for by in [OWN, TOTAL] {
             for at in table.rank(by).into_iter().take(TESTED_MAX) {
@@ -165,72 +134,48 @@ impl Table {
         table
     }
 
-    /// Gives the functions their costs, from the own share of each common path.
-    fn add_side(&mut self, side: usize, shares: &[f64]) {
-        let (index, functions) = (&self.index, &mut self.functions);
-        // Each path has the share of its callees, their samples, and the samples that it owns for replaced callees.
-        let mut below = vec![[0.0; 3]; shares.len()];
-        let mut tallies = [OWN, TOTAL].map(|_| vec![Tally::default(); functions.len()]);
-        for (at, (parent, name, _)) in (1..shares.len()).zip(self.paths.paths().iter_ids()).rev() {
-            let samples = index.places[at].map_or(0.0, |_| shares[at] * self.totals[side]);
-            below[index.owners[at] as usize][2] += samples;
-            let (total, own) = ([below[at][0] + shares[at], below[at][1] + samples], below[at][2]);
-            (0..2).for_each(|kind| below[parent as usize][kind] += total[kind]);
-            let Some(function) = index.functions[name as usize].filter(|_| total[0] > 0.0) else { continue };
-            let (costs, (node, is_path)) = (&mut functions[function].1, index.places[at].unwrap_or_default());
-            let node = Some(node).filter(|_| side == 0);
-            if shares[at] > 0.0 || own > 0.0 {
-                tallies[OWN][function].add([shares[at], own], node, &mut costs[OWN]);
-            }
-            if index.is_outermost[at] {
-                let samples = if index.owners[at] as usize == at { total[1] } else { 0.0 };
-                tallies[TOTAL][function].add([total[0], samples], node.filter(|_| !is_path), &mut costs[TOTAL]);
-            }
-        }
-        for (by, tallies) in tallies.into_iter().enumerate() {
-            for (mut tally, (_, costs)) in tallies.into_iter().zip(functions.iter_mut()) {
-                tally.list_last(&mut costs[by]);
-                (costs[by].shares[side], costs[by].samples[side]) = (tally.share, tally.samples);
-            }
-        }
+    /// Returns the own and the total value of each function, from the values of common paths. Only those count that are in a wanted
+    /// node of the call paths, so the profiler's overhead never does.
+    fn add_up(&self, values: &[(u32, i64)], is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
+        let node_of = |(path, _): &(u32, i64)| self.places[*path as usize].map(|(node, _)| node);
+        let wanted =
+            Vec::from_iter(values.iter().copied().filter(|it| it.1 > 0 && node_of(it).is_some_and(&is_wanted)));
+        let collector = self.call_paths.find(COLLECTOR).filter(|_| !self.numbers.contains_key(COLLECTOR));
+        let collects =
+            |it: &&(u32, i64)| collector.zip(node_of(it)).is_some_and(|(all, node)| contains(&all.paths, node));
+        let mut sums = self.trie.add_up(&wanted);
+        sums.push([0.0, wanted.iter().filter(collects).map(|it| it.1 as f64).sum()]);
+        sums
+    }
+
+    /// Returns the own and the total samples that each function has in some nodes of the baseline.
+    pub(super) fn count_samples_in(&self, is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
+        let sums = self.add_up(&self.baseline, is_wanted);
+        sums.into_iter().map(|sums| sums.map(|sum| sum / WHOLE * self.totals[0])).collect()
     }
 
     /// Adds some of the profiles again, whose processes ran for `process_ms` in all.
     pub fn add(&mut self, row: Row, parts: &[TreeSet], process_ms: i64) {
         let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.number_values(trees)));
-        let paths = self.paths.paths();
-        if self.index.places.len() <= paths.len() {
-            let index = PathIndex::new(paths, self.call_paths.locate(paths), &self.numbers, &self.replacements);
-            (self.index, self.tested) = (index, None);
+        let (paths, sample) = (self.paths.paths(), self.call_paths.sample);
+        if self.places.len() <= paths.len() {
+            self.places = self.call_paths.locate(paths);
+            self.trie = FunctionTrie::new(paths, &self.places, &self.numbers, &self.replacements);
         }
-        let Self { index, functions, tested, call_paths, rows, collector, .. } = self;
-        let tested = tested.get_or_insert_with(|| TestedCalls::new(paths, index, functions));
-        // Stored values are whole numbers, so their sums do not depend on the order. They become samples last.
-        let mut costs = vec![0.0; call_paths.count_nodes()];
-        let counted = values
-            .iter()
-            .filter_map(|&(path, value)| Some((path, index.places[path as usize]?.0, value.max(0) as f64)));
-        let of_functions = tested.add_up(counted.map(|(path, node, value)| {
-            costs[node] += value;
-            (path, value)
-        }));
-        let column = Column::of_nodes(costs.into_iter().map(|cost| cost / call_paths.sample));
+        let column = self.call_paths.add_up(&self.places, values.iter().map(|it| (it.0, it.1.max(0) as f64)), sample);
         if column.total() > 0.0 {
-            for (function, by, value) in of_functions {
-                let of_collector = (*collector == Some(function)).then(|| call_paths.find(COLLECTOR)).flatten();
-                let samples = of_collector.map_or(value / call_paths.sample, |it| column.of_all(&it.paths));
-                functions[function].1[by].rows.iter_mut().for_each(|rows| rows.push(samples));
+            for (sums, (_, costs)) in self.add_up(&values, |_| true).into_iter().zip(&mut self.functions) {
+                (0..2).for_each(|by| costs[by].rows.iter_mut().for_each(|rows| rows.push(sums[by] / sample)));
             }
-            rows.push((row, column, process_ms));
+            self.rows.push((row, column, process_ms));
         }
     }
 
     /// Estimates the memory that the table uses once it has all rows.
     pub fn memory_bytes(&self) -> usize {
-        let nodes: usize = self.functions.iter().flat_map(|it| &it.1).map(|cost| cost.nodes.capacity()).sum();
         let row = self.call_paths.count_nodes() + 2 * TESTED_MAX.min(self.functions.len());
         let paths = self.paths.memory_bytes() + self.paths.paths().len() * PATH_BYTES;
-        paths + self.functions.len() * FUNCTION_BYTES + (2 * nodes + 4 * SLICES_MAX * row) * size_of::<f64>()
+        paths + self.functions.len() * FUNCTION_BYTES + 4 * SLICES_MAX * row * size_of::<f64>()
     }
 
     /// Lists the functions that have any cost, by their larger share. Ties are ordered by name.
@@ -289,7 +234,7 @@ fn number_functions(names: [Vec<&str>; 2]) -> (Vec<String>, FunctionNumbers) {
             same.sort_unstable();
         }
     }
-    let (mut names, mut numbers) = (Vec::new(), HashMap::default());
+    let (mut names, mut numbers) = (Vec::new(), FunctionNumbers::default());
     for same in all.chunk_by(|left, right| left.0 == right.0) {
         let is_shared = same.iter().any(|it| it.1 != same[0].1);
         numbers.extend(same.iter().map(|(_, _, name)| ((*name).to_owned(), (names.len(), is_shared))));

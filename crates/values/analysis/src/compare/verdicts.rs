@@ -27,7 +27,6 @@ const SHARED_SPREAD_MAX: f64 = 0.1;
 
 /// A function with the result of its test.
 pub(super) struct Verdict {
-    pub(super) function: usize,
     pub(super) estimate: Estimate,
     pub(super) result: TestResult,
     /// The p-value, corrected for the number of functions.
@@ -39,29 +38,23 @@ pub(super) struct Verdict {
 pub(super) struct Verdicts {
     pub(super) tested: Vec<Verdict>,
     /// Each with the reason.
-    pub(super) untested: Vec<(usize, Estimate, String)>,
+    pub(super) untested: Vec<(Estimate, String)>,
     /// Number of functions that were not chosen for the test.
     pub(super) left_out: usize,
 }
 
 impl Verdicts {
-    /// Lists the functions that grew at this significance level. If none could be tested, it lists all that grew.
-    pub(super) fn list_grown(&self, level: f64) -> impl Iterator<Item = (usize, Estimate)> {
-        self.list_changed(level).filter(|it| it.1.change() > 0.0)
-    }
-
-    pub(super) fn list_changed(&self, level: f64) -> impl Iterator<Item = (usize, Estimate)> {
-        let tested = self.tested.iter().filter(move |it| it.p_adjusted < level).map(|it| (it.function, it.estimate));
-        tested.chain(self.untested.iter().filter(|_| self.tested.is_empty()).map(|it| (it.0, it.1)))
+    /// Lists the functions that changed at this significance level. If none could be tested, it lists all.
+    pub(super) fn list_changed(&self, level: f64) -> impl Iterator<Item = Estimate> {
+        let tested = self.tested.iter().filter(move |it| it.p_adjusted < level).map(|it| it.estimate);
+        tested.chain(self.untested.iter().filter(|_| self.tested.is_empty()).map(|it| it.0))
     }
 
     /// Returns the largest growth that the noise allows in any function.
     pub(super) fn find_ceiling(&self, confidence: f64) -> Option<Ceiling> {
         let reach = |it: &&Verdict| it.result.difference + 2.0 * it.result.error;
-        self.tested
-            .iter()
-            .max_by(|left, right| reach(left).total_cmp(&reach(right)))
-            .map(|it| to_ceiling(it.result, confidence))
+        let highest = self.tested.iter().max_by(|left, right| reach(left).total_cmp(&reach(right)))?;
+        Some(to_ceiling(highest.result, confidence))
     }
 }
 
@@ -98,13 +91,13 @@ impl<'a> Noise<'a> {
         let are_runs = sides.iter().all(|side| side.has_runs());
         let mut noise = Self { sides, work, is_state, process_weight, scatter, sampling: 0.0, of_total, are_runs };
         let (mut residuals, mut samplings, mut spreads) = (Vec::new(), Vec::new(), Vec::new());
-        for (function, (_, costs)) in work.table.functions.iter().enumerate().filter(|(at, _)| work.is_control(*at)) {
+        for &function in &work.controls {
             let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
-            if !costs[OWN].rows.as_ref().is_some_and(is_common) {
+            if !work.table.functions[function].1[OWN].rows.as_ref().is_some_and(is_common) {
                 continue;
             }
             let (estimate, [time, _, processes]) = (work.estimate(function, OWN), noise.of_function(function, OWN));
-            let size = f64::midpoint(estimate.before, estimate.after).max(f64::MIN_POSITIVE);
+            let size = estimate.size().max(f64::MIN_POSITIVE);
             // A few slices can agree by luck, which would make the noise of sampling look like scatter.
             let of_sampling = work.table.totals.iter().map(|total| 1.0 / (size * total)).sum::<f64>();
             residuals.push((estimate.change() / size, time.value.max(of_sampling)));
@@ -112,6 +105,7 @@ impl<'a> Noise<'a> {
             samplings.push(time.value * size);
         }
         (noise.scatter, noise.sampling) = (Variance::of_scatter(&residuals), quantile(samplings, 0.5));
+        // What the processes differ by in the usual function is noise in every function.
         if spreads.len() >= ENOUGH {
             noise.scatter.value = noise.scatter.value.max(quantile(spreads, 0.5));
         }
@@ -130,13 +124,13 @@ impl<'a> Noise<'a> {
             };
             let estimate = self.work.estimate(function, by);
             if let Some(reason) = too_few.clone().or_else(|| self.explain_rare(rows)) {
-                verdicts.untested.push((function, estimate, reason));
+                verdicts.untested.push((estimate, reason));
                 continue;
             }
-            let size = f64::midpoint(estimate.before, estimate.after).max(f64::EPSILON);
+            let size = estimate.size().max(f64::EPSILON);
             let Variance { value, freedom } = self.combine(self.of_function(function, by), size);
             let result = TestResult::of([estimate.before, estimate.after], value.sqrt() * size, freedom);
-            verdicts.tested.push(Verdict { function, estimate, result, p_adjusted: 1.0 });
+            verdicts.tested.push(Verdict { estimate, result, p_adjusted: 1.0 });
         }
         correct_p_values(&mut verdicts.tested, (by != OWN).then(|| table.count_branchings()));
         verdicts
@@ -237,7 +231,7 @@ pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table, same_loa
 fn correct_p_values(verdicts: &mut [Verdict], branchings: Option<f64>) {
     // Both sides are pooled, so that the weight does not depend on the difference that is being tested.
     let cap = if branchings.is_some() { 1.0 } else { COST_CAP };
-    let cost = |verdict: &Verdict| f64::midpoint(verdict.estimate.before, verdict.estimate.after).min(cap);
+    let cost = |verdict: &Verdict| verdict.estimate.size().min(cap);
     let (sum, count) = (branchings.unwrap_or_else(|| verdicts.iter().map(cost).sum::<f64>()), verdicts.len() as f64);
     let weight = |verdict: &Verdict| {
         // By chance both directions are equally likely, so the mean of this factor is 1.

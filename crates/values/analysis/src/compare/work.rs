@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use super::table::{Cost, OWN, Row, TOTAL, Table};
-use crate::judge::call_paths::{Column, complement, intersect};
+use super::table::{OWN, Row, TOTAL, Table};
+use crate::judge::call_paths::{Column, complement, contains, intersect};
 use crate::judge::controls::Controls;
 use crate::judge::growth::Growth;
 use crate::judge::kinds::Kind;
@@ -15,6 +15,8 @@ const COMMON_MIN: f64 = 0.25;
 /// What a function costs for the same work.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
+    /// Its position in the table.
+    pub(super) function: usize,
     /// Its cost in the baseline, as a fraction of the baseline's total.
     pub(super) before: f64,
     /// Its cost in the candidate at the baseline's work, in the same unit.
@@ -26,6 +28,10 @@ pub(super) struct Estimate {
 impl Estimate {
     pub(super) fn change(&self) -> f64 {
         self.after - self.before
+    }
+
+    pub(super) fn size(&self) -> f64 {
+        f64::midpoint(self.before, self.after)
     }
 }
 
@@ -50,7 +56,10 @@ pub(super) struct Work<'a> {
     /// Whether the load is taken as equal instead of being read from the controls.
     pub(super) is_known: bool,
     kind_of_node: Vec<usize>,
-    regression: &'a [Range<usize>],
+    /// For the own and the total cost of each function: the kinds in which it has samples in the baseline, with their number.
+    samples: Vec<[Vec<(usize, f64)>; 2]>,
+    /// The functions that have little of their own cost within the regression.
+    pub(super) controls: Vec<usize>,
 }
 
 impl<'a> Work<'a> {
@@ -61,7 +70,7 @@ impl<'a> Work<'a> {
     pub(super) fn new(
         table: &'a Table,
         kinds: &[Kind],
-        regression: Option<&'a [Range<usize>]>,
+        regression: Option<&[Range<usize>]>,
         unchanged: f64,
         machine: Option<f64>,
     ) -> Self {
@@ -69,8 +78,7 @@ impl<'a> Work<'a> {
         let (was_searched, regression) = (regression.is_some(), regression.unwrap_or_default());
         let others = complement(regression, nodes);
         let measure = |paths: &[Range<usize>], least: usize| {
-            let mut controls = Controls::default();
-            controls.add(&intersect(paths, &others), sides);
+            let mut controls = Controls::of(&intersect(paths, &others), sides);
             (controls.count() >= least).then(|| {
                 let rows = table.rows.iter().map(|row| controls.mean_growth(&row.1)).collect();
                 controls.settle(sides[1], unchanged);
@@ -83,10 +91,8 @@ impl<'a> Work<'a> {
         let is_plausible = |all: &KindOfWork| {
             machine.is_none_or(|reach| all.controls >= ENOUGH && (all.growth / unchanged).ln().abs() < reach)
         };
-        let mut common = Controls::default();
-        common.add(&others, sides);
-        let measured =
-            measure(&others, 1).filter(|_| common.cost() >= COMMON_MIN * sides[0].of_all(&others)).filter(is_plausible);
+        let is_common = Controls::of(&others, sides).cost() >= COMMON_MIN * sides[0].of_all(&others);
+        let measured = measure(&others, 1).filter(|all| is_common && is_plausible(all));
         let is_known = machine.is_some() && measured.is_none();
         // If the sides have little in common, only their shares can be compared.
         let mut all = measured.unwrap_or_else(|| KindOfWork {
@@ -99,48 +105,54 @@ impl<'a> Work<'a> {
         if !was_searched && all.controls >= ENOUGH {
             let [before, after] =
                 [0, 1].map(|side| Column::of_nodes(table.functions.iter().map(|(_, costs)| costs[OWN].samples[side])));
-            let mut controls = Controls::default();
-            controls.add(&complement(&[], table.functions.len()), [&before, &after]);
+            let controls = Controls::of(&[0..table.functions.len()], [&before, &after]);
             if controls.count() >= ENOUGH {
                 (all.growth, all.variance) = controls.estimate(&after);
             }
         }
-        let mut work =
-            Self { table, kinds: vec![all], skips_warm_up: false, is_known, kind_of_node: vec![0; nodes], regression };
+        let (mut all, mut kind_of_node) = (vec![all], vec![0; nodes]);
+        let mut assign = |paths: &[Range<usize>], kind: KindOfWork| {
+            paths.iter().for_each(|path| kind_of_node[path.clone()].fill(all.len()));
+            all.push(kind);
+        };
         for Kind { paths, is_assumed, .. } in kinds {
             let is_regressed = !intersect(paths, regression).is_empty();
             let Some(whole) = measure(paths, if is_regressed || *is_assumed { 1 } else { 3 }) else { continue };
             let growth = whole.growth;
-            work.assign(paths, whole);
+            assign(paths, whole);
             // Two kinds of request can move together for a while by chance. If they part between the sides, each has its own work.
             for piece in paths.chunks(1).filter(|piece| piece[0].len() >= ENOUGH) {
                 let parts = |own: &KindOfWork| {
                     (own.growth / growth).ln().powi(2) > TRIM * TRIM * (own.variance + 2.0 / sides[0].of_all(piece))
                 };
-                measure(piece, ENOUGH).filter(parts).into_iter().for_each(|own| work.assign(piece, own));
+                measure(piece, ENOUGH).filter(parts).into_iter().for_each(|own| assign(piece, own));
             }
         }
-        work
-    }
-
-    fn assign(&mut self, paths: &[Range<usize>], kind: KindOfWork) {
-        paths.iter().for_each(|path| self.kind_of_node[path.clone()].fill(self.kinds.len()));
-        self.kinds.push(kind);
+        let mut samples = vec![[Vec::new(), Vec::new()]; table.functions.len()];
+        for kind in 0..all.len() {
+            for (lists, counts) in samples.iter_mut().zip(table.count_samples_in(|node| kind_of_node[node] == kind)) {
+                [OWN, TOTAL]
+                    .into_iter()
+                    .filter(|by| counts[*by] > 0.0)
+                    .for_each(|by| lists[by].push((kind, counts[by])));
+            }
+        }
+        let regressed = table.count_samples_in(|node| contains(regression, node));
+        let is_control = |at: &usize| regressed[*at][OWN] * 10.0 < table.functions[*at].1[OWN].samples[0];
+        let controls = (0..regressed.len()).filter(is_control).collect();
+        Self { table, kinds: all, skips_warm_up: false, is_known, kind_of_node, samples, controls }
     }
 
     /// Lists the kinds of work that a function does, each with its part of the function's cost in the baseline.
     pub(super) fn split(&self, function: usize, by: usize) -> Vec<(&KindOfWork, f64)> {
-        let ((name, costs), mut parts) = (&self.table.functions[function], vec![0.0; self.kinds.len()]);
-        let paths =
-            (by == TOTAL).then(|| self.table.call_paths.find(name)).flatten().into_iter().flat_map(|it| &it.paths);
-        let in_paths = paths.flat_map(Range::clone).map(|node| (node, self.table.columns[0].own(node)));
-        in_paths.chain(costs[by].nodes.iter().copied()).for_each(|(node, cost)| parts[self.kind_of_node[node]] += cost);
-        match parts.iter().sum::<f64>() {
-            ..1e-9 => vec![(&self.kinds[0], 1.0)],
-            sum => {
-                self.kinds.iter().zip(parts).filter(|it| it.1 > 0.0).map(|(kind, cost)| (kind, cost / sum)).collect()
-            }
+        match (&self.samples[function][by], self.table.functions[function].1[by].samples[0]) {
+            (_, ..1e-9) => vec![(&self.kinds[0], 1.0)],
+            (kinds, sum) => kinds.iter().map(|(kind, count)| (&self.kinds[*kind], count / sum)).collect(),
         }
+    }
+
+    pub(super) fn name(&self, estimate: Estimate) -> String {
+        self.table.functions[estimate.function].0.clone()
     }
 
     /// The samples of some paths in the candidate, and those that their work explains.
@@ -150,13 +162,6 @@ impl<'a> Work<'a> {
             actual: self.table.columns[1].of_all(paths),
             expected: paths.iter().flat_map(Range::clone).map(expect).sum(),
         }
-    }
-
-    /// Whether little of a function's own cost is within the regression.
-    pub(super) fn is_control(&self, function: usize) -> bool {
-        let Cost { nodes, samples, .. } = &self.table.functions[function].1[OWN];
-        let inside = nodes.iter().filter(|(node, _)| !intersect(self.regression, &[*node..node + 1]).is_empty());
-        inside.map(|(_, cost)| cost).sum::<f64>() * 10.0 < samples[0]
     }
 
     /// The cost per work of a tested function in the slices or processes of each side, without the first `skipped`.
@@ -174,6 +179,6 @@ impl<'a> Work<'a> {
         {
             (0..2).for_each(|side| costs[side] *= warm[side].mean() / all[side].mean().max(f64::MIN_POSITIVE));
         }
-        Estimate { before: costs[0], after: costs[1] / growth, growth }
+        Estimate { function, before: costs[0], after: costs[1] / growth, growth }
     }
 }

@@ -38,8 +38,6 @@ pub(crate) struct CallPaths {
     /// For each name that was laid over: whether it counts, and the number of its function.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
     pub(crate) functions: Vec<Function>,
-    /// The paths of each kind of the runtime's work.
-    of_runtime: [Vec<Range<usize>>; 3],
 }
 
 /// A function, and where it occurs.
@@ -50,6 +48,7 @@ pub(crate) struct Function {
     pub(crate) paths: Vec<Range<usize>>,
     /// The depth of its outermost call.
     pub(crate) depth: usize,
+    pub(crate) work: Option<RuntimeWork>,
 }
 
 /// The costs of one tree in the nodes of the call paths, as running sums.
@@ -100,13 +99,10 @@ impl CallPaths {
     /// `usual_sample` is the stored value that one sample has with most profilers.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
         let mut paths = Tree::new();
-        let numbers = trees.map(|tree| paths.merge_numbered(tree));
-        let values = [0, 1].map(|side| {
+        let numbered = trees.map(|tree| (paths.merge_numbered(tree), tree));
+        let values = numbered.map(|(numbers, tree)| {
             let mut values = vec![0; paths.len() + 1];
-            numbers[side][1..]
-                .iter()
-                .zip(trees[side].iter_ids())
-                .for_each(|(at, (.., value))| values[*at as usize] = value);
+            numbers[1..].iter().zip(tree.iter_ids()).for_each(|(at, (.., value))| values[*at as usize] = value);
             values
         });
         Self::of_values(usual_sample, &paths, [&values[0], &values[1]])
@@ -159,7 +155,8 @@ impl CallPaths {
         for (node, &(name, depth)) in names.iter().enumerate().skip(1) {
             let number = *self.numbers.entry(name.to_owned()).or_insert(self.functions.len());
             if number == self.functions.len() {
-                self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth });
+                let work = RuntimeWork::of(name);
+                self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth, work });
             }
             self.children.insert((self.parents[node], number), node);
             self.called.push(number);
@@ -169,31 +166,30 @@ impl CallPaths {
                 function.paths.push(node..self.ends[node]);
             }
         }
-        for function in &self.functions {
-            if let Some(work) = RuntimeWork::of(&function.name) {
-                self.of_runtime[work as usize].extend(function.paths.iter().cloned());
-            }
-        }
-        self.of_runtime = std::mem::take(&mut self.of_runtime).map(join_ranges);
         if self.list_collectors().count() > 1 && !self.numbers.contains_key(COLLECTOR) {
-            let paths = self.paths_of(RuntimeWork::GarbageCollection).to_vec();
+            let paths = self.paths_of(RuntimeWork::GarbageCollection);
             self.numbers.insert(COLLECTOR.to_owned(), self.functions.len());
-            self.functions.push(Function { name: COLLECTOR.to_owned(), paths, depth: 1 });
+            self.functions.push(Function {
+                name: COLLECTOR.to_owned(),
+                paths,
+                depth: 1,
+                work: RuntimeWork::of(COLLECTOR),
+            });
         }
     }
 
     /// Returns the samples of a tree, without the profiler's overhead.
     pub(crate) fn lay_over(&self, tree: &Tree) -> Column {
-        self.add_up(&self.locate(tree), tree.iter_ids().map(|(_, _, value)| value.max(0) as f64 / self.sample))
+        let values = (1..).zip(tree.iter_ids()).map(|(node, (.., value))| (node, value.max(0) as f64));
+        self.add_up(&self.locate(tree), values, self.sample)
     }
 
-    /// Makes a column from the samples of the nodes that [`Self::locate`] has placed, without the root.
-    pub(crate) fn add_up(&self, places: &[Place], samples: impl Iterator<Item = f64>) -> Column {
+    /// Makes a column from the values of the nodes that [`Self::locate`] has placed. One sample has the value `sample`.
+    pub(crate) fn add_up(&self, places: &[Place], values: impl Iterator<Item = (u32, f64)>, sample: f64) -> Column {
         let mut costs = vec![0.0; self.count_nodes()];
-        for (place, count) in places[1..].iter().zip(samples) {
-            place.iter().for_each(|(node, _)| costs[*node] += count);
-        }
-        Column::of_nodes(costs)
+        values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node] += value));
+        // Stored values are whole numbers, so their sums do not depend on the order. They become samples last.
+        Column::of_nodes(costs.into_iter().map(|cost| cost / sample))
     }
 
     /// Returns the place of each node of a tree, beginning with its root.
@@ -241,19 +237,23 @@ impl CallPaths {
         self.functions.get(self.called[node]).map_or("", |function| &function.name)
     }
 
-    pub(crate) fn paths_of(&self, work: RuntimeWork) -> &[Range<usize>] {
-        &self.of_runtime[work as usize]
+    pub(crate) fn paths_of(&self, work: RuntimeWork) -> Vec<Range<usize>> {
+        join_ranges(self.functions.iter().filter(|it| it.work == Some(work)).flat_map(|it| it.paths.clone()))
     }
 
     /// The functions that collect garbage, unless the profiles call them [`COLLECTOR`].
     pub(crate) fn list_collectors(&self) -> impl Iterator<Item = &Function> {
-        let collects = |name: &str| name != COLLECTOR && RuntimeWork::of(name) == Some(RuntimeWork::GarbageCollection);
-        self.functions.iter().filter(move |function| collects(&function.name))
+        self.functions.iter().filter(|it| it.work == Some(RuntimeWork::GarbageCollection) && it.name != COLLECTOR)
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&Function> {
         self.numbers.get(&*stable_name(name)).map(|number| &self.functions[*number])
     }
+}
+
+/// Whether a node is in a list of ascending, disjoint ranges.
+pub(crate) fn contains(paths: &[Range<usize>], node: usize) -> bool {
+    paths.get(paths.partition_point(|path| path.end <= node)).is_some_and(|path| path.start <= node)
 }
 
 /// The nodes that are in both lists of ascending, disjoint ranges.
@@ -274,7 +274,8 @@ pub(crate) fn complement(paths: &[Range<usize>], nodes: usize) -> Vec<Range<usiz
 }
 
 /// Sorts ranges, and joins those that overlap.
-pub(crate) fn join_ranges(mut paths: Vec<Range<usize>>) -> Vec<Range<usize>> {
+pub(crate) fn join_ranges<T: Copy + Ord>(ranges: impl IntoIterator<Item = Range<T>>) -> Vec<Range<T>> {
+    let mut paths = Vec::from_iter(ranges);
     paths.sort_by_key(|path| path.start);
     paths.dedup_by(|next, path| {
         let overlaps = next.start <= path.end;

@@ -6,13 +6,13 @@ use std::cell::LazyCell;
 
 use flamelake_model::package::{Origin, origin_of};
 
-use super::call_paths::{CallPaths, Column, Function, intersect};
+use super::call_paths::{CallPaths, Column, Function, contains, intersect};
 use super::controls::Expectation;
 use super::growth::{Growth, Obstacle, Usage};
 use super::handlers::Handlers;
 use super::kinds::{History, Kind, learn_kinds};
 use super::lead::{Explanation, Suspect, choose_leads};
-use super::moved::Shifts;
+use super::moved::MovedCost;
 use super::noise::{Rows, Variance, quantile};
 use super::objection::Objection;
 use super::replaced::Replacements;
@@ -39,52 +39,43 @@ const FUNCTIONS_MAX: usize = 2000;
 const DOUBT_FACTOR: f64 = 1.25;
 const DOUBT_SHARE: f64 = 0.02;
 
-/// How large a growth must be. The less is known, and the more often it is looked for, the higher the bar.
+/// Why two sides are compared.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Bar {
+pub(crate) enum Occasion {
+    /// The first hour of a release, or its first minutes if it `is_early`. It `is_close` to its baseline in time, or even runs
+    /// `is_beside` it.
+    Release { is_early: bool, is_close: bool, is_beside: bool },
+    /// A moment at which nothing else is known to have happened.
+    Step,
+    /// The first and the last hours of several days.
+    Drift,
+    /// One process against its peers.
+    Outlier,
+    /// A comparison only needs to know which function must not serve as a control. It measures the noise itself.
+    Comparison { same_load: bool },
+}
+
+/// How large a growth must be.
+struct Bar {
     /// As parts of the candidate's total, and of the function's expected cost.
     of_total: f64,
     of_function: f64,
     /// In standard errors.
     errors: f64,
-    /// The standard errors for a growth with few samples that even [`Self::EARLY`] finds large. Few functions can add that much, so
-    /// chance has fewer tries, and the noise of sampling does not have the heavy tails of traffic.
-    errors_if_large: f64,
-    /// Whether the candidate may still be warming up.
-    is_early: bool,
-    /// Whether similar kinds may serve as controls. Sooner or later their traffic parts, so the sides must be close in time.
-    pub(crate) may_borrow: bool,
-    /// Whether they may do so for a garbage collector in any case, which has no traffic of its own.
-    collector_may_borrow: bool,
-    /// Whether both sides get the same mix of requests, so that the growth of a whole kind is that of its code.
-    pub(crate) has_same_mix: bool,
 }
 
-impl Bar {
-    /// For the first hour of a release.
-    pub(crate) const RELEASE: Self =
-        Self { errors_if_large: ERRORS - 1.0, may_borrow: true, ..Self::of(0.0, 0.15, ERRORS) };
-    /// For the first minutes of a release.
-    pub(crate) const EARLY: Self = Self { is_early: true, may_borrow: true, ..Self::of(0.06, 0.5, ERRORS) };
-    /// For a moment at which nothing else is known to have happened.
-    pub(crate) const STEP: Self = Self::of(0.015, 0.5, 6.0);
-    /// For the first and the last hours of several days.
-    pub(crate) const DRIFT: Self = Self::of(0.015, 0.4, ERRORS);
-    /// For one process against its peers.
-    pub(crate) const OUTLIER: Self = Self { has_same_mix: true, ..Self::of(0.1, 1.5, ERRORS) };
-    /// For a comparison, which only needs to know which function must not serve as a control. It measures the noise itself.
-    pub(crate) const UNTESTED: Self = Self { collector_may_borrow: true, ..Self::of(0.015, 0.15, 0.0) };
+const EARLY: Bar = Bar { of_total: 0.06, of_function: 0.5, errors: ERRORS };
 
-    const fn of(of_total: f64, of_function: f64, errors: f64) -> Self {
-        Self {
-            of_total,
-            of_function,
-            errors,
-            errors_if_large: errors,
-            is_early: false,
-            may_borrow: false,
-            collector_may_borrow: false,
-            has_same_mix: false,
+impl Occasion {
+    /// The less is known, and the more often a growth is looked for, the higher the bar.
+    fn bar(self) -> Bar {
+        match self {
+            Self::Release { is_early: true, .. } => EARLY,
+            Self::Release { .. } => Bar { of_total: 0.0, of_function: 0.15, errors: ERRORS },
+            Self::Step => Bar { of_total: 0.015, of_function: 0.5, errors: 6.0 },
+            Self::Drift => Bar { of_total: 0.015, of_function: 0.4, errors: ERRORS },
+            Self::Outlier => Bar { of_total: 0.1, of_function: 1.5, errors: ERRORS },
+            Self::Comparison { .. } => Bar { of_total: 0.015, of_function: 0.15, errors: 0.0 },
         }
     }
 }
@@ -101,27 +92,20 @@ pub(crate) struct Judgement {
     pub(crate) explanation: Explanation,
 }
 
-/// Columns that are read only if a function is suspect.
-type LazyColumns<'a> = LazyCell<Vec<Column>, Box<dyn FnOnce() -> Vec<Column> + 'a>>;
-
 /// The baseline or the candidate.
 pub(crate) struct Side<'a> {
-    column: Column,
-    usage: Usage,
+    pub(crate) column: Column,
+    pub(crate) usage: Usage,
     /// The relative variance that processes add while they warm up.
-    of_warm_up: f64,
-    /// Some single processes, or none.
-    processes: LazyColumns<'a>,
+    pub(crate) of_warm_up: f64,
+    /// Some single processes, or none. They are read only if a function is suspect.
+    pub(crate) processes: LazyCell<Vec<Column>, Box<dyn FnOnce() -> Vec<Column> + 'a>>,
 }
 
-impl<'a> Side<'a> {
-    pub(crate) fn new(
-        column: Column,
-        usage: Usage,
-        of_warm_up: f64,
-        processes: impl FnOnce() -> Vec<Column> + 'a,
-    ) -> Self {
-        Self { column, usage, of_warm_up, processes: LazyCell::new(Box::new(processes)) }
+impl Side<'_> {
+    /// A side without single processes.
+    pub(crate) fn new(column: &Column, usage: Usage) -> Self {
+        Self { column: column.clone(), usage, of_warm_up: 0.0, processes: LazyCell::new(Box::new(Vec::new)) }
     }
 }
 
@@ -135,10 +119,10 @@ pub(crate) struct Contrast<'a> {
     pub(crate) kinds: Vec<Kind>,
     pub(crate) handlers: Handlers,
     /// The nodes of the handlers that grew alike in all their code.
-    grown_handlers: Vec<(usize, Growth)>,
-    replacements: Replacements,
-    shifts: Shifts,
-    bar: Bar,
+    grown: Vec<(usize, Growth)>,
+    replaced: Replacements,
+    moved: MovedCost<'a>,
+    occasion: Occasion,
     /// The smallest number of additional samples that matters.
     least: f64,
 }
@@ -151,27 +135,25 @@ impl<'a> Contrast<'a> {
         sides: [Side<'a>; 2],
         slices: &[&Column],
         history: History<'a>,
-        bar: Bar,
+        occasion: Occasion,
     ) -> Self {
         let (count, length) = (PERIODS.min(slices.len()), slices.len());
         let period = |at: usize| Column::sum(slices[length * at / count..length * (at + 1) / count].iter().copied());
         let periods = (0..count).map(period).collect();
         let (mut kinds, columns) = (learn_kinds(call_paths, &history), sides.each_ref().map(|side| &side.column));
-        let (handlers, replacements) =
-            (Handlers::find(call_paths, columns[0]), Replacements::find(call_paths, columns));
-        let grown_handlers = match bar.has_same_mix {
-            true => Vec::new(),
-            false => handlers.separate_grown(call_paths, columns, &replacements, &mut kinds),
+        let handlers = Handlers::find(call_paths, columns[0]);
+        let replaced = Replacements::find(call_paths, columns);
+        let grown = match occasion {
+            // Both sides get the same mix of requests, so the growth of a whole kind is that of its code.
+            Occasion::Release { is_beside: true, .. }
+            | Occasion::Outlier
+            | Occasion::Comparison { same_load: true } => Vec::new(),
+            _ => handlers.separate_grown(call_paths, columns, &replaced, &mut kinds),
         };
-        let shifts = Shifts::new(call_paths, &kinds, columns);
-        let share = bar.of_total.max(subject.share_min()).max(subject.rate_min() / sides[1].usage.together());
-        let least = share * columns[1].total();
-        Self { call_paths, sides, periods, history, kinds, handlers, grown_handlers, replacements, shifts, bar, least }
-    }
-
-    /// Sides from different times need a history, because the mix of requests changes.
-    pub(crate) fn check_history(&self) -> Result<(), Obstacle> {
-        if self.history.count_freedom() < FREEDOM_MIN { Err(Obstacle::TooLittleHistory) } else { Ok(()) }
+        let moved = MovedCost::new(call_paths, &kinds, columns);
+        let share = subject.share_min().max(subject.rate_min() / sides[1].usage.together());
+        let least = share.max(occasion.bar().of_total) * columns[1].total();
+        Self { call_paths, sides, periods, history, kinds, handlers, grown, replaced, moved, occasion, least }
     }
 
     /// Returns the functions that are regressions, the one that explains most first.
@@ -179,17 +161,19 @@ impl<'a> Contrast<'a> {
         if self.columns().iter().any(|side| side.total() < SAMPLES_MIN) {
             return Err(Obstacle::TooFewSamples);
         }
-        if self.shifts.vanished > 0.5 {
+        if self.moved.vanished > 0.5 {
             return Err(Obstacle::OtherNames);
         }
-        Ok(choose_leads(
-            self.list_large().filter_map(|function| self.test(function).ok()).collect(),
-            &self.sides[1].column,
-        ))
+        let suspects = self.list_large().filter_map(|function| self.test(function).ok()).collect();
+        Ok(choose_leads(suspects, &self.sides[1].column))
     }
 
     /// Returns `None` if no function is a regression.
     pub(crate) fn judge(&self) -> Result<Option<Judgement>, Obstacle> {
+        // Sides from different times need a history, because the mix of requests changes.
+        if !matches!(self.occasion, Occasion::Outlier) && self.history.count_freedom() < FREEDOM_MIN {
+            return Err(Obstacle::TooLittleHistory);
+        }
         let cost = |function: &&Function| self.sides[1].column.of_all(&function.paths) as i64;
         // A finding names a function that its profiles have.
         let name = |Suspect { function, .. }: &Suspect<'_>| {
@@ -198,30 +182,32 @@ impl<'a> Contrast<'a> {
         };
         Ok(self.find_leads()?.split_first().map(|(lead, others)| Judgement {
             function: name(lead),
-            growth: lead.growth.times(self.total() / self.sides[1].column.total()),
+            growth: lead.growth.times(self.sides[1].usage.together() / self.sides[1].column.total()),
             others: others.iter().map(name).collect(),
             explanation: self.explain(lead),
         }))
     }
 
+    /// Finds the work of the runtime, and the costliest new callee, that have most of a suspect's additional cost.
     pub(crate) fn explain(&self, suspect: &Suspect<'_>) -> Explanation {
-        suspect.explain(self.call_paths, self.columns(), &self.replacements)
+        let (call_paths, paths) = (self.call_paths, &suspect.function.paths);
+        let has_most =
+            |work: &RuntimeWork| suspect.is_mostly_in(&intersect(paths, &call_paths.paths_of(*work)), self.columns());
+        let cost = |node: usize| self.sides[1].column.of(&call_paths.below(node));
+        let is_callee = |node: usize| contains(paths, call_paths.parent(node));
+        let new = self.replaced.new.iter().filter(|it| is_callee(it.0) && cost(it.0) * 2.0 > suspect.growth.excess());
+        // The root has an empty name.
+        let &(new, old) = new.max_by(|left, right| cost(left.0).total_cmp(&cost(right.0))).unwrap_or(&(0, None));
+        let [calls, in_place_of] = [new, old.unwrap_or(0)].map(|node| call_paths.name(node).to_owned());
+        Explanation { cause: RuntimeWork::ALL.into_iter().find(has_most), calls, in_place_of }
     }
 
     /// Returns the handler that added most by growing alike in all its code, with its growth in samples.
     pub(crate) fn find_doubt(&self) -> Option<(&'a str, Growth)> {
         let least = DOUBT_SHARE * self.sides[1].column.total();
-        let large = self
-            .grown_handlers
-            .iter()
-            .filter(|(_, it)| it.actual >= DOUBT_FACTOR * it.expected && it.excess() >= least);
+        let large = self.grown.iter().filter(|(_, it)| it.actual >= DOUBT_FACTOR * it.expected && it.excess() >= least);
         let (node, growth) = large.max_by(|left, right| left.1.excess().total_cmp(&right.1.excess()))?;
         Some((self.call_paths.name(*node), *growth))
-    }
-
-    /// The stored amount per second of the whole candidate.
-    pub(crate) fn total(&self) -> f64 {
-        self.sides[1].usage.together()
     }
 
     /// The part of the total that a function must add to be reported, for three in four of those that can be judged.
@@ -229,12 +215,13 @@ impl<'a> Contrast<'a> {
         let after = &self.sides[1].column;
         let limit = |function| {
             let expectation = self.expect(function);
-            let cost = Some(after.of_all(&expectation.judged))
-                .filter(|cost| *cost >= self.least && cost * 2.0 <= after.total())?;
-            let rise = ERRORS * self.estimate_variance(&expectation, cost, 0.0).sqrt();
-            Some(
-                (cost * (rise / (1.0 - rise / 2.0).max(0.1)).max(self.bar.of_function)).max(self.least) / after.total(),
-            )
+            let cost = after.of_all(&expectation.judged);
+            let rise = || ERRORS * self.estimate_variance(&expectation, cost, 0.0).sqrt();
+            // A rise is a part of the mean of both costs, and the bar is a part of the old cost.
+            let part = |rise: f64| (rise / (1.0 - rise / 2.0).max(0.1)).max(self.occasion.bar().of_function);
+            (self.least..=after.total() / 2.0)
+                .contains(&cost)
+                .then(|| (cost * part(rise())).max(self.least) / after.total())
         };
         Some(quantile(self.list_large().filter_map(limit), 0.75)).filter(|limit| *limit > 0.0)
     }
@@ -256,8 +243,13 @@ impl<'a> Contrast<'a> {
     }
 
     fn expect(&self, function: &Function) -> Expectation {
-        let collects = || RuntimeWork::of(&function.name) == Some(RuntimeWork::GarbageCollection);
-        let may_borrow = self.bar.may_borrow || self.bar.collector_may_borrow && collects();
+        // Similar kinds may serve as controls. But sooner or later their traffic parts, so the sides must be close in time.
+        let may_borrow = match self.occasion {
+            Occasion::Release { is_close, .. } => is_close,
+            // A garbage collector has no traffic of its own.
+            Occasion::Comparison { .. } => function.work == Some(RuntimeWork::GarbageCollection),
+            _ => false,
+        };
         Expectation::new(&function.paths, &self.kinds, self.columns(), may_borrow)
     }
 
@@ -274,17 +266,19 @@ impl<'a> Contrast<'a> {
 
     /// Returns the function as a suspect, or the first objection. The costly ones come last.
     fn test(&self, function: &'a Function) -> Result<Suspect<'a>, Objection> {
-        let (after, expectation) = (&self.sides[1].column, self.expect(function));
+        let (after, expectation, bar) = (&self.sides[1].column, self.expect(function), self.occasion.bar());
         let growth_in = |column: &Column| expectation.growth_in(&expectation.judged, column);
         let growth @ Growth { actual, expected } = growth_in(after);
         let (excess, whole) = (growth.excess(), after.of_all(&function.paths));
         let suspect = Suspect { function, growth: Growth { actual: whole, expected: (whole - excess).max(0.0) } };
-        let is_large = actual < 4.0 * SAMPLES_MIN
-            && excess >= (Bar::EARLY.of_total * after.total()).max(Bar::EARLY.of_function * expected);
-        let errors = if is_large { self.bar.errors_if_large } else { self.bar.errors };
+        // Few functions can add as much as an early look requires, so chance has fewer tries. And with few samples the noise is that
+        // of sampling, which does not have the heavy tails of traffic. One standard error less is then enough.
+        let is_large = matches!(self.occasion, Occasion::Release { is_early: false, .. })
+            && actual < 4.0 * SAMPLES_MIN
+            && excess >= (EARLY.of_total * after.total()).max(EARLY.of_function * expected);
         let is_noise = |of_process: f64| {
             let variance = self.estimate_variance(&expectation, f64::midpoint(actual, expected), of_process);
-            growth.rise() < errors * variance.sqrt()
+            growth.rise() < (bar.errors - f64::from(is_large)) * variance.sqrt()
         };
         let of_process = || {
             let rises = |side: &Side<'_>| Rows::of_levels(side.processes.iter().map(|it| growth_in(it).rise()));
@@ -306,17 +300,16 @@ impl<'a> Contrast<'a> {
         // A compiler in the runtime is busy for minutes after a start, and the cost of cold code and caches fades.
         let level = |period: Option<&Column>| period.map_or(0.0, |it| growth_in(it).excess() / it.total());
         let fades = || level(self.periods.last()) < (1.0 - SHOWN) * level(self.periods.first());
+        let is_early = matches!(self.occasion, Occasion::Release { is_early: true, .. });
         let processes = &self.sides[1].processes;
         let objections: [(Objection, &dyn Fn() -> bool); 11] = [
-            (Objection::TooSmall, &|| excess < self.least.max(self.bar.of_function * suspect.growth.expected)),
+            (Objection::TooSmall, &|| excess < self.least.max(bar.of_function * suspect.growth.expected)),
             (Objection::Replaced, &|| self.is_replaced(&suspect)),
             (Objection::ConstantWork, &is_constant),
             (Objection::UnclearWork, &|| actual - expectation.cost_in(after, GENEROUS) < excess / 2.0),
             (Objection::NotLasting, &|| !self.periods.iter().all(|period| shows(&period))),
-            (Objection::Moved, &|| {
-                self.shifts.moved_into(self.call_paths, function, &expectation.judged, after) > excess / 2.0
-            }),
-            (Objection::WarmUp, &|| self.bar.is_early && (origin_of(&function.name) == Origin::Runtime || fades())),
+            (Objection::Moved, &|| self.moved.moved_into(function, &expectation.judged, after) > excess / 2.0),
+            (Objection::WarmUp, &|| is_early && (origin_of(&function.name) == Origin::Runtime || fades())),
             (Objection::Noise, &|| is_noise(0.0)),
             (Objection::FasterNeighbour, &|| self.has_faster_neighbour(function, actual / expected, DOMINANT)),
             (Objection::OddProcess, &|| processes.iter().filter(shows).count() * 4 < processes.len() * 3),
@@ -326,17 +319,14 @@ impl<'a> Contrast<'a> {
     }
 
     /// Whether most of the additional cost is in calls below callees that replace others.
-    pub(crate) fn is_replaced(&self, Suspect { function, growth }: &Suspect<'_>) -> bool {
-        let [before, after] = self.columns();
-        let inside: Vec<_> = function.paths.iter().filter(|it| self.replacements.contains(it.start)).cloned().collect();
-        let expected = growth.expected * before.of_all(&inside) / before.of_all(&function.paths).max(f64::MIN_POSITIVE);
-        (after.of_all(&inside) - expected) * 2.0 > growth.excess()
+    pub(crate) fn is_replaced(&self, suspect: &Suspect<'_>) -> bool {
+        let inside = suspect.function.paths.iter().filter(|path| contains(&self.replaced.paths, path.start));
+        suspect.is_mostly_in(&Vec::from_iter(inside.cloned()), self.columns())
     }
 
     /// Whether other paths have lost most of the additional cost.
     pub(crate) fn has_moved(&self, Suspect { function, growth }: &Suspect<'_>) -> bool {
-        self.shifts.moved_into(self.call_paths, function, &function.paths, &self.sides[1].column)
-            > growth.excess() / 2.0
+        self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.excess() / 2.0
     }
 
     /// If one function has the `dominant` part of the controls, it may have become faster instead. Then the more plausible load decides.

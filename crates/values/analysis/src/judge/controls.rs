@@ -2,7 +2,7 @@
 
 use std::ops::Range;
 
-use super::call_paths::{Column, complement, intersect};
+use super::call_paths::{Column, complement, intersect, join_ranges};
 use super::growth::Growth;
 use super::kinds::{History, Kind};
 use super::noise::{ENOUGH, MEDIAN_SQUARE, TRIM, quantile};
@@ -24,27 +24,28 @@ pub(crate) struct Controls {
 }
 
 impl Controls {
-    /// Adds some paths. Those that have vanished were renamed or removed, and say nothing about the work.
-    pub(crate) fn add(&mut self, paths: &[Range<usize>], [before, after]: [&Column; 2]) {
-        let size = (before.of_all(paths) / BUNDLES_MAX).max(BUNDLE_SAMPLES.min(before.total() / BUNDLES_MAX));
-        self.add_bundles(paths, [before, after], size);
+    /// Takes some paths as controls. Those that have vanished were renamed or removed, and say nothing about the work.
+    pub(crate) fn of(paths: &[Range<usize>], sides: [&Column; 2]) -> Self {
+        let size = (sides[0].of_all(paths) / BUNDLES_MAX).max(BUNDLE_SAMPLES.min(sides[0].total() / BUNDLES_MAX));
+        Self::in_bundles(paths, sides, size)
     }
 
-    /// Like [`Self::add`], in bundles of `size` samples.
-    pub(crate) fn add_bundles(&mut self, paths: &[Range<usize>], [before, after]: [&Column; 2], size: f64) {
-        let (mut bundle, mut cost): (Vec<Range<usize>>, f64) = (Vec::new(), 0.0);
-        let mut nodes = paths.iter().flat_map(Range::clone).peekable();
-        while let Some(node) = nodes.next() {
+    /// Like [`Self::of`], in bundles of `size` samples.
+    pub(crate) fn in_bundles(paths: &[Range<usize>], [before, after]: [&Column; 2], size: f64) -> Self {
+        let (mut bundles, mut bundle, mut cost) = (Vec::new(), Vec::<Range<usize>>::new(), 0.0);
+        for node in paths.iter().flat_map(Range::clone) {
             match bundle.last_mut() {
                 Some(last) if last.end == node => last.end += 1,
                 _ => bundle.push(node..node + 1),
             }
             cost += before.own(node);
-            if cost >= size || nodes.peek().is_none() {
-                let full = (std::mem::take(&mut bundle), std::mem::take(&mut cost));
-                self.bundles.extend(Some(full).filter(|(paths, cost)| *cost >= 1.0 && after.of_all(paths) >= 0.5));
+            if cost >= size {
+                bundles.push((std::mem::take(&mut bundle), std::mem::take(&mut cost)));
             }
         }
+        bundles.push((bundle, cost));
+        bundles.retain(|(paths, cost)| *cost >= 1.0 && after.of_all(paths) >= 0.5);
+        Self { bundles }
     }
 
     /// Their cost in the baseline.
@@ -114,9 +115,7 @@ impl Controls {
 
     /// Their paths, ascending.
     pub(crate) fn paths(&self) -> Vec<Range<usize>> {
-        let mut paths: Vec<_> = self.bundles.iter().flat_map(|(paths, _)| paths.iter().cloned()).collect();
-        paths.sort_by_key(|path| path.start);
-        paths
+        join_ranges(self.bundles.iter().flat_map(|(paths, _)| paths.iter().cloned()))
     }
 }
 
@@ -135,6 +134,7 @@ impl Expectation {
         let nodes = sides[0].count_nodes();
         let (others, mut parts, mut unjudged) = (complement(paths, nodes), Vec::new(), Vec::new());
         let mut left = paths.to_vec();
+        // A later kind takes its paths from the earlier ones.
         for kind in kinds.iter().rev() {
             let own = intersect(&left, &kind.paths);
             left = intersect(&left, &complement(&own, nodes));
@@ -146,7 +146,7 @@ impl Expectation {
             let mut sources = std::iter::once(kind)
                 .chain(kind.similar.iter().filter(|_| may_borrow && !kind.follows_all).map(|at| &kinds[*at]));
             let has_enough = sources.any(|source| {
-                controls.add(&intersect(&others, &source.paths), sides);
+                controls.bundles.extend(Controls::of(&intersect(&others, &source.paths), sides).bundles);
                 controls.suffice_for(cost)
             });
             if !has_enough && may_borrow && kind.follows_all {
@@ -158,8 +158,7 @@ impl Expectation {
                 unjudged.extend(own);
             }
         }
-        unjudged.sort_by_key(|path| path.start);
-        Self { judged: intersect(paths, &complement(&unjudged, nodes)), parts }
+        Self { judged: intersect(paths, &complement(&join_ranges(unjudged), nodes)), parts }
     }
 
     /// What the judged paths should cost in a column, if the work grew more than `part` of the controls did.

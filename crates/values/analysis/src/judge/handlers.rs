@@ -35,7 +35,7 @@ pub(crate) struct Handlers {
 impl Handlers {
     pub(crate) fn find(call_paths: &CallPaths, before: &Column) -> Self {
         let collector = call_paths.paths_of(RuntimeWork::GarbageCollection);
-        let least = DISPATCHER_SHARE * (before.total() - before.of_all(collector));
+        let least = DISPATCHER_SHARE * (before.total() - before.of_all(&collector));
         let is_framework = |node: usize| {
             let name = call_paths.name(node);
             let calls_own_code = || call_paths.below(node).any(|inner| is_own_code(call_paths.name(inner)));
@@ -76,8 +76,7 @@ impl Handlers {
     ) -> Vec<(usize, Growth)> {
         let [before, after] = sides;
         let outgrow = |paths: &[Range<usize>]| {
-            let mut others = Controls::default();
-            others.add(&complement(paths, call_paths.count_nodes()), sides);
+            let others = Controls::of(&complement(paths, call_paths.count_nodes()), sides);
             let growth =
                 Growth { actual: after.of_all(paths), expected: before.of_all(paths) * others.growth(after, 0.5) };
             let variance = 1.0 / growth.actual + 1.0 / before.of_all(paths);
@@ -101,8 +100,8 @@ impl Handlers {
         kinds.extend(grown.iter().map(|(node, _)| Kind::of(vec![call_paths.below(*node)])));
         // More requests make more garbage.
         let collector = call_paths.paths_of(RuntimeWork::GarbageCollection);
-        if outgrow(collector).is_some_and(|own| grown.iter().any(|(_, growth)| own.rise() <= growth.rise())) {
-            kinds.push(Kind::of(collector.to_vec()));
+        if outgrow(&collector).is_some_and(|own| grown.iter().any(|(_, growth)| own.rise() <= growth.rise())) {
+            kinds.push(Kind::of(collector));
         }
         grown
     }
@@ -110,8 +109,7 @@ impl Handlers {
 
 /// Whether nearly all parts of some paths show this `part` of their growth.
 pub(crate) fn grew_alike(paths: &[Range<usize>], [before, after]: [&Column; 2], growth: Growth, part: f64) -> bool {
-    let mut parts = Controls::default();
-    parts.add_bundles(paths, [before, after], before.of_all(paths) / PARTS);
+    let parts = Controls::in_bundles(paths, [before, after], before.of_all(paths) / PARTS);
     let least = growth.expected / before.of_all(paths) * (growth.actual / growth.expected).powf(part);
     parts.count() > 1 && parts.growth(after, STRAGGLERS) >= least
 }

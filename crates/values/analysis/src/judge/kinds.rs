@@ -14,6 +14,7 @@ const SIMILAR: f64 = 0.15;
 /// A path with a smaller part of the history's cost does not split its callers, and does not found a kind.
 const SHARE_MIN: f64 = 0.002;
 const KINDS_MAX: usize = 64;
+/// A kind with this part of the cost has most of the work.
 const MOST: f64 = 2.0 / 3.0;
 
 /// Slices of time, in samples.
@@ -56,14 +57,15 @@ impl Scatter {
 }
 
 impl<'a> History<'a> {
-    /// Adds slices that have the same code, each with the time of its processes.
-    pub(crate) fn add_run(&mut self, columns: impl IntoIterator<Item = (&'a Column, i64)>) {
-        let start = self.columns.len();
-        for (column, process_ms) in columns {
-            self.columns.push(column);
-            self.times.push(process_ms as f64);
+    /// Each run has slices with the same code, each with the time of its processes. With a single slice, all work is of one kind.
+    pub(crate) fn of(runs: impl IntoIterator<Item = Vec<(&'a Column, i64)>>) -> Self {
+        let mut history = Self::default();
+        for run in runs {
+            history.runs.push(history.columns.len()..history.columns.len() + run.len());
+            history.columns.extend(run.iter().map(|(column, _)| column));
+            history.times.extend(run.iter().map(|(_, process_ms)| *process_ms as f64));
         }
-        self.runs.push(start..self.columns.len());
+        history
     }
 
     pub(crate) fn series(&self, paths: &[Range<usize>]) -> Vec<f64> {

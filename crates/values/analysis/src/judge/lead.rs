@@ -1,13 +1,14 @@
 //! Chooses the function that best explains additional cost, and says what is behind it. All callers of a function grow with it, and so
 //! do its callees.
 
+use std::ops::Range;
+
 use flamelake_model::package::is_own_code;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use super::call_paths::{CallPaths, Column, Function, intersect};
+use super::call_paths::{Column, Function, intersect};
 use super::growth::Growth;
-use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 
 /// Functions whose scores are within this part of the best explain the cost equally well.
@@ -49,49 +50,27 @@ impl Explanation {
     }
 }
 
-impl<'a> Suspect<'a> {
-    fn excess(&self) -> f64 {
-        self.growth.excess()
-    }
-
+impl Suspect<'_> {
     /// It is high if the function has much of the additional cost, and little else.
     fn score(&self) -> f64 {
-        self.excess().powi(2) / (self.growth.actual + self.growth.expected)
+        self.growth.excess().powi(2) / (self.growth.actual + self.growth.expected)
     }
 
     /// Returns the innermost of the wanted callers that has the additional cost, and is not much larger.
     fn find_caller(self, all: &[Self], after: &Column, is_wanted: impl Fn(&Self) -> bool) -> Self {
         let is_caller = |other: &&Self| {
             let shared = after.of_all(&intersect(&other.function.paths, &self.function.paths));
-            other.excess().min(shared) >= CALLER_HAS * self.excess()
-                && other.growth.expected <= CALLER_SIZE_MAX * other.excess()
+            other.growth.excess().min(shared) >= CALLER_HAS * self.growth.excess()
+                && other.growth.expected <= CALLER_SIZE_MAX * other.growth.excess()
         };
         let callers = all.iter().filter(|other| !is_wanted(&self) && is_wanted(other)).filter(is_caller);
         callers.max_by_key(|other| other.function.depth).copied().unwrap_or(self)
     }
 
-    pub(crate) fn explain(
-        &self,
-        call_paths: &CallPaths,
-        sides: [&Column; 2],
-        replacements: &Replacements,
-    ) -> Explanation {
-        let ([before, after], paths) = (sides, &self.function.paths);
-        let work = self.growth.expected / before.of_all(paths).max(f64::MIN_POSITIVE);
-        let has_most = |cause: &RuntimeWork| {
-            let inside = intersect(paths, call_paths.paths_of(*cause));
-            (after.of_all(&inside) - work * before.of_all(&inside)) * 2.0 > self.excess()
-        };
-        let cost = |node: usize| after.of(&call_paths.below(node));
-        let inside = replacements.new.iter().filter(|(new, _)| paths.iter().any(|it| it.start < *new && *new < it.end));
-        let new =
-            inside.filter(|(new, _)| cost(*new) * 2.0 > self.excess()).max_by(|a, b| cost(a.0).total_cmp(&cost(b.0)));
-        let name = |node: Option<usize>| node.map(|node| call_paths.name(node).to_owned()).unwrap_or_default();
-        Explanation {
-            cause: RuntimeWork::ALL.into_iter().find(has_most),
-            calls: name(new.map(|it| it.0)),
-            in_place_of: name(new.and_then(|it| it.1)),
-        }
+    /// Whether some of the function's paths have most of its additional cost.
+    pub(crate) fn is_mostly_in(&self, inside: &[Range<usize>], [before, after]: [&Column; 2]) -> bool {
+        let part = before.of_all(inside) / before.of_all(&self.function.paths).max(f64::MIN_POSITIVE);
+        (after.of_all(inside) - part * self.growth.expected) * 2.0 > self.growth.excess()
     }
 }
 

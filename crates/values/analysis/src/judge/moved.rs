@@ -16,7 +16,8 @@ const UNNOTICED: f64 = 0.1;
 
 /// The paths whose cost clearly fell or rose.
 #[derive(Debug)]
-pub(crate) struct Shifts {
+pub(crate) struct MovedCost<'a> {
+    call_paths: &'a CallPaths,
     expected: Column,
     losses: Column,
     gains: Column,
@@ -24,14 +25,13 @@ pub(crate) struct Shifts {
     pub(crate) vanished: f64,
 }
 
-impl Shifts {
-    pub(crate) fn new(call_paths: &CallPaths, kinds: &[Kind], sides: [&Column; 2]) -> Self {
+impl<'a> MovedCost<'a> {
+    pub(crate) fn new(call_paths: &'a CallPaths, kinds: &[Kind], sides: [&Column; 2]) -> Self {
         let ([before, after], nodes) = (sides, call_paths.count_nodes());
         let overall = after.total() / before.total();
         let mut growths = vec![overall; nodes];
         for kind in kinds {
-            let mut controls = Controls::default();
-            controls.add(&kind.paths, sides);
+            let controls = Controls::of(&kind.paths, sides);
             let is_known = controls.cost() * 4.0 >= before.of_all(&kind.paths);
             let growth = if is_known { controls.growth(after, 0.5) } else { UNKNOWN_GROWTH * overall };
             kind.paths.iter().for_each(|path| growths[path.clone()].fill(growth));
@@ -54,22 +54,17 @@ impl Shifts {
             Column::of_nodes(booked)
         };
         let is_gone = |path: &Range<usize>| after.of(path) < 0.5 && is_clear(before.of(path) * overall, 0.0);
-        let gone = join_ranges((1..nodes).map(|node| call_paths.below(node)).filter(is_gone).collect());
+        let gone = join_ranges((1..nodes).map(|node| call_paths.below(node)).filter(is_gone));
         let vanished = before.of_all(&gone) / before.total();
-        Self { losses: book(&expected, after), gains: book(after, &expected), expected, vanished }
+        Self { call_paths, losses: book(&expected, after), gains: book(after, &expected), expected, vanished }
     }
 
     /// How much of the additional cost in the `judged` paths of a function may have come from elsewhere.
-    pub(crate) fn moved_into(
-        &self,
-        call_paths: &CallPaths,
-        function: &Function,
-        judged: &[Range<usize>],
-        after: &Column,
-    ) -> f64 {
+    pub(crate) fn moved_into(&self, function: &Function, judged: &[Range<usize>], after: &Column) -> f64 {
+        let call_paths = self.call_paths;
         let (paths, others) = (&function.paths, complement(judged, call_paths.count_nodes()));
         let grown = || paths.iter().filter(|path| self.gains.of(path) > 0.0);
-        let callers = join_ranges(grown().map(|path| call_paths.below(call_paths.parent(path.start))).collect());
+        let callers = join_ranges(grown().map(|path| call_paths.below(call_paths.parent(path.start))));
         let nearby = self.losses.of_all(&intersect(&callers, &others));
         // Work that moves far arrives in new call paths. If old ones grow, a saving elsewhere is a coincidence.
         let nodes =

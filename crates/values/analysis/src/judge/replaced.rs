@@ -64,11 +64,6 @@ impl Replacements {
         Self { paths: join_ranges(found.paths), ..found }
     }
 
-    /// Whether a node is within the replaced paths.
-    pub(crate) fn contains(&self, node: usize) -> bool {
-        self.paths.get(self.paths.partition_point(|path| path.end <= node)).is_some_and(|path| path.start <= node)
-    }
-
     /// Whether a minifier chose the name, so that it can mean another function on the other side.
     pub(crate) fn is_arbitrary(&self, name: &str) -> bool {
         self.is_minified && is_short(name, &[' ', '.'])

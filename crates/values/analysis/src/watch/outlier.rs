@@ -10,7 +10,7 @@ use flamelake_model::{HOUR_MS, Labels};
 
 use super::fleet::{CELL_MS, Fleet, Part, Process, Span, Stacks, WARM_UP_MS, join_spans, name_of};
 use crate::judge::call_paths::{CallPaths, Column};
-use crate::judge::contrast::{Bar, Contrast, PERIODS, Side};
+use crate::judge::contrast::{Contrast, Occasion, PERIODS, Side};
 use crate::judge::kinds::History;
 use crate::judge::subject::Subject;
 
@@ -52,39 +52,29 @@ pub fn find_outliers(fleet: &Fleet, stacks: Stacks<'_>) -> Vec<Outlier> {
     let groups: Vec<Fleet> = fleet.environments().into_iter().flat_map(split).collect();
     let mut outliers: Vec<Outlier> = Vec::new();
     for factor in [OVER_MEDIAN, 0.0] {
-        let mut episodes = Vec::new();
-        for group in &groups {
-            episodes.extend(
-                find_high_spans(&group.processes, factor)
-                    .into_iter()
-                    .map(|(at, span)| (group, &group.processes[at], span)),
-            );
-        }
+        let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
             Reverse((span.until_ms / CELL_MS, process.amount_in(span.last(HOUR_MS)) as i64))
         });
         for (group, process, span) in episodes.into_iter().take(CONTRASTS_MAX) {
             let name = name_of(process, &group.process_labels());
-            let find = || try_process(group, process, if factor > 0.0 { span } else { span.last(HOUR_MS) }, stacks);
-            match outliers.iter_mut().find(|known| known.process == name) {
-                None => outliers.extend(find()),
-                Some(known)
-                    if known.span.until_ms < span.until_ms
-                        && let Some(newer) = find() =>
-                {
-                    *known = Outlier { span: known.span.join(newer.span), ..newer };
-                }
-                Some(_) => {}
+            let known = outliers.iter().position(|known| known.process == name);
+            if known.is_some_and(|at| outliers[at].span.until_ms >= span.until_ms) {
+                continue;
+            }
+            match (known, try_process(group, process, if factor > 0.0 { span } else { span.last(HOUR_MS) }, stacks)) {
+                (Some(at), Some(newer)) => outliers[at] = Outlier { span: outliers[at].span.join(newer.span), ..newer },
+                (_, found) => outliers.extend(found),
             }
         }
     }
     outliers
 }
 
-/// Returns the position of each process that was high for an hour, with the newest such time.
-fn find_high_spans(processes: &[Process], factor: f64) -> Vec<(usize, Span)> {
+/// Returns each process of a group that was high for an hour, with the newest such time.
+fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &Process, Span)> {
     let mut cells: BTreeMap<i64, Vec<(f64, usize, Span)>> = BTreeMap::new();
-    for (at, process) in processes.iter().enumerate() {
+    for (at, process) in group.processes.iter().enumerate() {
         let warm_ms = process.span().from_ms + WARM_UP_MS;
         for point in process.points.iter().filter(|point| point.span.from_ms >= warm_ms) {
             cells.entry(point.cell()).or_default().push((point.value, at, point.span));
@@ -99,8 +89,8 @@ fn find_high_spans(processes: &[Process], factor: f64) -> Vec<(usize, Span)> {
         cell.iter().filter(|it| it.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
     let is_long = |span: &Span| span.length_ms() >= HOUR_MS - CELL_MS / 10;
-    let newest = |(at, spans)| Some((at, join_spans(spans, CELL_MS / 2).into_iter().rfind(is_long)?));
-    high.into_iter().filter_map(newest).collect()
+    let newest = |spans| join_spans(spans, CELL_MS / 2).into_iter().rfind(is_long);
+    high.into_iter().filter_map(|(at, spans)| Some((group, &group.processes[at], newest(spans)?))).collect()
 }
 
 fn try_process(group: &Fleet, process: &Process, span: Span, stacks: Stacks<'_>) -> Option<Outlier> {
@@ -118,20 +108,17 @@ fn try_process(group: &Fleet, process: &Process, span: Span, stacks: Stacks<'_>)
     let trees = sides.each_ref().map(stacks);
     let call_paths = CallPaths::new(Subject::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.lay_over(&tree));
-    let judge = |periods: Vec<Column>| {
+    let judge = |periods: &[&Column]| {
         // Peers get the same mix at the same time, so all work is of one kind.
-        let mut history = History::default();
-        history.add_run([(&columns[0], 0)]);
-        let sides = [0, 1].map(|side| Side::new(columns[side].clone(), usage[side], 0.0, Vec::new));
-        Contrast::new(&call_paths, Subject::Cpu, sides, &periods.iter().collect::<Vec<_>>(), history, Bar::OUTLIER)
-            .judge()
-            .ok()?
+        let history = History::of([vec![(&columns[0], 0)]]);
+        let sides = [0, 1].map(|side| Side::new(&columns[side], usage[side]));
+        Contrast::new(&call_paths, Subject::Cpu, sides, periods, history, Occasion::Outlier).judge().ok()?
     };
-    judge(Vec::new()).filter(|judged| judged.growth.excess() >= EXTRA_MIN)?;
+    // The periods are read only if the whole hour shows enough.
+    judge(&[]).filter(|judged| judged.growth.excess() >= EXTRA_MIN)?;
     let edge = |at: usize| hour.from_ms + hour.length_ms() * at as i64 / PERIODS as i64;
-    let judged = judge(
-        (0..PERIODS).map(|at| call_paths.lay_over(&stacks(&own.part(Span::new(edge(at), edge(at + 1)))))).collect(),
-    )?;
+    let read_period = |at: usize| call_paths.lay_over(&stacks(&own.part(Span::new(edge(at), edge(at + 1)))));
+    let judged = judge(&std::array::from_fn::<_, PERIODS, _>(read_period).each_ref())?;
     Some(Outlier {
         process: name_of(process, &labels),
         labels: process.labels.clone(),

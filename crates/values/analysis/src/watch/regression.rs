@@ -1,11 +1,11 @@
 //! A regression, and its course: where and until when it shows, and what it costs on average.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::{DAY_MS, Labels};
 use serde::{Deserialize, Serialize};
 
-use super::fleet::{Fleet, Part, Span, name_environment};
+use super::fleet::{Part, Span};
 use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::judge::contrast::{FREEDOM_MIN, SAMPLES_MIN, SHOWN};
@@ -124,20 +124,26 @@ impl Regression {
     pub(super) fn follow(
         &self,
         timeline: &Timeline<'_>,
-        fleet: &Fleet,
         requests: &Requests,
         baseline: Option<&[&Slice]>,
         since_ms: i64,
     ) -> Option<Course> {
         let mut later: Vec<&Slice> = timeline.slices.iter().filter(|slice| slice.span.from_ms >= since_ms).collect();
         later.sort_by_key(|slice| slice.span);
-        let usual = self.onset.per_request.get(&name_environment(&fleet.shared_labels()));
+        let usual = self.onset.per_request.get(&timeline.name);
         let by_requests = |it: &&Slice| {
             Some(Growth { actual: 1.0, expected: usual? / requests.cost_in(it.span)? }.times(it.column.total()))
         };
-        let growths = match !self.onset.per_request.is_empty() {
-            true => later.iter().map(by_requests).collect(),
-            false => self.measure(timeline, fleet, baseline, &later)?,
+        // If all code costs more alike, only the version of a slice says whether it is affected.
+        let by_version = |it: &&Slice| {
+            let side = self.versions.iter().position(|version| *version == timeline.stages[it.stage].version)?;
+            let growth = Growth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
+            Some(growth.times(side as f64 * it.column.total()))
+        };
+        let growths = match &*self.function {
+            _ if !self.onset.per_request.is_empty() => later.iter().map(by_requests).collect(),
+            "" => later.iter().map(by_version).collect(),
+            _ => self.measure(timeline, baseline, &later)?,
         };
         let (mut affected, mut seen_ms, mut clear_ms) = (Vec::new(), None, 0);
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
@@ -153,41 +159,30 @@ impl Regression {
                 break;
             }
         }
-        let (is_open, labels) = (clear_ms * 2 < SIDE_MS, fleet.shared_labels());
+        let (is_open, fleet) = (clear_ms * 2 < SIDE_MS, &timeline.fleet);
         let Some(until_ms) = seen_ms else { return (!is_open).then(Course::default) };
         let length_ms = if self.onset.cause == Cause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
         let (slices, growths): (Vec<&Slice>, Vec<Growth>) = affected.into_iter().unzip();
-        let mut stages: Vec<&str> = slices.iter().map(|slice| &*timeline.stages[slice.stage].version).collect();
-        stages.sort_unstable();
-        stages.dedup();
+        let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
         // The part of the processes that has it at the end counts, so that the hours of a canary do not lower the mean.
         let end = span_of(&slices).last(SIDE_MS);
-        let reach = stages.iter().map(|version| fleet.of_version(version).amount_in(end)).sum::<f64>()
+        let reach = versions.iter().map(|version| fleet.of_version(version).amount_in(end)).sum::<f64>()
             / fleet.amount_in(end).max(1.0);
         let affected = reach * fleet.mean_in(span_of(&slices));
         let growth =
             growths.into_iter().fold(Growth::default(), Growth::plus).times(affected / add_up(&slices).total());
-        Some(Course { labels, seen_ms, is_open, growth, affected })
+        Some(Course { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
     }
 
     /// Returns the growth in samples for each slice in which the function can be judged.
     fn measure(
         &self,
         timeline: &Timeline<'_>,
-        fleet: &Fleet,
         baseline: Option<&[&Slice]>,
         later: &[&Slice],
     ) -> Option<Vec<Option<Growth>>> {
-        let Timeline { call_paths, stages, .. } = timeline;
-        if self.function.is_empty() {
-            let growth = Growth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
-            let of_slice = |slice: &&Slice| {
-                let side = self.versions.iter().position(|version| *version == stages[slice.stage].version)?;
-                Some(growth.times(side as f64 * slice.column.total()))
-            };
-            return Some(later.iter().map(of_slice).collect());
-        }
+        let Timeline { call_paths, fleet, .. } = timeline;
         let span = Span::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms);
         let before = baseline.map_or_else(|| timeline.read_column(&fleet.part(span)), add_up);
         if before.total() < SAMPLES_MIN || later.is_empty() {

@@ -5,12 +5,12 @@
 use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
-use super::fleet::{CELL_MS, Fleet, PAUSE_MS, Part, Span, Stacks, WARM_UP_MS, name_environment};
+use super::fleet::{CELL_MS, Fleet, PAUSE_MS, Part, Span, Stacks, WARM_UP_MS};
 use super::regression::{Cause, Course, DRIFT_SIDE_MS, Onset, Regression};
 use super::requests::{RequestSeries, Requests};
-use super::timeline::{SIDE_MS, Slice, Stage, Timeline, add_up, span_of};
+use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::judge::call_paths::intersect;
-use crate::judge::contrast::{Bar, Contrast, Judgement, PERIODS};
+use crate::judge::contrast::{Contrast, Judgement, Occasion, PERIODS};
 use crate::judge::growth::{Obstacle, describe_doubt};
 use crate::judge::subject::Subject;
 
@@ -79,15 +79,14 @@ impl Search {
         for (name, fleet) in service.environments().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|it| it.1 == name);
-            let Some(span) = fleet.span().filter(|_| is_due) else { continue };
-            let timeline = Timeline::read(self.subject, Stage::list(&fleet), &fleet.part(span), stacks);
-            let requests = Requests::new(&self.requests, &fleet, service);
-            let courses =
-                self.regressions.iter().map(|it| it.follow(&timeline, &fleet, &requests, None, it.since_ms)).collect();
+            let read = is_due.then(|| Timeline::read(self.subject, name, fleet, stacks));
+            let Some(timeline) = &read.flatten() else { continue };
+            let requests = Requests::new(&self.requests, &timeline.fleet, service);
+            let courses = self.regressions.iter().map(|it| it.follow(timeline, &requests, None, it.since_ms)).collect();
             let cuts_ms = self.regressions.iter().map(|regression| regression.since_ms).collect();
-            let mut scan = Scan { search: self, timeline: &timeline, fleet: &fleet, requests, courses, cuts_ms };
+            let mut scan = Scan { search: self, timeline, requests, courses, cuts_ms };
             for stage in 0..timeline.stages.len() {
-                scan.judge_release(stage, &name);
+                scan.judge_release(stage);
                 scan.find_steps(stage);
             }
             scan.find_drift();
@@ -101,7 +100,6 @@ impl Search {
 struct Scan<'a> {
     search: &'a mut Search,
     timeline: &'a Timeline<'a>,
-    fleet: &'a Fleet,
     requests: Requests,
     /// The course of each regression here.
     courses: Vec<Option<Course>>,
@@ -110,9 +108,9 @@ struct Scan<'a> {
 }
 
 impl<'a> Scan<'a> {
-    fn judge_release(&mut self, stage: usize, environment: &str) {
+    fn judge_release(&mut self, stage: usize) {
         let own = &self.timeline.stages[stage];
-        let (version, environment) = (own.version.clone(), environment.to_owned());
+        let (version, environment) = (own.version.clone(), self.timeline.name.clone());
         let is_same = |it: &Rollout| it.version == version && it.environment == environment;
         // A rollback is not a new release, but a second attempt after an aborted one is.
         self.search.rollouts.retain(|it| !is_same(it) || it.outcome != Outcome::Open(Obstacle::TooShort));
@@ -127,51 +125,49 @@ impl<'a> Scan<'a> {
         self.search.rollouts.push(rollout);
     }
 
+    /// Says why a release cannot pass with these slices.
+    fn find_obstacle(&self, stage: usize, after: &[&Slice]) -> Option<Obstacle> {
+        let (Timeline { stages, slices, .. }, now_ms) = (self.timeline, self.search.span.until_ms);
+        let (since_ms, last) = (stages[stage].span().from_ms, after.last().map_or(stage, |slice| slice.stage));
+        let is_running = stages[last].span().until_ms + PAUSE_MS > now_ms;
+        let is_young = is_running && now_ms < since_ms + JUDGED_AFTER_MS;
+        match span_of(after).length_ms() * 2 < SIDE_MS {
+            is_short if is_young && (is_short || self.search.may_wait) => Some(Obstacle::TooYoung),
+            true if after.is_empty() && is_running => Some(Obstacle::TooFewSamples),
+            true => Some(Obstacle::TooShort),
+            false => (since_ms - slices[0].span.from_ms < SIDE_MS).then_some(Obstacle::TooLittleHistory),
+        }
+    }
+
     fn try_release(&mut self, stage: usize, rollout: &mut Rollout) -> Result<Outcome, Obstacle> {
-        let timeline = self.timeline;
-        let (previous, since_ms) =
-            (timeline.find_predecessor(stage).ok_or(Obstacle::NoPredecessor)?, timeline.stages[stage].span().from_ms);
-        let after = self.choose_candidate(stage);
-        let last = &timeline.stages[after.last().map_or(stage, |slice| slice.stage)];
-        let (span, is_running) = (span_of(&after), last.span().until_ms + PAUSE_MS > self.search.span.until_ms);
-        let is_young = is_running && self.search.may_wait && self.search.span.until_ms < since_ms + JUDGED_AFTER_MS;
-        let is_short = span.length_ms() * 2 < SIDE_MS;
-        let obstacle = match () {
-            () if is_young || is_short && is_running && self.search.span.until_ms < since_ms + JUDGED_AFTER_MS => {
-                Some(Obstacle::TooYoung)
-            }
-            () if is_short => {
-                Some(if after.is_empty() && is_running { Obstacle::TooFewSamples } else { Obstacle::TooShort })
-            }
-            () => (since_ms - timeline.slices[0].span.from_ms < SIDE_MS).then_some(Obstacle::TooLittleHistory),
-        };
+        let (timeline, since_ms, after) = (self.timeline, rollout.since_ms, self.choose_candidate(stage));
+        let previous = timeline.find_predecessor(stage).ok_or(Obstacle::NoPredecessor)?;
+        // A release that cannot pass can still fail at the bar of an early look, once it has a few minutes of profiles.
+        let (span, obstacle) = (span_of(&after), self.find_obstacle(stage, &after));
         if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS || span.length_ms() * 2 < WARM_UP_MS) {
             return Err(obstacle);
         }
         // Beside a canary, the old version serves the same mix of requests. A few stragglers do not.
-        let old = &timeline.stages[previous];
+        let (old, new) = (&timeline.stages[previous], &timeline.stages[stage]);
         let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(Span::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
-        let (history, mut bar) =
-            (timeline.history(span_of(&before).until_ms, &self.cuts_ms), obstacle.map_or(Bar::RELEASE, |_| Bar::EARLY));
-        bar.has_same_mix = is_beside;
-        bar.may_borrow = span.from_ms - span_of(&before).until_ms < BASELINE_MAX_MS;
-        let contrast = timeline.prepare([&before, &after], history, bar);
-        let judged = contrast.check_history().and_then(|()| contrast.judge()).map_err(|own| obstacle.unwrap_or(own))?;
-        let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, [&before, &after]));
-        if found.is_none() && is_beside && obstacle.is_none() {
-            let growth = beside::compare_processes([&old.fleet, &timeline.stages[stage].fleet], since_ms, span);
-            found = growth.map(|growth| {
-                self.describe(Judgement { growth, ..Judgement::default() }, [&before, &after], Cause::Release)
-            });
+        let (sides, until_ms) = ([&before[..], &after], span_of(&before).until_ms);
+        let (is_early, is_close) = (obstacle.is_some(), span.from_ms - until_ms < BASELINE_MAX_MS);
+        let occasion = Occasion::Release { is_early, is_close, is_beside };
+        let contrast = timeline.prepare(sides, timeline.history(until_ms, &self.cuts_ms), occasion);
+        let judged = contrast.judge().map_err(|own| obstacle.unwrap_or(own))?;
+        let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, sides));
+        // If no function stands out, the old processes beside it or the requests can still show that all code costs more.
+        if found.is_none() && !is_early {
+            let growth = is_beside.then(|| beside::compare_processes([&old.fleet, &new.fleet], since_ms, span));
+            let of_all = |growth| self.describe(Judgement { growth, ..Judgement::default() }, sides, Cause::Release);
+            found = growth.flatten().map(of_all).or_else(|| self.compare_requests(sides, Cause::Release));
         }
-        let found =
-            found.or_else(|| self.compare_requests([&before, &after], Cause::Release).filter(|_| obstacle.is_none()));
         // What the requests have shown stands while they cannot be counted.
         let is_counted = |it: &Regression| {
-            (it.onset.cause, &it.versions[1]) == (Cause::Release, &timeline.stages[stage].version)
-                && it.onset.per_request.contains_key(&name_environment(&self.fleet.shared_labels()))
+            (it.onset.cause, &it.versions[1]) == (Cause::Release, &new.version)
+                && it.onset.per_request.contains_key(&timeline.name)
                 && self.requests.cost_in(span).is_none()
         };
         let outcome = match (found, obstacle) {
@@ -257,10 +253,10 @@ impl<'a> Scan<'a> {
             }
             let mut before = self.choose_baseline(stage, slice.span.from_ms);
             before.retain(|slice| slice.stage == stage);
-            let contrast =
-                timeline.prepare([&before, after], timeline.history(slice.span.from_ms, &self.cuts_ms), Bar::STEP);
-            let Ok(Some(judged)) = contrast.check_history().and_then(|()| contrast.judge()) else {
-                if let Some(found) = self.compare_requests([&before, after], Cause::Unknown) {
+            let sides = [&before[..], after];
+            let contrast = timeline.prepare(sides, timeline.history(slice.span.from_ms, &self.cuts_ms), Occasion::Step);
+            let Ok(Some(judged)) = contrast.judge() else {
+                if let Some(found) = self.compare_requests(sides, Cause::Unknown) {
                     self.add(Regression { since_ms: after[0].span.from_ms, ..found }, &before);
                 }
                 continue;
@@ -268,7 +264,7 @@ impl<'a> Scan<'a> {
             // After a change of the code, the function moves with its controls again. After a change of the traffic, it does not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms = (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + HISTORY_MS / 2);
-            let again = timeline.prepare([&before, after], timeline.history(until_ms, &cuts_ms), Bar::STEP);
+            let again = timeline.prepare(sides, timeline.history(until_ms, &cuts_ms), Occasion::Step);
             if !matches!(again.judge(), Ok(Some(_))) {
                 continue;
             }
@@ -279,11 +275,9 @@ impl<'a> Scan<'a> {
             let changed_ms =
                 |it: &Slice| ((share(&[it]) / share(&after[1..])).clamp(0.0, 1.0) * it.span.length_ms() as f64) as i64;
             let since_ms = after[0].span.until_ms - changed_ms(after[0]) - changed_ms(slice);
-            let (cause, since_ms) = match self.fleet.find_replacement(slice.span.join(after[0].span)) {
-                Some(at_ms) => (Cause::Restart, at_ms),
-                None => (Cause::Unknown, since_ms),
-            };
-            self.add(Regression { since_ms, ..self.describe(judged, [&before, after], cause) }, &before);
+            let restart_ms = timeline.fleet.find_replacement(slice.span.join(after[0].span));
+            let (cause, since_ms) = restart_ms.map_or((Cause::Unknown, since_ms), |at_ms| (Cause::Restart, at_ms));
+            self.add(Regression { since_ms, ..self.describe(judged, sides, cause) }, &before);
         }
     }
 
@@ -301,8 +295,8 @@ impl<'a> Scan<'a> {
             return;
         }
         let (sides, history) = ([&stations[0][..], &stations[4]], timeline.history_for_drift());
-        let contrast = timeline.prepare(sides, history, Bar::DRIFT);
-        let Ok(Some(judged)) = contrast.check_history().and_then(|()| contrast.judge()) else { return };
+        let contrast = timeline.prepare(sides, history, Occasion::Drift);
+        let Ok(Some(judged)) = contrast.judge() else { return };
         let parts = stations
             .each_ref()
             .map(|own| contrast.measure(&judged.function, &add_up(own)).rise() / judged.growth.rise());
@@ -316,7 +310,7 @@ impl<'a> Scan<'a> {
     fn compare_requests(&self, sides: [&[&Slice]; 2], cause: Cause) -> Option<Regression> {
         let (growth, usual) = self.requests.compare(sides, &self.timeline.slices)?;
         let found = self.describe(Judgement { growth, ..Judgement::default() }, sides, cause);
-        let per_request = [(name_environment(&self.fleet.shared_labels()), usual)].into();
+        let per_request = [(self.timeline.name.clone(), usual)].into();
         Some(Regression { onset: Onset { per_request, ..found.onset }, ..found })
     }
 
@@ -325,7 +319,7 @@ impl<'a> Scan<'a> {
         Regression {
             onset: Onset { cause, rise: judged.growth.rise(), explanation: judged.explanation, ..Onset::default() },
             courses: vec![Course {
-                labels: self.fleet.shared_labels(),
+                labels: self.timeline.fleet.shared_labels(),
                 seen_ms: Some(span_of(sides[1]).until_ms),
                 is_open: span_of(sides[1]).until_ms + SIDE_MS > self.search.span.until_ms,
                 growth: judged.growth,
@@ -370,7 +364,7 @@ impl<'a> Scan<'a> {
             || cause == regression.onset.cause && self.courses[at].as_ref().is_none_or(|it| it.seen_ms.is_none())
         {
             regression.since_ms = regression.since_ms.min(since_ms);
-            let course = regression.follow(self.timeline, self.fleet, &self.requests, Some(baseline), since_ms);
+            let course = regression.follow(self.timeline, &self.requests, Some(baseline), since_ms);
             self.courses[at] = course.filter(|course| course.seen_ms.is_some()).or(of_contrast);
         }
         at

@@ -1,10 +1,12 @@
 //! The stacks of one environment over time: each version's time is a stage, and each stage is cut into slices.
 
+use std::cell::LazyCell;
+
 use flamelake_model::{HOUR_MS, MINUTE_MS};
 
 use super::fleet::{CELL_MS, Fleet, Part, Span, Stacks, WARM_UP_MS};
 use crate::judge::call_paths::{CallPaths, Column};
-use crate::judge::contrast::{Bar, Contrast, PERIODS, Side};
+use crate::judge::contrast::{Contrast, Occasion, PERIODS, Side};
 use crate::judge::growth::Usage;
 use crate::judge::kinds::History;
 use crate::judge::subject::Subject;
@@ -32,7 +34,7 @@ pub(super) struct Stage {
 
 impl Stage {
     /// Lists the stages of a fleet by their start.
-    pub(super) fn list(fleet: &Fleet) -> Vec<Self> {
+    fn list(fleet: &Fleet) -> Vec<Self> {
         let versions = fleet.versions();
         let mut runs: Vec<(Span, &str)> =
             versions.iter().flat_map(|version| version.runs.iter().map(|run| (*run, &*version.name))).collect();
@@ -103,6 +105,9 @@ pub(super) fn add_up(slices: &[&Slice]) -> Column {
 /// Slices over the call paths.
 pub(super) struct Timeline<'a> {
     pub(super) subject: Subject,
+    /// The name of the environment, and its processes.
+    pub(super) name: String,
+    pub(super) fleet: Fleet,
     pub(super) stages: Vec<Stage>,
     /// By stage, and then by time. None is empty.
     pub(super) slices: Vec<Slice>,
@@ -111,13 +116,11 @@ pub(super) struct Timeline<'a> {
 }
 
 impl<'a> Timeline<'a> {
-    /// Reads the stages, of which there is at least one. The call paths are those of `whole` and of the newest hours.
-    pub(super) fn read(subject: Subject, stages: Vec<Stage>, whole: &Part, stacks: Stacks<'a>) -> Self {
-        let newest = &stages[stages.len() - 1];
-        let call_paths = CallPaths::new(
-            subject.usual_sample(),
-            [&stacks(whole), &stacks(&newest.fleet.part(newest.span().last(3 * SIDE_MS)))],
-        );
+    /// Returns `None` without profiles. The call paths are those of the whole time and of the newest hours.
+    pub(super) fn read(subject: Subject, name: String, fleet: Fleet, stacks: Stacks<'a>) -> Option<Self> {
+        let stages = Stage::list(&fleet);
+        let parts = [fleet.part(fleet.span()?), stages.last().map(|it| it.fleet.part(it.span().last(3 * SIDE_MS)))?];
+        let call_paths = CallPaths::new(subject.usual_sample(), parts.each_ref().map(stacks).each_ref());
         let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
         let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
         let mut slices = Vec::new();
@@ -131,7 +134,7 @@ impl<'a> Timeline<'a> {
             slices.extend(stage.cut(slice_ms, at + 1 == stages.len()).into_iter().map(slice));
         }
         slices.retain(|slice| slice.column.total() > 0.0);
-        Self { subject, stages, slices, call_paths, stacks }
+        Some(Self { subject, name, fleet, stages, slices, call_paths, stacks })
     }
 
     pub(super) fn read_column(&self, part: &Part) -> Column {
@@ -165,14 +168,13 @@ impl<'a> Timeline<'a> {
         let is_whole = |it: &&Slice| it.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| it.span.contains(*cut));
         let slices: Vec<&Slice> = self.slices.iter().filter(is_whole).collect();
         let code = |it: &Slice| (it.stage, cuts_ms.iter().filter(|cut| **cut < it.span.from_ms).count());
-        let mut history = History::default();
-        for run in slices.chunk_by(|left, right| code(left) == code(right)).rev() {
-            let left = SLICES.saturating_sub(history.count_freedom());
-            history.add_run(
-                run.iter().rev().take(left + usize::from(left > 0)).map(|slice| (&slice.column, slice.process_ms)),
-            );
-        }
-        history
+        let mut freedom = 0;
+        History::of(slices.chunk_by(|left, right| code(left) == code(right)).rev().map_while(|run| {
+            // The first slice of a run is only there to be compared with.
+            let count = (freedom < SLICES).then(|| run.len().min(SLICES - freedom + 1))?;
+            freedom += count - 1;
+            Some(run.iter().rev().take(count).map(|slice| (&slice.column, slice.process_ms)).collect())
+        }))
     }
 
     /// The first day, in runs that are too short for a drift to look like a kind of work of its own.
@@ -182,10 +184,15 @@ impl<'a> Timeline<'a> {
     }
 
     /// Prepares the contrast of two lists of slices, neither of which is empty.
-    pub(super) fn prepare<'b>(&'b self, sides: [&'b [&'b Slice]; 2], history: History<'b>, bar: Bar) -> Contrast<'b> {
+    pub(super) fn prepare<'b>(
+        &'b self,
+        sides: [&'b [&'b Slice]; 2],
+        history: History<'b>,
+        why: Occasion,
+    ) -> Contrast<'b> {
         let after: Vec<&Column> = sides[1].iter().map(|slice| &slice.column).collect();
         let sides = sides.map(|slices| self.to_side(slices));
-        Contrast::new(&self.call_paths, self.subject, sides, &after, history, bar)
+        Contrast::new(&self.call_paths, self.subject, sides, &after, history, why)
     }
 
     fn to_side<'b>(&'b self, slices: &'b [&'b Slice]) -> Side<'b> {
@@ -201,7 +208,8 @@ impl<'a> Timeline<'a> {
             starts += fleet.processes.iter().map(|process| process.span().from_ms).filter(is_late).count();
         }
         let of_warm_up = starts as f64 * (WARM_UP_ERROR_MS / process_ms.max(1) as f64).powi(2);
-        Side::new(add_up(slices), usage, of_warm_up, move || self.read_processes(slices))
+        let read = Box::new(move || self.read_processes(slices));
+        Side { column: add_up(slices), usage, of_warm_up, processes: LazyCell::new(read) }
     }
 
     /// Reads the oldest processes of the longest stage, which are the least likely to be warming up.
