@@ -3,9 +3,10 @@
 use super::fleet::{CELL_MS, Fleet, Span};
 use crate::judge::contrast::ERRORS;
 use crate::judge::growth::Growth;
+use crate::judge::noise::{Rows, Variance};
 
 /// Each version needs this many processes, so that their spread is known.
-const PROCESSES_MIN: usize = 3;
+const PROCESSES_MIN: f64 = 3.0;
 /// Processes with equal traffic differ by at least this much, because of their machines.
 const SPREAD_MIN: f64 = 0.08;
 
@@ -16,16 +17,15 @@ pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: Span) 
         running.map(|process| (process.amount_in(span) / process.time_in(span) as f64).ln()).collect()
     });
     let counts = logs.each_ref().map(|logs| logs.len() as f64);
-    let means = [0, 1].map(|side| logs[side].iter().sum::<f64>() / counts[side]);
-    let squares: f64 = (0..2).flat_map(|side| logs[side].iter().map(move |log| (log - means[side]).powi(2))).sum();
-    let variance = (squares / (counts[0] + counts[1] - 2.0)).max(SPREAD_MIN.powi(2));
+    let rows = logs.map(|logs| Rows::of_levels(logs.into_iter()));
+    let variance = Variance::of_process(&rows).value.max(SPREAD_MIN.powi(2));
     let error = (variance * (1.0 / counts[0] + 1.0 / counts[1])).sqrt().max(SPREAD_MIN / 2.0);
     // A balancer that favours the new processes leaves the sum as it was.
     let [before, after] =
         [Span::new(since_ms - 2 * CELL_MS, since_ms), Span::new(span.from_ms, span.from_ms + 2 * CELL_MS)]
             .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));
-    let factor = (means[1] - means[0]).exp();
+    let factor = (rows[1].mean() - rows[0].mean()).exp();
     let has_sum_grown = after / before - 1.0 >= (factor - 1.0) * counts[1] / (counts[0] + counts[1]) / 2.0;
-    (logs.iter().all(|logs| logs.len() >= PROCESSES_MIN) && factor.ln() >= ERRORS * error && has_sum_grown)
+    (counts[0].min(counts[1]) >= PROCESSES_MIN && factor.ln() >= ERRORS * error && has_sum_grown)
         .then_some(Growth { actual: 1.0, expected: 1.0 / factor }.times(fleets[1].usage(span).together()))
 }

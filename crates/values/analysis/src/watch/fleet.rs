@@ -7,6 +7,7 @@ use flamelake_model::selector::Selector;
 use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
+use crate::judge::call_paths::join_ranges;
 use crate::judge::growth::Usage;
 use crate::reading::{ActivePeriod, Readings};
 
@@ -126,14 +127,6 @@ pub struct Version {
     pub runs: Vec<Span>,
 }
 
-impl Version {
-    /// From its first profile to the end of its last.
-    pub fn span(&self) -> Span {
-        let ends = self.runs.first().zip(self.runs.last());
-        ends.map_or_else(Span::default, |(first, last)| Span::new(first.from_ms, last.until_ms))
-    }
-}
-
 /// The processes that a selector matches, with one profile type.
 #[derive(Clone, Debug)]
 pub struct Fleet {
@@ -164,8 +157,7 @@ impl Fleet {
 
     /// From the first profile to the end of the last. `None` without profiles.
     pub fn span(&self) -> Option<Span> {
-        let spans = self.processes.iter().map(Process::span);
-        spans.reduce(Span::join)
+        self.processes.iter().map(Process::span).reduce(Span::join)
     }
 
     /// The version of a process, or an empty text.
@@ -181,56 +173,42 @@ impl Fleet {
         }
         let version = |(name, spans): (&str, _)| Version { name: name.to_owned(), runs: join_spans(spans, PAUSE_MS) };
         let mut versions: Vec<Version> = spans.into_iter().map(version).collect();
-        versions.sort_by_key(Version::span);
+        versions.sort_by_key(|version| version.runs.iter().copied().reduce(Span::join));
         versions
-    }
-
-    /// The processes whose label `name` has this value.
-    #[must_use]
-    pub fn having(&self, name: &str, value: &str) -> Self {
-        let processes = self.processes.iter().filter(|process| process.labels.value_or_empty(name) == value);
-        Self {
-            selector: if name.is_empty() {
-                self.selector.clone()
-            } else {
-                self.selector.clone().with_equal(name, value)
-            },
-            version_label: self.version_label.clone(),
-            processes: processes.cloned().collect(),
-        }
     }
 
     /// The processes of each environment with its name, the costliest first.
     pub fn environments(&self) -> Vec<(String, Self)> {
-        let (names, mut groups) = (self.environment_labels(), BTreeMap::<Vec<&str>, Vec<Process>>::new());
+        let (differing, mut groups) = (self.differing_labels(), BTreeMap::<Vec<&str>, Vec<Process>>::new());
+        let names = Vec::from_iter(Meaning::list_names(&Meaning::PLACES).filter(|name| differing.contains(name)));
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
             groups.entry(values).or_default().push(process.clone());
         }
-        let environment = |(values, processes): (Vec<&str>, Vec<Process>)| {
-            let selector =
-                names.iter().zip(values).fold(self.selector.clone(), |all, (name, value)| all.with_equal(name, value));
-            (
-                name_environment(&processes[0].labels),
-                Self { selector, version_label: self.version_label.clone(), processes },
-            )
+        let environment = |processes: Vec<Process>| {
+            let (selector, name) = (self.narrow(&processes[0], &names), name_environment(&processes[0].labels));
+            (name, Self { selector, version_label: self.version_label.clone(), processes })
         };
-        let mut all: Vec<(String, Self)> = groups.into_iter().map(environment).collect();
+        let mut all: Vec<(String, Self)> = groups.into_values().map(environment).collect();
         all.sort_by_cached_key(|(_, fleet)| -fleet.amount_in(fleet.span().unwrap_or_default()) as i64);
         all
     }
 
     /// The labels that all processes have with the same value.
     pub fn shared_labels(&self) -> Labels {
-        let (differing, first) = (self.differing_labels(), self.processes.iter().take(1));
-        let pairs = first.flat_map(|process| process.labels.iter()).map(|label| (&*label.name, &*label.value));
-        Labels::from_pairs(pairs.filter(|(name, _)| !differing.contains(name)))
+        self.processes.iter().map(|it| it.labels.clone()).reduce(|all, own| all.intersection(&own)).unwrap_or_default()
     }
 
     /// The processes of one version.
-    #[must_use]
-    pub fn of_version(&self, version: &str) -> Self {
-        self.having(&self.version_label, version)
+    pub(super) fn of_version(&self, version: &str) -> Self {
+        let processes = self.processes.iter().filter(|process| self.version_of(process) == version).cloned().collect();
+        let (all, version_label) = (self.selector.clone(), self.version_label.clone());
+        let selector = if version_label.is_empty() { all } else { all.with_equal(&version_label, version) };
+        Self { selector, version_label, processes }
+    }
+
+    fn points(&self) -> impl Iterator<Item = &Point> {
+        self.processes.iter().flat_map(|process| &process.points)
     }
 
     /// The profiles of all processes within a span.
@@ -240,19 +218,14 @@ impl Fleet {
 
     /// What the processes used within a span, while any of them ran.
     pub fn usage(&self, span: Span) -> Usage {
-        let points = self.processes.iter().flat_map(|process| &process.points);
-        let inside = points.map(|point| (point.span.within(span), point.value)).filter(|it| it.0.length_ms() > 0);
-        let (spans, values): (Vec<Span>, Vec<f64>) = inside.unzip();
-        let process_ms: f64 = spans.iter().map(|span| span.length_ms() as f64).sum();
-        let amount: f64 = spans.iter().zip(values).map(|(span, value)| span.length_ms() as f64 * value).sum();
-        let covered_ms: i64 = join_spans(spans, 0).iter().map(|span| span.length_ms()).sum();
-        Usage { per_process: amount / process_ms.max(1.0), processes: process_ms / covered_ms.max(1) as f64 }
+        let process_ms = self.time_in(span) as f64;
+        let covered_ms = count_covered_ms(self.points().map(|point| point.span.within(span))).max(1) as f64;
+        Usage { per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0), processes: process_ms / covered_ms }
     }
 
     /// Number of pushes in the cells that begin within a span.
     pub fn count_pushes(&self, span: Span) -> u64 {
-        let points = self.processes.iter().flat_map(|process| &process.points);
-        points.filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
+        self.points().filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
     /// The stored amount that the processes used within a span.
@@ -262,8 +235,7 @@ impl Fleet {
 
     /// The mean stored amount per second within a span. For a job, that includes its usual pauses.
     pub fn mean_in(&self, span: Span) -> f64 {
-        let points = self.processes.iter().flat_map(|process| &process.points);
-        let runs = join_spans(points.map(|point| point.span).collect(), PAUSE_MS);
+        let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
         // A single pause is an outage.
         let duty = match runs[..] {
@@ -287,16 +259,8 @@ impl Fleet {
 
     /// The labels in which the processes differ.
     fn differing_labels(&self) -> BTreeSet<&str> {
-        let mut names: BTreeSet<&str> =
-            self.processes.iter().flat_map(|process| process.labels.iter().map(|label| &*label.name)).collect();
-        names.retain(|name| self.processes.windows(2).any(|pair| pair[0].labels.get(name) != pair[1].labels.get(name)));
-        names
-    }
-
-    /// The labels of an environment in which the processes differ.
-    fn environment_labels(&self) -> Vec<&'static str> {
-        let differing = self.differing_labels();
-        Meaning::list_names(&Meaning::PLACES).filter(|name| differing.contains(name)).collect()
+        let (shared, all) = (self.shared_labels(), self.processes.iter().flat_map(|process| process.labels.iter()));
+        all.map(|label| &*label.name).filter(|name| shared.get(name).is_none()).collect()
     }
 
     /// The fewest labels that tell the processes of one version apart.
@@ -317,8 +281,12 @@ impl Fleet {
     pub(super) fn select(&self, process: &Process, labels: &[String]) -> Selector {
         let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
         let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
-        let with = |selector: Selector, name: &String| selector.with_equal(name, process.labels.value_or_empty(name));
-        version.into_iter().chain(labels).fold(self.selector.clone(), with)
+        self.narrow(process, &Vec::from_iter(version.into_iter().chain(labels).map(String::as_str)))
+    }
+
+    /// Selects the processes that agree with `process` in the labels with these names.
+    fn narrow(&self, process: &Process, names: &[&str]) -> Selector {
+        names.iter().fold(self.selector.clone(), |all, name| all.with_equal(name, process.labels.value_or_empty(name)))
     }
 }
 
@@ -333,16 +301,14 @@ pub(super) fn name_of(process: &Process, labels: &[String]) -> String {
 }
 
 /// Sorts spans, and joins those with at most `pause_ms` between them.
-pub(super) fn join_spans(mut spans: Vec<Span>, pause_ms: i64) -> Vec<Span> {
-    spans.sort_unstable();
-    spans.dedup_by(|next, span| {
-        let belongs = next.from_ms <= span.until_ms + pause_ms;
-        if belongs {
-            span.until_ms = span.until_ms.max(next.until_ms);
-        }
-        belongs
-    });
-    spans
+pub(super) fn join_spans(spans: impl IntoIterator<Item = Span>, pause_ms: i64) -> Vec<Span> {
+    let joined = join_ranges(spans.into_iter().map(|span| span.from_ms..span.until_ms + pause_ms));
+    joined.into_iter().map(|range| Span::new(range.start, range.end - pause_ms)).collect()
+}
+
+/// The time that is within any of these spans.
+pub(super) fn count_covered_ms(spans: impl Iterator<Item = Span>) -> i64 {
+    join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(Span::length_ms).sum()
 }
 
 fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
@@ -353,12 +319,8 @@ fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
         // Amounts without a duration are spread over their cell.
         let (held_ms, until_ms) = if held_ms > 0 { (held_ms, until_ms) } else { (CELL_MS, from_ms + CELL_MS) };
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
-        let value = match are_states {
-            true => sum / pushes.max(1) as f64,
-            false => {
-                periods.iter().map(|period| period.sum as f64 * period.weight).sum::<f64>() * 1000.0 / held_ms as f64
-            }
-        };
+        let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();
+        let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
         Point { span: Span::new(from_ms, until_ms), pushes, sum, value }
     };
     let cell = |period: &ActivePeriod| period.first_ms.div_euclid(CELL_MS);

@@ -6,15 +6,18 @@
 use std::collections::{BTreeMap, HashMap};
 
 use flamelake_model::HOUR_MS;
+use flamelake_model::function_series::FunctionMatch;
+use flamelake_model::package::is_own_code;
+use flamelake_model::top_k::SourceTree;
 use flamelake_model::tree::Tree;
 
-use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, join_spans, name_of};
-use super::life::{LIFE_MIN_MS, Level, Life, cut_lives};
+use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, count_covered_ms, name_of};
+use super::life::{LIFE_MIN_MS, Life, cut_lives};
 use crate::amount::format_reading;
 use crate::finding::Restart;
+use crate::judge::growth::Usage;
 use crate::judge::noise::quantile;
 use crate::judge::subject::Subject;
-use flamelake_model::package::is_own_code;
 
 /// A leak is judged by this much time, because memory that follows the load falls again within a day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
@@ -48,36 +51,26 @@ pub struct Site {
 /// Attributes each stack to its innermost function of the service's own code, or else to its innermost one outside the runtime. Returns the
 /// largest site first, with values per push.
 pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<Site> {
-    // For each node: its parent, its name, its site, and how good a name the site has.
-    let mut nodes: Vec<(usize, &str, &str, u8)> = vec![(0, "", "", 0)];
-    let (mut ranks, mut own) = (HashMap::new(), BTreeMap::<&str, f64>::new());
-    for (parent, name, value) in tree.iter() {
-        let rank = *ranks
-            .entry(name)
-            .or_insert_with(|| 2 * u8::from(is_own_code(name)) + u8::from(!name.starts_with("runtime.")));
-        let (_, _, outer, outer_rank) = nodes[parent as usize];
-        let (site, rank) = if rank >= outer_rank { (name, rank) } else { (outer, outer_rank) };
-        nodes.push((parent as usize, name, site, rank));
+    let rank = |name: &str| 2 * u8::from(is_own_code(name)) + u8::from(!name.starts_with("runtime."));
+    let ranks = Vec::from_iter(tree.names().map(rank));
+    // Each node has its parent and its name, and its site with the rank of that name.
+    let (mut calls, mut best) = (vec![(0, 0)], vec![("", 0)]);
+    let (mut own, mut values) = (BTreeMap::<&str, f64>::new(), Vec::new());
+    for (node, (parent, name, value)) in (1..).zip(tree.iter_ids()) {
+        let site = std::cmp::max_by_key(best[parent as usize], (tree.name(name), ranks[name as usize]), |it| it.1);
+        calls.push((parent, name));
+        best.push(site);
         if value > 0 {
-            *own.entry(site).or_default() += value as f64;
+            *own.entry(site.0).or_default() += value as f64;
+            values.push((node, value));
         }
     }
-    let mut totals: HashMap<&str, (usize, f64)> = own.keys().map(|site| (*site, (0, 0.0))).collect();
-    for (leaf, (_, _, value)) in (1..).zip(tree.iter()).filter(|(_, node)| node.2 > 0) {
-        for node in std::iter::successors(Some(leaf), |node| Some(nodes[*node].0).filter(|parent| *parent > 0)) {
-            // The number of the last leaf keeps a recursive function from counting twice.
-            if let Some(total) = totals.get_mut(nodes[node].1).filter(|total| total.0 != leaf) {
-                *total = (leaf, total.1 + value as f64);
-            }
-        }
-    }
-    let pushes = pushes.max(1) as f64;
-    let site = |(name, own): (&str, f64)| Site {
-        function: name.to_owned(),
-        own: own / pushes,
-        total: totals[name].1 / pushes,
+    let stacks = SourceTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name(name));
+    let (sums, pushes) = (stacks.function_sums(&FunctionMatch::All), pushes.max(1) as f64);
+    let site = |(name, [_, total]): (&str, [i64; 2])| {
+        Some(Site { own: own.get(name)? / pushes, total: total as f64 / pushes, function: name.to_owned() })
     };
-    let mut sites: Vec<Site> = own.into_iter().map(site).collect();
+    let mut sites: Vec<Site> = sums.iter().filter_map(site).collect();
     sites.sort_by(|left, right| right.own.total_cmp(&left.own));
     sites
 }
@@ -134,9 +127,10 @@ pub enum LeakVerdict {
 #[derive(Debug)]
 pub struct LeakPlan {
     subject: Subject,
+    /// The processes that are examined.
     fleet: Fleet,
-    /// The positions of the examined processes in the fleet.
-    examined: Vec<usize>,
+    /// What all processes held.
+    usage: Usage,
     /// The last day of the service's profiles.
     pub window: Span,
     /// The labels that tell processes apart.
@@ -155,39 +149,41 @@ impl LeakPlan {
         fleet.processes.iter_mut().for_each(|it| it.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
         fleet.processes.sort_by_key(Process::span);
-        let long: Vec<usize> =
-            (0..fleet.processes.len()).filter(|at| fleet.processes[*at].span().length_ms() >= LIFE_MIN_MS).collect();
-        let count = long.len().min(PROCESSES_MAX);
-        let examined: Vec<usize> = (1..=count).map(|at| long[at * long.len() / count - 1]).collect();
-        let part = |at: &usize| Part { selector: fleet.select(&fleet.processes[*at], &process_labels), span: window };
-        let processes = examined.iter().map(part).collect();
-        let mut plan = Self { subject, fleet, examined, window, process_labels, probes: Vec::new(), processes };
-        let totals = |process: &Process| process.points.iter().map(|point| (point.span, point.value)).collect();
-        let mut lives = plan.cut(|_, process| totals(process));
-        lives.retain(|(_, life)| life.is_long());
+        let usage = fleet.usage(window);
+        fleet.processes.retain(|process| process.span().length_ms() >= LIFE_MIN_MS);
+        // The examined processes are spread evenly over the day, and include the newest.
+        let (all, count) = (fleet.processes.len(), fleet.processes.len().min(PROCESSES_MAX));
+        fleet.processes = (1..=count).map(|at| fleet.processes[at * all / count - 1].clone()).collect();
+        let part = |process| Part { selector: fleet.select(process, &process_labels), span: window };
+        let processes = fleet.processes.iter().map(part).collect();
+        let mut plan = Self { subject, fleet, usage, window, process_labels, probes: Vec::new(), processes };
+        let mut lives = plan.cut(|_, point| point.value);
+        lives.retain(Life::is_long);
         // A leak that has just been released is only in the newest lives.
-        lives.sort_by_key(|(_, life)| (life.span.until_ms + STEEP_MIN_MS < window.until_ms, -life.rise() as i64));
-        plan.probes = lives.iter().take(PROBES_MAX).map(|(at, life)| plan.snapshots(*at, life)).collect();
+        lives.sort_by_key(|life| (life.span.until_ms + STEEP_MIN_MS < window.until_ms, -life.rise() as i64));
+        plan.probes = lives.iter().take(PROBES_MAX).map(|life| plan.snapshots(life)).collect();
         (!plan.probes.is_empty()).then_some(plan)
     }
 
-    fn process(&self, examined: usize) -> &Process {
-        &self.fleet.processes[self.examined[examined]]
+    /// Cuts all processes into lives. `level` takes the position of a process, and one of its points.
+    fn cut(&self, level: impl Fn(usize, &Point) -> f64) -> Vec<Life> {
+        let lives = |(at, process): (usize, &Process)| {
+            cut_lives(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
+        };
+        self.fleet.processes.iter().enumerate().flat_map(lives).collect()
     }
 
-    fn cut(&self, levels: impl Fn(usize, &Process) -> Vec<Level>) -> Vec<(usize, Life)> {
-        let lives = |at: usize| cut_lives(&levels(at, self.process(at))).into_iter().map(move |life| (at, life));
-        (0..self.examined.len()).flat_map(lives).collect()
+    fn points_of(&self, life: &Life) -> impl Iterator<Item = &Point> {
+        self.fleet.processes[life.process].points.iter().filter(|point| life.span.contains(point.span.from_ms))
     }
 
-    fn snapshots(&self, examined: usize, life: &Life) -> [(Part, u64); 3] {
-        let points: Vec<_> =
-            self.process(examined).points.iter().filter(|it| life.span.contains(it.span.from_ms)).collect();
+    fn snapshots(&self, life: &Life) -> [(Part, u64); 3] {
+        let points = Vec::from_iter(self.points_of(life));
         // The first and the last cell can be shared with another life.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
             let span = Span::new(cells[0].cell() * CELL_MS, (cells[SNAPSHOT_CELLS - 1].cell() + 1) * CELL_MS);
-            (Part { span, ..self.processes[examined].clone() }, cells.iter().map(|point| point.pushes).sum())
+            (Part { span, ..self.processes[life.process].clone() }, cells.iter().map(|point| point.pushes).sum())
         })
     }
 
@@ -222,64 +218,52 @@ impl LeakPlan {
         let level = |at: usize, point: &Point| {
             sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
-        let mut lives =
-            self.cut(|at, process| process.points.iter().map(|point| (point.span, level(at, point))).collect());
-        let restart = |(at, life): &(usize, Life)| Restart {
-            process: name_of(self.process(*at), &self.process_labels),
-            at_ms: life.span.from_ms,
-        };
-        let restarts = lives.iter().filter(|(_, life)| life.restarts[0]).map(restart).take(RESTARTS_MAX).collect();
+        let (mut lives, processes) = (self.cut(level), &self.fleet.processes);
+        let name = |life: &Life| name_of(&processes[life.process], &self.process_labels);
+        let restarts = lives.iter().filter(|life| life.restarts[0]).take(RESTARTS_MAX);
+        let restarts = restarts.map(|life| Restart { process: name(life), at_ms: life.span.from_ms }).collect();
         // A short life between two restarts speaks against a leak. One whose start or end is unknown says nothing.
-        lives.retain(|(_, life)| life.is_long() || life.restarts == [true, true]);
-        lives.sort_by_key(|(_, life)| life.span);
-        let usage = self.fleet.usage(self.window);
-        let least = self.rise_min(usage.per_process);
-        let is_steep = |(at, life): &(usize, Life)| {
-            let points = self.process(*at).points.iter().filter(|point| life.span.contains(point.span.from_ms));
-            // A buffer that is emptied looks like short lives, so these must be steeper.
-            let steep = STEEP + f64::from(life.span.length_ms() < STEEP_MIN_MS);
-            life.rise() >= steep * quantile(points.map(|point| point.value - level(*at, point)), 0.5)
-        };
-        // Under the same labels, a short life may as well be a buffer that is emptied.
-        let is_buffer =
-            |it: &(usize, Life)| it.1.restarts.contains(&true) && it.1.span.length_ms() < STEEP_MIN_MS && !is_steep(it);
-        let rising: Vec<&(usize, Life)> =
-            lives.iter().filter(|it| it.1.keeps_rising(least) && !is_buffer(it)).collect();
-        let newest_ms = lives.iter().map(|(_, life)| life.span.until_ms).max().unwrap_or_default();
-        let newest = || lives.iter().filter(|(_, life)| life.span.until_ms + HOUR_MS >= newest_ms);
-        if !newest().any(|(_, life)| life.has_risen_lately(least)) {
+        lives.retain(|life| life.is_long() || life.restarts == [true, true]);
+        lives.sort_by_key(|life| life.span);
+        let least = self.rise_min(self.usage.per_process);
+        let newest_ms = lives.iter().map(|life| life.span.until_ms).max().unwrap_or_default();
+        if !lives.iter().any(|life| life.span.until_ms + HOUR_MS >= newest_ms && life.has_risen_lately(least)) {
             return LeakVerdict::Steady;
         }
-        let sum = |of: &dyn Fn(&Life) -> f64| rising.iter().map(|(_, life)| of(life)).sum::<f64>();
-        let rising_ms = sum(&|life| life.span.length_ms() as f64);
-        let covered_ms = |counts: &dyn Fn(&(usize, Life)) -> bool| -> i64 {
-            let spans = rising.iter().filter(|it| counts(it)).map(|(_, life)| life.span).collect();
-            join_spans(spans, 0).iter().map(|span| span.length_ms()).sum()
+
+        let is_short = |life: &Life| life.span.length_ms() < STEEP_MIN_MS;
+        let is_steep = |life: &Life| {
+            let rest = quantile(self.points_of(life).map(|point| point.value - level(life.process, point)), 0.5);
+            // A buffer that is emptied looks like short lives, so these must be steeper.
+            life.rise() >= (STEEP + f64::from(is_short(life))) * rest
         };
-        let is_common =
-            rising_ms >= RISING_PART * lives.iter().map(|(_, life)| life.span.length_ms() as f64).sum::<f64>();
-        let is_leak = (is_common && covered_ms(&|_| true) >= RISING_MIN_MS || covered_ms(&is_steep) >= STEEP_MIN_MS)
-            && sum(&|life| life.late_rises()[0]) >= sum(&|life| life.late_rises()[1]);
-        let last = rising.iter().max_by_key(|(_, life)| (life.span.until_ms / STEEP_MIN_MS, life.span.length_ms()));
-        let (Some((first_at, first)), Some((last_at, last))) = (rising.first().filter(|_| is_leak), last) else {
+        // Under the same labels, a short life may as well be a buffer that is emptied.
+        let is_buffer = |life: &Life| life.restarts.contains(&true) && is_short(life) && !is_steep(life);
+        let rising = Vec::from_iter(lives.iter().filter(|life| life.keeps_rising(least) && !is_buffer(life)));
+        let sum = |of: fn(&Life) -> f64| rising.iter().copied().map(of).sum::<f64>();
+        let rising_ms = sum(|life| life.span.length_ms() as f64);
+        let is_common = rising_ms >= RISING_PART * lives.iter().map(|life| life.span.length_ms() as f64).sum::<f64>()
+            && count_covered_ms(rising.iter().map(|life| life.span)) >= RISING_MIN_MS;
+        let steep_ms = count_covered_ms(rising.iter().filter(|life| is_steep(life)).map(|life| life.span));
+        let levels_off = sum(|life| life.late_rises()[0]) < sum(|life| life.late_rises()[1]);
+        let last = rising.iter().max_by_key(|life| (life.span.until_ms / STEEP_MIN_MS, life.span.length_ms()));
+        let Some(last) = last.filter(|_| (is_common || steep_ms >= STEEP_MIN_MS) && !levels_off) else {
             return LeakVerdict::Unclear;
         };
-        let peers =
-            (0..self.examined.len()).filter(|at| self.process(*at).span().contains(last.span.until_ms - HOUR_MS));
-        let leaking: Vec<bool> = peers.map(|at| rising.iter().any(|(own, _)| *own == at)).collect();
-        let processes = [leaking.iter().filter(|leaks| **leaks).count(), leaking.len()];
-        let version = self.fleet.version_of(self.process(*first_at));
-        let is_older = |(at, life): &(usize, Life)| {
-            life.span.from_ms + HOUR_MS < first.span.from_ms && self.fleet.version_of(self.process(*at)) != version
-        };
-        let ([early, _, late], part) =
-            (self.snapshots(*last_at, last), processes[0] as f64 / processes[1].max(1) as f64);
+
+        let peers = || (0..processes.len()).filter(|at| processes[*at].span().contains(last.span.until_ms - HOUR_MS));
+        let leaking = peers().filter(|at| rising.iter().any(|life| life.process == *at)).count();
+        let version = |life: &Life| self.fleet.version_of(&processes[life.process]);
+        let (first, [early, _, late]) = (rising[0], self.snapshots(last));
+        let is_older =
+            |life: &Life| life.span.from_ms + HOUR_MS < first.span.from_ms && version(life) != version(first);
+        let part = leaking as f64 / peers().count().max(1) as f64;
         LeakVerdict::Leaks(Box::new(Leak {
-            per_hour: sum(&Life::rise) / rising_ms * HOUR_MS as f64,
-            held: sum(&Life::rise) / rising.len() as f64 * usage.processes * part,
-            processes,
+            per_hour: sum(Life::rise) / rising_ms * HOUR_MS as f64,
+            held: sum(Life::rise) / rising.len() as f64 * self.usage.processes * part,
+            processes: [leaking, peers().count()],
             since_ms: first.span.from_ms,
-            version: version.to_owned(),
+            version: version(first).to_owned(),
             is_new_in_version: lives.iter().any(is_older),
             ends: [early.0, late.0],
             restarts,

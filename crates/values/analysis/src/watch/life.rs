@@ -25,6 +25,8 @@ pub(super) type Level = (Span, f64);
 /// The time between two restarts.
 #[derive(Clone, Debug)]
 pub(super) struct Life {
+    /// The position of its process.
+    pub(super) process: usize,
     pub(super) span: Span,
     /// Whether it begins and ends with a restart, instead of the edge of what is known.
     pub(super) restarts: [bool; 2],
@@ -37,7 +39,7 @@ pub(super) struct Life {
 }
 
 /// Cuts the levels of one process at its restarts.
-pub(super) fn cut_lives(levels: &[Level]) -> Vec<Life> {
+pub(super) fn cut_lives(process: usize, levels: &[Level]) -> Vec<Life> {
     let jitter = quantile(levels.windows(2).map(|pair| (pair[1].1 - pair[0].1).abs()), 0.5);
     let (mut lives, mut start, mut lowest) = (Vec::new(), 0, f64::INFINITY);
     for at in 0..levels.len() {
@@ -47,25 +49,25 @@ pub(super) fn cut_lives(levels: &[Level]) -> Vec<Life> {
         let lost = high - value(at);
         let least = (LOST_OF_GAIN * (high - lowest)).max(LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
         if at > start + 1 && lost > least && high - value(at + 1) > lost / 2.0 {
-            lives.push(Life::new(&levels[start..at], [start > 0, true], jitter));
+            lives.push(Life::new(process, &levels[start..at], [start > 0, true], jitter));
             (start, lowest) = (at, f64::INFINITY);
         }
         // The first point of a life is still warming up.
         lowest = if at == start + 1 { value(at) } else { lowest.min(value(at)) };
     }
-    lives.extend((!levels.is_empty()).then(|| Life::new(&levels[start..], [start > 0, false], jitter)));
+    lives.extend((!levels.is_empty()).then(|| Life::new(process, &levels[start..], [start > 0, false], jitter)));
     lives
 }
 
 impl Life {
-    fn new(levels: &[Level], restarts: [bool; 2], jitter: f64) -> Self {
+    fn new(process: usize, levels: &[Level], restarts: [bool; 2], jitter: f64) -> Self {
         let (span, warm) = (Span::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms), &levels[1..]);
         let floor = |part: usize| {
             quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
         };
         let is_long = span.length_ms() >= LIFE_MIN_MS && levels.len() >= POINTS_MIN;
         let stretch = levels.len() as f64 / (warm.len() * (PARTS - 1) / PARTS).max(1) as f64;
-        Self { span, restarts, stretch, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
+        Self { process, span, restarts, stretch, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
     }
 
     pub(super) fn is_long(&self) -> bool {
