@@ -1,6 +1,6 @@
 //! Answers what differs between two sets of profiles, for the same work (docs/design/findings.md#the-method).
 //!
-//! Comparisons, the gate, releases, steps, drifts and outliers differ only in how they choose the sides, and in their bar.
+//! Comparisons, the gate, releases, steps, drifts and outliers differ only in how they choose the sides, and in their `Occasion`.
 //!
 //! 1. `call_paths` turns each tree into a column of numbers, and `replaced` finds where the sides have other callees.
 //! 2. `kinds` and `handlers` find the kinds of work, and `controls` reads the work of each kind from its paths.

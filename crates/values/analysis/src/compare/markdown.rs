@@ -6,6 +6,7 @@ use flamelake_model::function_series::FunctionValue;
 
 use super::outcome::Outcome;
 use super::result::{Change, Comparison, SameWork, UntestedFunction};
+use crate::finding::Verdict;
 use crate::markup::{format_code, format_text, format_words};
 
 impl Comparison {
@@ -38,13 +39,8 @@ impl Comparison {
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
             for UntestedFunction { function, reason, same_work: SameWork { before, after, .. }, .. } in &self.unjudged {
-                let _ = writeln!(
-                    out,
-                    "| {} | {} | {} | {reason} |",
-                    format_code(function),
-                    format_text(before),
-                    format_text(after)
-                );
+                let (name, before, after) = (format_code(function), format_text(before), format_text(after));
+                let _ = writeln!(out, "| {name} | {before} | {after} | {reason} |");
             }
         }
         out
@@ -63,7 +59,9 @@ impl Comparison {
 
     /// Counts the changes: `2 of 50 functions changed their own cost for the same work`.
     pub fn headline(&self) -> String {
-        if self.find_overruling_release().is_some() {
+        // A regression can be spread so widely that no single row shows it.
+        let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
+        if !has_growth && self.release.as_ref().is_some_and(|release| release.verdict == Verdict::Fail) {
             return "The call paths show a regression".to_owned();
         }
         if self.tested == 0 {
@@ -99,24 +97,12 @@ impl Comparison {
     }
 }
 
-fn row(change: &Change) -> String {
-    let same_work = &change.same_work;
-    format!(
-        "| {} | {} | {} | {} | {:+.2} % | {:+.2} … {:+.2} | {} |\n",
-        format_code(&change.function),
-        format_text(&same_work.before),
-        format_text(&same_work.after),
-        same_work.format_relative(),
-        same_work.change * 100.0,
-        same_work.low * 100.0,
-        same_work.high * 100.0,
-        format_p_value(change.p_adjusted)
-    )
-}
-
-/// Formats a p-value: `0.0310` or `< 0.0001`.
-pub(super) fn format_p_value(p: f64) -> String {
-    if p < 0.0001 { "< 0.0001".to_owned() } else { format!("{p:.4}") }
+fn row(Change { function, same_work, p_adjusted, .. }: &Change) -> String {
+    let (name, relative) = (format_code(function), same_work.format_relative());
+    let [before, after] = [&same_work.before, &same_work.after].map(|text| format_text(text));
+    let [change, low, high] = [same_work.change, same_work.low, same_work.high].map(|it| format!("{:+.2}", it * 100.0));
+    let p = if *p_adjusted < 0.0001 { "< 0.0001".to_owned() } else { format!("{p_adjusted:.4}") };
+    format!("| {name} | {before} | {after} | {relative} | {change} % | {low} … {high} | {p} |\n")
 }
 
 /// Rounds to three decimals without trailing zeros, which hides floating-point errors.

@@ -70,14 +70,11 @@ impl Comparison {
     /// States the outcome for `bound` in one or two sentences. `quote` marks names as text.
     pub fn state_outcome(&self, bound: f64, quote: impl Fn(&str) -> String) -> String {
         let (most, noun) = (format_percent(bound), if self.per_profile { "runs" } else { "profiles" });
+        let untested = format!("so few {noun}, chance was not ruled out.");
         let profiles = self.baseline.profiles.min(self.candidate.profiles);
         match self.decide(bound) {
             Outcome::Slower(Regression { function, growth }) => {
-                let caveat = if self.tested == 0 {
-                    format!(" With so few {noun}, chance was not ruled out.")
-                } else {
-                    String::new()
-                };
+                let caveat = if self.tested == 0 { format!(" With {untested}") } else { String::new() };
                 let what =
                     function.map_or_else(|| "the total grew by".to_owned(), |name| format!("{} adds", quote(name)));
                 format!("Slower: {what} {}, which is more than {most}.{caveat}", format_percent(growth))
@@ -91,18 +88,8 @@ impl Comparison {
                 let high = format_percent(high);
                 format!("Cannot tell whether it is more than {most} slower: the noise allows up to {high}. {remedy}")
             }
-            Outcome::TooFew => {
-                format!(
-                    "Cannot tell: nothing grew by more than {most}, but with so few {noun}, chance was not ruled out."
-                )
-            }
-            Outcome::InDoubt(doubt) => format!("Cannot tell: {}", doubt.describe(&quote)),
+            Outcome::TooFew => format!("Cannot tell: nothing grew by more than {most}, but with {untested}"),
+            Outcome::InDoubt(it) => format!("Cannot tell: {}", describe_doubt(&quote(&it.function), it.relative)),
         }
-    }
-}
-
-impl Doubt {
-    pub(super) fn describe(&self, quote: &impl Fn(&str) -> String) -> String {
-        format!("{} {}.", quote(&self.function), describe_doubt(1.0 + self.relative))
     }
 }

@@ -5,6 +5,7 @@
 use flamelake_model::function_series::FunctionValue;
 
 use super::observations::Subject;
+use super::order;
 use super::result::{Comparison, Excused, Grown, ReleaseJudgement};
 use super::summary::WORK_NOTED;
 use super::table::{OWN, Row, TOTAL, Table, position};
@@ -91,7 +92,7 @@ impl<'a> Review<'a, '_> {
             Vec::from_iter(lead.iter().map(|it| Grown { function: it.function.clone(), growth: it.growth }));
         // Callers grow with their callees, so they come after all own costs.
         for mut estimates in blamed {
-            estimates.sort_by(|left, right| right.change().total_cmp(&left.change()));
+            estimates.sort_by(order);
             for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
                 let (function, growth) = (self.work.name(estimate), estimate.change());
                 if !listed.iter().any(|it| it.function == function && it.growth >= growth) {

@@ -5,6 +5,7 @@ use flamelake_model::function_series::FunctionValue;
 use super::outcome::Regression;
 use super::result::{Comparison, ReleaseJudgement, SameWork, Side};
 use crate::finding::Verdict;
+use crate::judge::growth::describe_doubt;
 use crate::judge::objection::Objection;
 use crate::judge::runtime_work::RuntimeWork;
 use crate::percent::{NEGLIGIBLE, format_change, format_percent};
@@ -47,7 +48,8 @@ impl Comparison {
             false => (format!(" Work {}.", format_change(self.work_change.unwrap_or_default())), "work"),
         };
         let caveat = if self.tested == 0 { " There are too few profiles to rule out chance." } else { "" };
-        let doubt = self.doubt.as_ref().map(|doubt| format!(" {}", doubt.describe(&quote))).unwrap_or_default();
+        let doubt = self.doubt.as_ref().map(|it| format!(" {}", describe_doubt(&quote(&it.function), it.relative)));
+        let doubt = doubt.unwrap_or_default();
         // A regression is stated once, with one amount.
         if let Some(ReleaseJudgement { verdict: Verdict::Fail, function, detail, explanation, .. }) = &self.release {
             let explanation = explanation.describe(function, &quote);
@@ -86,12 +88,6 @@ impl Comparison {
             true => " Profiles cannot tell more work from code that became slower as a whole.",
             false => "",
         }
-    }
-
-    /// A regression that no single row shows.
-    pub(super) fn find_overruling_release(&self) -> Option<&ReleaseJudgement> {
-        let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
-        self.release.as_ref().filter(|release| release.verdict == Verdict::Fail && !has_growth)
     }
 
     /// Whether the regression is garbage collection.

@@ -264,7 +264,7 @@ impl<'a> Contrast<'a> {
         expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / controls
     }
 
-    /// Returns the function as a suspect, or the first objection. The costly ones come last.
+    /// Returns the function as a suspect, or the first objection. The costly ones come last, and single processes are read only for them.
     fn test(&self, function: &'a Function) -> Result<Suspect<'a>, Objection> {
         let (after, expectation, bar) = (&self.sides[1].column, self.expect(function), self.occasion.bar());
         let growth_in = |column: &Column| expectation.growth_in(&expectation.judged, column);

@@ -72,12 +72,10 @@ impl Growth {
     }
 }
 
-/// States the growth of a whole kind of request, as the rest of a sentence that begins with its handler.
-pub(crate) fn describe_doubt(factor: f64) -> String {
-    format!(
-        "costs {} more, alike in all that it calls: more requests of this kind, or slower code",
-        format_percent(factor - 1.0)
-    )
+/// States that a whole kind of request grew by this fraction.
+pub(crate) fn describe_doubt(handler: &str, fraction: f64) -> String {
+    let percent = format_percent(fraction);
+    format!("{handler} costs {percent} more, alike in all that it calls: more requests of this kind, or slower code.")
 }
 
 /// Why a release has no verdict.

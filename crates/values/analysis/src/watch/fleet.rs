@@ -79,8 +79,6 @@ pub struct Point {
     pub span: Span,
     /// Number of pushes.
     pub pushes: u64,
-    /// The sum of their stored values.
-    pub sum: f64,
     /// For amounts, the stored unit per second. For states, the average snapshot.
     pub value: f64,
 }
@@ -321,7 +319,7 @@ fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
-        Point { span: Span::new(from_ms, until_ms), pushes, sum, value }
+        Point { span: Span::new(from_ms, until_ms), pushes, value }
     };
     let cell = |period: &ActivePeriod| period.first_ms.div_euclid(CELL_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()

@@ -114,9 +114,8 @@ impl<'a> Scan<'a> {
         let is_same = |it: &Rollout| it.version == version && it.environment == environment;
         // A rollback is not a new release, but a second attempt after an aborted one is.
         self.search.rollouts.retain(|it| !is_same(it) || it.outcome != Outcome::Open(Obstacle::TooShort));
-        if self.search.rollouts.iter().any(is_same)
-            || !self.search.due.contains(&(version.clone(), environment.clone()))
-        {
+        let is_due = self.search.due.iter().any(|it| it.0 == version && it.1 == environment);
+        if !is_due || self.search.rollouts.iter().any(is_same) {
             return;
         }
         let (since_ms, outcome) = (own.span().from_ms, Outcome::Open(Obstacle::TooYoung));
@@ -179,7 +178,7 @@ impl<'a> Scan<'a> {
             }
         };
         if let Some((function, growth)) = contrast.find_doubt().filter(|_| self.requests.cost_in(span).is_none()) {
-            rollout.doubt = format!("{function} {}.", describe_doubt(growth.actual / growth.expected));
+            rollout.doubt = describe_doubt(function, growth.actual / growth.expected - 1.0);
         }
         rollout.compared =
             Some((old.version.clone(), [timeline.part(previous, &before), timeline.part(stage, &after)]));
@@ -337,6 +336,7 @@ impl<'a> Scan<'a> {
     fn add(&mut self, mut new: Regression, baseline: &[&Slice]) -> usize {
         let of_contrast = new.courses.pop();
         let paths = |it: &Regression| self.timeline.call_paths.find(&it.function).map_or(&[][..], |it| &it.paths);
+        // A release has one regression. Any other is known if it is in the same code, and began at about that time or still lasted.
         let is_same = |(old, here): (&Regression, &Option<Course>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;

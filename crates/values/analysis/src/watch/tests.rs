@@ -53,7 +53,7 @@ impl Storage {
         for Profile { labels, cell, stacks } in &self.profiles {
             let value = stacks.iter().map(|(_, value)| *value as f64).sum::<f64>() / seconds;
             let span = Span::new(cell * CELL_MS, (cell + 1) * CELL_MS);
-            processes.entry(labels).or_default().push(Point { span, pushes: 1, sum: value * seconds, value });
+            processes.entry(labels).or_default().push(Point { span, pushes: 1, value });
         }
         let processes = processes.into_iter().map(|(labels, points)| Process { labels: labels.clone(), points });
         Fleet::new(Selector::all(), processes.collect(), &["version".to_owned()])
