@@ -4,7 +4,7 @@ use super::observations::{Observations, ProcessCost};
 use super::result::Ceiling;
 use super::table::{OWN, Row, Table};
 use super::work::{Estimate, Work};
-use crate::judge::noise::{ENOUGH, Rows, Variance, quantile};
+use crate::judge::noise::{Rows, Variance, quantile};
 use crate::judge::significance::{TestResult, holm};
 
 /// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
@@ -90,25 +90,20 @@ impl<'a> Noise<'a> {
         let (process_weight, scatter) = (weigh_processes(sides), Variance::default());
         let are_runs = sides.iter().all(|side| side.has_runs());
         let mut noise = Self { sides, work, is_state, process_weight, scatter, sampling: 0.0, of_total, are_runs };
-        let (mut residuals, mut samplings, mut spreads) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut residuals, mut samplings) = (Vec::new(), Vec::new());
         for &function in &work.controls {
             let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
             if !work.table.functions[function].1[OWN].rows.as_ref().is_some_and(is_common) {
                 continue;
             }
-            let (estimate, [time, _, processes]) = (work.estimate(function, OWN), noise.of_function(function, OWN));
+            let (estimate, [time, ..]) = (work.estimate(function, OWN), noise.of_function(function, OWN));
             let size = estimate.size().max(f64::MIN_POSITIVE);
             // A few slices can agree by luck, which would make the noise of sampling look like scatter.
             let of_sampling = work.table.totals.iter().map(|total| 1.0 / (size * total)).sum::<f64>();
             residuals.push((estimate.change() / size, time.value.max(of_sampling)));
-            spreads.push(processes.value - time.value);
             samplings.push(time.value * size);
         }
         (noise.scatter, noise.sampling) = (Variance::of_scatter(&residuals), quantile(samplings, 0.5));
-        // What the processes differ by in the usual function is noise in every function.
-        if spreads.len() >= ENOUGH {
-            noise.scatter.value = noise.scatter.value.max(quantile(spreads, 0.5));
-        }
         noise
     }
 
