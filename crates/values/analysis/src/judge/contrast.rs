@@ -25,7 +25,8 @@ pub(crate) const FREEDOM_MIN: usize = 4;
 /// A function must cost this many standard errors more than expected.
 pub(crate) const ERRORS: f64 = 4.0;
 /// Processes with the same code differ by at least this much in a function's share. Too few of them are read to rely on less.
-const PROCESS_NOISE: f64 = 0.05;
+/// It is the spread between the recorded runs of Go programs, which the test below measures.
+const PROCESS_NOISE: f64 = 0.07;
 /// Half of the additional cost must remain if the work grew more than this part of the controls did.
 const GENEROUS: f64 = 0.8;
 /// Each period, and three of four processes, must show this part of the additional cost.
@@ -344,5 +345,44 @@ impl<'a> Contrast<'a> {
                 && shared(&function.paths) < cost / 2.0
         };
         load < factor.powf(-1.0 / 3.0) && self.call_paths.functions.iter().any(is_dominant)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, BTreeSet};
+
+    use super::*;
+    use crate::recorded_runs::read_runs;
+
+    /// Only the recordings of Go measure CPU time. In the others, the busy machine adds waiting times.
+    #[test]
+    fn the_noise_of_processes_is_that_of_recorded_runs() {
+        const SAMPLE: f64 = 4e6;
+        // Pearson's statistic exceeds its degrees of freedom in proportion to the variance that sampling does not explain.
+        let (mut excess, mut leverage) = (0.0, 0.0);
+        for build in ["base", "moved", "replaced", "slower", "collector", "mix"] {
+            let runs = read_runs(&format!("go-{build}"));
+            let (mut totals, mut functions) = (vec![0.0; runs.len()], BTreeMap::new());
+            for (at, (stack, value)) in runs.iter().enumerate().flat_map(|(at, run)| run.iter().map(move |it| (at, it)))
+            {
+                totals[at] += *value as f64 / SAMPLE;
+                for name in BTreeSet::from_iter(stack.split(';')) {
+                    functions.entry(name).or_insert_with(|| vec![0.0; runs.len()])[at] += *value as f64 / SAMPLE;
+                }
+            }
+            let whole: f64 = totals.iter().sum();
+            let shares = functions.values().map(|counts| (counts, counts.iter().sum::<f64>() / whole));
+            for (counts, share) in shares.filter(|(_, share)| (0.02..0.5).contains(share)) {
+                for (count, total) in counts.iter().zip(&totals) {
+                    let of_sampling = total * share * (1.0 - share);
+                    excess += (count - total * share).powi(2) / of_sampling;
+                    leverage += of_sampling * (1.0 - total / whole);
+                }
+                excess -= runs.len() as f64 - 1.0;
+            }
+        }
+        let spread = (excess / leverage).sqrt();
+        assert!((spread - PROCESS_NOISE).abs() < 0.005, "the recordings give {spread:.3}");
     }
 }
