@@ -111,7 +111,7 @@ impl Table {
         let (rows, baseline) = Default::default();
         let mut table =
             Self { call_paths, columns, totals, rows, functions, numbers, replacements, paths, places, trie, baseline };
-        for side in 0..2 {
+        for side in [0, 1] {
             let values = Vec::from_iter(list(side, WHOLE).map(|it| (it.0, it.1 as i64)).filter(|it| it.1 > 0));
             let judged = table.add_up(&values, |_| true);
             // The collector is not in the trie, and its samples give its share.
