@@ -50,7 +50,7 @@ class Api:
     def __call__(self, operation_id: str, body: Any = None, status: int = 200, /, **parameters: Any) -> Any:
         method, path, operation = OPERATIONS[operation_id]
         form = operation.get("requestBody", {}).get("content", {}).get("application/x-www-form-urlencoded")
-        known = form["schema"]["properties"] if form else [it["name"] for it in operation["parameters"]]
+        known = form["schema"]["properties"] if form else [it["name"] for it in operation.get("parameters", [])]
         assert set(parameters) <= set(known), f"{operation_id} lacks some of {list(parameters)}"
         query = urllib.parse.urlencode({name: it for name, it in parameters.items() if f"{{{name}}}" not in path}, doseq=True)
         headers = {"Authorization": f"Bearer {self.token}", "X-Scope-OrgID": TENANT, "Content-Type": "application/json"}
@@ -93,9 +93,11 @@ def call_methods(call: Api) -> None:
     profile = base64.b64encode(exercised.PROFILE.read_bytes()).decode()
     file = call("AdHocProfile_Upload", {"name": "cpu.pprof", "profile": profile})["id"]
     rule = call("RecordingRules_UpsertRecordingRule", {"metricName": "profiles_cpu", "matchers": [f'{{__profile_type__="{exercised.TYPE}"}}']})["rule"]["id"]
+    labels = [{"name": "__name__", "value": "process_cpu"}, {"name": "service_name", "value": "till"}]
     build = {"gnuBuildId": "0123456789abcdef"}
     bodies: dict[str, Any] = {
-        "Pusher_Push": {"series": []}, "Querier_ProfileTypes": times, "Querier_LabelNames": times, "Querier_LabelValues": {**times, "name": "version"},
+        "Pusher_Push": {"series": [{"labels": labels, "samples": [{"rawProfile": profile}]}]},
+        "Querier_ProfileTypes": times, "Querier_LabelNames": times, "Querier_LabelValues": {**times, "name": "version"},
         "Querier_Series": times, "Querier_SelectMergeStacktraces": selection, "Querier_SelectMergeProfile": selection,
         "Querier_SelectMergeSpanProfile": {**selection, "spanSelector": ["0102030405060708"]}, "Querier_SelectSeries": {**selection, "step": 60, "groupBy": ["pod"]},
         "Querier_SelectHeatmap": {**selection, "step": 60, "queryType": "HEATMAP_QUERY_TYPE_INDIVIDUAL", "exemplarType": "EXEMPLAR_TYPE_INDIVIDUAL"},

@@ -52,7 +52,7 @@ def describe_tag(tag: dict[str, str], used: list[str]) -> Iterator[str]:
     yield draw_table(["Route", "Does", "Types"], rows) if any(row[2] for row in rows) else draw_table(["Route", "Does"], [row[:2] for row in rows])
     for method, path, operation in own:
         meanings: dict[str, list[str]] = {}
-        for parameter in operation["parameters"]:
+        for parameter in operation.get("parameters", []):
             if parameter["in"] == "query":
                 schema = parameter["schema"]
                 kind = f"{name_type(schema['items'], used)}, can be repeated. " if schema["type"] == "array" else ""

@@ -7,34 +7,7 @@ import { Notice } from '../ui/notice';
 import { SortedTable, type Column } from '../ui/sorted-table';
 import Usage from '../views/usage';
 import { Loaded } from './loaded';
-
-interface Removal {
-  requested_by: string;
-  requested_at_ms: number;
-  erase_at_ms: number;
-  done_at_ms: number | null;
-  objects: number | null;
-  bytes: number;
-  kept: string | null;
-}
-
-interface TenantRow {
-  tenant: string;
-  title: string;
-  state: string;
-  stored_bytes: number | null;
-  max_stored_bytes: number;
-  retention_seconds: number;
-  profiles_today: number;
-  bytes_today: number;
-  refused_today: number;
-  queries_today: number;
-  refused_now: string;
-  removal: Removal | null;
-}
-
-type Token = Record<'name' | 'state' | 'source', string> & Record<'tenants' | 'rights', string[]> & { expires_at_ms?: number; last_used_at_ms: number | null; last_used_from: string | null };
-type Sender = Record<'token' | 'tenant' | 'address' | 'reason', string> & Record<'last_at_ms' | 'requests', number>;
+import type { ListedToken, RefusedSender, Removal, SenderList, TenantList, TenantRow, TokenList } from '../data/wire';
 
 const NEARLY_FULL = 0.9;
 const DAY_SECONDS = 86_400;
@@ -58,7 +31,7 @@ const TENANTS: Column<TenantRow>[] = [
   { title: 'Not stored today', unit: 'count', value: (row) => row.refused_today },
   { title: 'Refused now', value: (row) => row.refused_now, show: (row) => <span className="bad">{row.refused_now}</span> },
 ];
-const TOKENS: Column<Token>[] = [
+const TOKENS: Column<ListedToken>[] = [
   { title: 'Token', value: (token) => token.name || '(no name)' },
   { title: 'State', value: (token) => token.state },
   { title: 'Tenants', value: (token) => token.tenants.join(', ') },
@@ -68,7 +41,7 @@ const TOKENS: Column<Token>[] = [
   { title: 'Last used', unit: 'time', value: (token) => token.last_used_at_ms },
   { title: 'From', value: (token) => token.last_used_from },
 ];
-const SENDERS: Column<Sender>[] = [
+const SENDERS: Column<RefusedSender>[] = [
   { title: 'Token', value: (sender) => sender.token || '(none or unknown)' },
   { title: 'Tenant', value: (sender) => sender.tenant },
   { title: 'From', value: (sender) => sender.address },
@@ -77,7 +50,7 @@ const SENDERS: Column<Sender>[] = [
   { title: 'Reason', value: (sender) => sender.reason },
 ];
 
-function TenantList({ tenants }: { tenants: TenantRow[] }) {
+function TenantTable({ tenants }: { tenants: TenantRow[] }) {
   const [text, setText] = useState('');
   const rows = useMemo(() => {
     const found = tenants.filter(({ tenant, title }) => `${tenant} ${title}`.toLowerCase().includes(text.trim().toLowerCase()));
@@ -91,10 +64,10 @@ function TenantList({ tenants }: { tenants: TenantRow[] }) {
   );
 }
 
-export const Tenants = () => <Loaded<{ tenants: TenantRow[] }> path="tenants">{({ tenants }) => <TenantList tenants={tenants} />}</Loaded>;
+export const Tenants = () => <Loaded<TenantList> path="tenants">{({ tenants }) => <TenantTable tenants={tenants} />}</Loaded>;
 
 export const Refused = () => (
-  <Loaded<{ senders: Sender[] }> path="refused">
+  <Loaded<SenderList> path="refused">
     {({ senders }) => <SortedTable title="Refused for their token or tenant" rows={senders} columns={SENDERS} empty="No request was refused for its token or tenant in the last hour." />}
   </Loaded>
 );
@@ -116,7 +89,7 @@ export function Tenant({ tenant, month }: { tenant: string; month: string }) {
         <>
           {row.removal && <RemovalNotice removal={row.removal} canUndo={row.state === 'removing'} />}
           <SortedTable title="Now" rows={[row]} columns={TENANTS} empty="" />
-          <Loaded<{ tokens: Token[] }> path="tokens" params={{ tenant }}>{({ tokens }) => <SortedTable title="Tokens" rows={tokens} columns={TOKENS} empty="No token may act for this tenant." />}</Loaded>
+          <Loaded<TokenList> path="tokens" params={{ tenant }}>{({ tokens }) => <SortedTable title="Tokens" rows={tokens} columns={TOKENS} empty="No token may act for this tenant." />}</Loaded>
           <Usage isOperator tenant={tenant} month={month} chooseMonth={(chosen) => location.assign(`?${new URLSearchParams({ tenant, month: chosen })}`)} />
         </>
       )}

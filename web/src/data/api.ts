@@ -5,6 +5,7 @@ import { quoteRegex } from '../flame/search';
 import type { FlameTree } from '../flame/tree';
 import { token } from './auth';
 import { timeText, type Instants } from './time';
+import type * as wire from './wire';
 
 export class ApiError extends Error {
   constructor(
@@ -142,12 +143,7 @@ async function json<T>(response: Response, call: Call): Promise<T> {
   }
 }
 
-interface LabelPair {
-  name?: string;
-  value?: string;
-}
-
-export function labelMap(labels: LabelPair[] | undefined): Record<string, string> {
+export function labelMap(labels: wire.TypesV1LabelPair[] | undefined): Record<string, string> {
   return Object.fromEntries((labels ?? []).map(({ name = '', value = '' }) => [name, value]));
 }
 
@@ -156,20 +152,20 @@ export async function services(range: Instants, call: Call): Promise<string[]> {
 }
 
 export async function labelValues(name: string, matchers: string[], range: Instants, call: Call): Promise<string[]> {
-  const answer = await querier<{ names?: string[] }>('LabelValues', { name, matchers, ...range }, call);
+  const answer = await querier<wire.TypesV1LabelValuesResponse>('LabelValues', { name, matchers, ...range }, call);
   return answer.names ?? [];
 }
 
 /** Names that a person may filter by. */
 export async function labelNames(matchers: string[], range: Instants, call: Call): Promise<string[]> {
-  const answer = await querier<{ names?: string[] }>('LabelNames', { matchers, ...range }, call);
+  const answer = await querier<wire.TypesV1LabelNamesResponse>('LabelNames', { matchers, ...range }, call);
   return (answer.names ?? []).filter((name) => name === '__tenant_id__' || !name.startsWith('__'));
 }
 
 /** Ids of the types that a service has. */
 export async function profileTypes(selector: string, range: Instants, call: Call): Promise<string[]> {
   const body = { matchers: [selector], labelNames: ['__profile_type__'], ...range };
-  const answer = await querier<{ labelsSet?: { labels?: LabelPair[] }[] }>('Series', body, call);
+  const answer = await querier<wire.QuerierV1SeriesResponse>('Series', body, call);
   const ids = (answer.labelsSet ?? []).map((set) => labelMap(set.labels).__profile_type__).filter(Boolean);
   return [...new Set(ids)].sort();
 }
@@ -186,11 +182,6 @@ export interface Series {
   labels: Record<string, string>;
   times: number[];
   values: number[];
-}
-
-interface WireSeries {
-  labels?: LabelPair[];
-  points?: { value?: number; timestamp?: string | number }[];
 }
 
 export interface SeriesOptions {
@@ -213,7 +204,7 @@ export async function series(query: Query, options: SeriesOptions, call: Call): 
     aggregation: options.average ? 1 : 0,
     ...(options.callSite?.length ? { stackTraceSelector: { callSite: options.callSite.map((name) => ({ name })) } } : {}),
   };
-  const answer = await querier<{ series?: WireSeries[] }>('SelectSeries', body, call);
+  const answer = await querier<wire.QuerierV1SelectSeriesResponse>('SelectSeries', body, call);
   return (answer.series ?? []).map(({ labels, points = [] }) => ({
     labels: labelMap(labels),
     times: points.map((point) => Number(point.timestamp ?? 0)),
@@ -224,7 +215,7 @@ export async function series(query: Query, options: SeriesOptions, call: Call): 
 /** The types of each service. */
 export async function inventory(range: Instants, call: Call): Promise<Map<string, string[]>> {
   const body = { matchers: ['{}'], labelNames: ['service_name', '__profile_type__'], ...range };
-  const answer = await querier<{ labelsSet?: { labels?: LabelPair[] }[] }>('Series', body, call);
+  const answer = await querier<wire.QuerierV1SeriesResponse>('Series', body, call);
   const found = new Map<string, string[]>();
   for (const { labels } of answer.labelsSet ?? []) {
     const { service_name: service = '', __profile_type__: type = '' } = labelMap(labels);
@@ -249,17 +240,10 @@ export interface HeatSlot {
   exemplars: Exemplar[];
 }
 
-interface WireSlot {
-  timestamp?: string | number;
-  yMin?: number[];
-  counts?: number[];
-  exemplars?: { timestamp?: string | number; value?: string | number; profileId?: string; spanId?: string; traceId?: string; labels?: LabelPair[] }[];
-}
-
 export async function heatmap(query: Query, step: number, spans: boolean, call: Call): Promise<HeatSlot[]> {
   const kind = spans ? 2 : 1;
   const body = { profileTypeID: query.type, labelSelector: query.selector, start: query.start, end: query.end, step, queryType: kind, exemplarType: kind + 1 };
-  const answer = await querier<{ series?: { slots?: WireSlot[] }[] }>('SelectHeatmap', body, call);
+  const answer = await querier<wire.QuerierV1SelectHeatmapResponse>('SelectHeatmap', body, call);
   return (answer.series?.[0]?.slots ?? []).map((slot) => ({
     time: Number(slot.timestamp ?? 0),
     yMin: slot.yMin ?? [],
@@ -298,18 +282,18 @@ export async function ingest(parameters: Record<string, string>, body: Uint8Arra
   if (!response.ok) throw await failure(response);
   // There is an answer only if something was left out.
   const answer = await response.text();
-  const { stored, skipped } = answer ? (JSON.parse(answer) as { stored: number; skipped: string[] }) : { stored: 1, skipped: [] };
+  const { stored, skipped } = answer ? (JSON.parse(answer) as wire.IngestResponse) : { stored: 1, skipped: [] };
   if (!stored) throw new Error(`nothing was stored: ${skipped.join('; ')}`);
   return skipped;
 }
 
 /** Whether this tenant has any profile, and since when. */
 export async function stats(call: Call): Promise<{ ingested: boolean; oldest: number; newest: number }> {
-  const answer = await querier<{ dataIngested?: boolean; oldestProfileTime?: string; newestProfileTime?: string }>('GetProfileStats', {}, call);
+  const answer = await querier<wire.TypesV1GetProfileStatsResponse>('GetProfileStats', {}, call);
   return { ingested: answer.dataIngested ?? false, oldest: Number(answer.oldestProfileTime ?? 0), newest: Number(answer.newestProfileTime ?? 0) };
 }
 
-export type FunctionsBy = 'self' | 'total';
+export type FunctionsBy = wire.FunctionValue;
 
 /** A file of the ad hoc service, without its content. */
 export interface AdHocFile {
@@ -328,26 +312,15 @@ export interface AdHocGraph extends AdHocFile {
   notes?: string[];
 }
 
-interface WireFile {
-  notes?: string[];
-  id?: string;
-  name?: string;
-  uploadedAt?: string | number;
-  profileType?: string;
-  profileTypes?: string[];
-  flamebearerProfile?: string;
-  stacks?: string;
-}
-
 const ADHOC = 'adhocprofiles.v1.AdHocProfileService';
 
 export async function files(call: Call): Promise<AdHocFile[]> {
-  const answer = await rpc<{ profiles?: WireFile[] }>(`${ADHOC}/List`, {}, call);
+  const answer = await rpc<wire.AdhocprofilesV1AdHocProfilesListResponse>(`${ADHOC}/List`, {}, call);
   return (answer.profiles ?? []).map(fileOf).sort((a, b) => b.uploaded - a.uploaded);
 }
 
 export async function file(id: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<AdHocGraph> {
-  const answer = checkFiltered(await rpc<WireFile>(`${ADHOC}/Get`, { id, profileType: type || undefined, stacks, maxNodes }, call), stacks);
+  const answer = checkFiltered(await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Get`, { id, profileType: type || undefined, stacks, maxNodes }, call), stacks);
   const { tree, unit } = fromFlamebearer(answer.flamebearerProfile ?? '{}');
   return { ...fileOf(answer), tree, unit, notes: answer.notes, type: answer.profileType ?? '', types: answer.profileTypes ?? [] };
 }
@@ -360,17 +333,17 @@ export async function fileAsSent(id: string, call: Call): Promise<ReadableStream
 }
 
 export async function fileDiff(left: string, right: string, type: string, stacks: string, maxNodes: number, call: Call): Promise<Omit<AdHocGraph, keyof AdHocFile>> {
-  const answer = checkFiltered(await rpc<WireFile>(`${ADHOC}/Diff`, { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes }, call), stacks);
+  const answer = checkFiltered(await rpc<wire.AdhocprofilesV1AdHocProfilesDiffResponse>(`${ADHOC}/Diff`, { leftId: left, rightId: right, profileType: type || undefined, stacks, maxNodes }, call), stacks);
   const types = answer.profileTypes ?? [];
   return { ...fromFlamebearer(answer.flamebearerProfile ?? '{}'), type: type || (types[0] ?? ''), types };
 }
 
 /** The file as base64; the answer tells its id. */
 export async function uploadFile(name: string, profile: string, call: Call): Promise<AdHocFile> {
-  return fileOf(await rpc<WireFile>(`${ADHOC}/Upload`, { name, profile, maxNodes: 1 }, call));
+  return fileOf(await rpc<wire.AdhocprofilesV1AdHocProfilesGetResponse>(`${ADHOC}/Upload`, { name, profile, maxNodes: 1 }, call));
 }
 
-function fileOf({ id = '', name = '', uploadedAt = 0 }: WireFile): AdHocFile {
+function fileOf({ id = '', name = '', uploadedAt = 0 }: wire.AdhocprofilesV1AdHocProfilesProfileMetadata): AdHocFile {
   return { id, name, uploaded: Number(uploadedAt) };
 }
 
@@ -393,26 +366,11 @@ export interface IndexedFunction {
   services: FunctionPlace[];
 }
 
-interface WireIndex {
-  functions?: { name?: string; services?: WirePlace[] }[];
-  more?: boolean;
-}
-
-interface WirePlace {
-  service_name?: string;
-  profile_types?: string[];
-  files?: string[];
-  first_ms?: number;
-  last_ms?: number;
-  self?: (number | null)[];
-  total?: (number | null)[];
-}
-
 const INDEX = 'api/v1/functions';
 
 /** Functions whose names match. */
 export async function functionIndex(regex: string, range: Instants, limit: number, call: Call): Promise<{ functions: IndexedFunction[]; more: boolean }> {
-  const answer = await get<WireIndex>(INDEX, { regex, from: timeText(range.start), until: timeText(range.end), limit: String(limit) }, call);
+  const answer = await get<wire.FunctionList>(INDEX, { regex, from: timeText(range.start), until: timeText(range.end), limit: String(limit) }, call);
   return { functions: (answer.functions ?? []).map(functionOf), more: answer.more ?? false };
 }
 
@@ -421,11 +379,11 @@ export async function functionShares(name: string, type: string, range: Instants
   // Points are at the start and at the end; that of the end is the whole range.
   const step = String(Math.max(1, Math.floor((range.end - range.start) / 1000)));
   const parameters = { regex: quoteRegex(name), query: `${type}{}`, shares: '1', from: timeText(range.start), until: timeText(range.end), step, limit: '1' };
-  const answer = await get<WireIndex>(INDEX, parameters, call);
+  const answer = await get<wire.FunctionList>(INDEX, parameters, call);
   return (answer.functions ?? []).map(functionOf)[0]?.services ?? [];
 }
 
-function functionOf({ name = '', services = [] }: NonNullable<WireIndex['functions']>[number]): IndexedFunction {
+function functionOf({ name = '', services = [] }: wire.IndexedFunction): IndexedFunction {
   return {
     name,
     services: services.map((each) => ({

@@ -7,6 +7,7 @@ import { graphOf } from './graph';
 import type { Note, Reading } from './readings';
 import { timeText } from './time';
 import type { State } from './url';
+import type { Change, CompareRequest, Comparison as WireComparison, FunctionValue, ReleaseJudgement, SameWork, Side } from './wire';
 
 /** How a function's cost changed for the same work. */
 export interface FunctionChange {
@@ -26,20 +27,14 @@ export interface FunctionChange {
   reason: string;
 }
 
-/** What was compared of one side. */
-export interface ComparedSide {
-  profiles: number;
-  value: number;
-}
-
 /** The server's result. Functions are in order of their change, the largest first. */
 export interface Comparison {
   asked: CompareOptions;
   /** The result in a few sentences. */
   summary: string;
   /** If the sides are two versions with enough history, the verdict that a release would get. The summary states it. */
-  release?: { verdict: 'pass' | 'fail'; function: string };
-  sides: [ComparedSide, ComparedSide];
+  release?: Pick<ReleaseJudgement, 'verdict' | 'function'> | null;
+  sides: Pick<Side, 'profiles' | 'value'>[];
   /** The unit of the sides' values. */
   unit: string;
   /** Whether these values are per process. */
@@ -62,7 +57,7 @@ export interface Comparison {
 }
 
 export interface CompareOptions {
-  by: 'self' | 'total';
+  by: FunctionValue;
   /** 0 to 1: one minus the chance of any false alarm. */
   confidence: number;
   /** The smallest change that is listed, as a fraction of the baseline's total. */
@@ -72,37 +67,9 @@ export interface CompareOptions {
   sameLoad: boolean;
 }
 
-interface WireChange {
-  function: string;
-  baseline: number;
-  p_adjusted?: number;
-  reason?: string;
-  same_work: { change: number; low: number; high: number; relative: number | null };
-}
-
-interface WireComparison {
-  summary: string;
-  release?: Comparison['release'];
-  baseline: ComparedSide;
-  candidate: ComparedSide;
-  value_unit: string;
-  per_process: boolean;
-  per_profile: boolean;
-  work_change: number | null;
-  total_changed: boolean;
-  notes?: Note[];
-  tested: number;
-  changed: WireChange[];
-  changed_count: number;
-  uncertain?: WireChange[];
-  unjudged: WireChange[];
-  unjudged_count: number;
-  left_out: number;
-}
-
 const COMPARE = 'api/v1/compare';
 
-function request(left: Query, right: Query, { by, confidence, least, limit, sameLoad }: CompareOptions): object {
+function request(left: Query, right: Query, { by, confidence, least, limit, sameLoad }: CompareOptions): CompareRequest {
   const side = ({ type, kind = type, selector, start, end }: Query) => ({ profile_type: kind, query: selector, from: timeText(start), until: timeText(end) });
   return { profile_type: left.kind ?? left.type, baseline: side(left), candidate: side(right), by, confidence, min_change: least, limit, same_load: sameLoad, stacks: right.stacks || undefined };
 }
@@ -110,7 +77,9 @@ function request(left: Query, right: Query, { by, confidence, least, limit, same
 /** The result as a table for a pull request. */
 export const compareMarkdown = (left: Query, right: Query, asked: CompareOptions, call: Call): Promise<string> => postForText(`${COMPARE}?format=markdown`, request(left, right, asked), call);
 
-export function changeOf({ function: name, baseline: before, p_adjusted: p = 1, reason = '', same_work: { change, low, high, relative } }: WireChange): FunctionChange {
+type ChangeRow = Pick<Change, 'function' | 'baseline'> & { same_work: Pick<SameWork, 'change' | 'low' | 'high' | 'relative'>; p_adjusted?: number; reason?: string };
+
+export function changeOf({ function: name, baseline: before, p_adjusted: p = 1, reason = '', same_work: { change, low, high, relative } }: ChangeRow): FunctionChange {
   return { name, before, after: Math.max(0, before + change), change, low, high, relative, p, reason };
 }
 

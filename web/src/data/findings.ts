@@ -1,4 +1,4 @@
-// The client of `/api/v1/findings` and `/api/v1/releases`, and the address of a finding's evidence. Fields keep their names on the wire.
+// The client of `/api/v1/findings` and `/api/v1/releases`, and the address of a finding's evidence.
 
 import { get, postJson, type Call } from './api';
 import { formatMatcher, parseMatchers } from './selector';
@@ -6,64 +6,9 @@ import { usePage } from './state';
 import { fixedRange } from './time';
 import { DEFAULTS, type Side, type State } from './url';
 import { useQuery, type QueryState } from './use-query';
+import type { Evidence, Finding, FindingList, ReleaseList, Scope, Verdict } from './wire';
 
-/** The profiles of a selector in a time range. */
-export interface Scope {
-  name: string;
-  selector: string;
-  from_ms: number;
-  until_ms: number;
-}
-
-export interface Evidence {
-  baseline: Scope | null;
-  candidate: Scope;
-  timeline: Scope | null;
-  process_labels: string[];
-  restarts: { process: string; at_ms: number }[];
-}
-
-export interface Finding {
-  id: string;
-  /** Only in the list of several tenants. */
-  tenant?: string;
-  kind: 'regression' | 'leak' | 'outlier' | 'advice';
-  state: 'open' | 'resolved' | 'dismissed';
-  service: string;
-  profile_type: string;
-  function: string;
-  other_functions: string[];
-  title: string;
-  summary: string;
-  remedy: string;
-  cost_text: string;
-  since_ms: number;
-  resolved_ms: number | null;
-  evidence: Evidence;
-  /** Of advice: the function of the runtime or library that the rule matched. */
-  waste?: { function: string } | null;
-}
-
-export interface FindingList {
-  findings: Finding[];
-  total: number;
-  checked: { enabled: boolean; until_ms: number | null; summary: string };
-  price_note: string;
-}
-
-export type Verdict = 'pending' | 'pass' | 'fail' | 'not_judged';
-
-export interface JudgedRelease {
-  tenant?: string;
-  service: string;
-  version: string;
-  since_ms: number;
-  verdict: Verdict;
-  reason: string;
-  profile_types: string[];
-  evidence: Evidence | null;
-  finding: Finding | null;
-}
+export type { Evidence, Finding, FindingList, Release as JudgedRelease, Scope, Verdict } from './wire';
 
 export const VERDICTS: Record<Verdict, string> = { pending: 'Pending', pass: 'Pass', fail: 'Regression', not_judged: 'Not judged' };
 /** A tenant keeps at most this many findings, and as many releases. */
@@ -79,7 +24,7 @@ export function useFindings(which: 'open' | 'all' | null, service = ''): QuerySt
 export const useFindingsOf = (tenant: string, which: 'open' | 'all' | null, service = ''): QueryState<FindingList> =>
   useQuery('the findings', which && `findings|${tenant}|${which}|${service}`, (signal) => get<FindingList>('api/v1/findings', { state: which ?? '', service, limit: LIMIT }, { tenant, signal }));
 
-export const releasesOf = (call: Call): Promise<{ releases: JudgedRelease[]; total: number }> => get('api/v1/releases', { limit: LIMIT }, call);
+export const releasesOf = (call: Call): Promise<ReleaseList> => get('api/v1/releases', { limit: LIMIT }, call);
 
 export const setDismissed = (id: string, isDismissed: boolean, call: Call): Promise<Finding> => postJson(`api/v1/findings/${isDismissed ? 'dismiss' : 'restore'}?${new URLSearchParams({ id })}`, {}, call);
 

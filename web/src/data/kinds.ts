@@ -3,6 +3,7 @@
 import { get, type Call } from './api';
 import { timeText, type Instants } from './time';
 import { closestType, preferredType, typeLabel } from './types';
+import type { KindList, KindRow } from './wire';
 
 export interface Kind {
   /** The name that `/api/v1/readings` accepts. */
@@ -30,18 +31,13 @@ const LABELS = new Map([
   ['alloc_objects', 'Objects allocated'],
 ]);
 
-interface WireKind {
-  name: string;
-  profile_types: string[];
-}
-
 /** The kinds that a selection has, the most common ones first. */
 export async function kindsOf(selector: string, { start, end }: Instants, call: Call): Promise<Kind[]> {
-  const answer = await get<{ kinds?: WireKind[] }>('api/v1/readings/types', { query: selector, from: timeText(start), until: timeText(end) }, call);
+  const answer = await get<KindList>('api/v1/readings/types', { query: selector, from: timeText(start), until: timeText(end) }, call);
   return fromWire(answer.kinds ?? []);
 }
 
-export function fromWire(rows: WireKind[]): Kind[] {
+export function fromWire(rows: Pick<KindRow, 'name' | 'profile_types'>[]): Kind[] {
   return rows.map(({ name, profile_types: types }) => {
     const id = preferredType(types);
     return { name, types, id, label: LABELS.get(name) ?? typeLabel(id) };

@@ -8,18 +8,7 @@ import { formatCount } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { Dialog } from './dialog';
 import { Icon } from './icons';
-
-/** An entry of `recent` in `/api/v1/discarded`: the profiles of one service with one reason. */
-interface Refusal {
-  time_ms: number;
-  reason: string;
-  /** Empty if the server could not tell. */
-  service_name: string;
-  outcome: 'refused' | 'dropped' | 'stored';
-  profiles: number;
-  message: string;
-  remedy: string;
-}
+import type { RefusalList, RefusalSummary as Refusal } from '../data/wire';
 
 const NONE: Refusal[] = [];
 const OUTCOMES = { refused: 'Refused', dropped: 'Dropped', stored: 'Stored with a warning' };
@@ -29,7 +18,7 @@ export const RefusalsContext = createContext({ recent: NONE, show: () => {} });
 /** They are loaded again whenever `now` moves. A process without a distributor does not serve them, so an error is not shown. */
 export function useRefusals(tenant: string, now: number, isWanted: boolean): Refusal[] {
   const query = useQuery('', isWanted ? `refusals|${tenant}|${now}` : null, async (signal) => {
-    const { recent = NONE } = await get<{ recent?: Refusal[] }>('api/v1/discarded', {}, { tenant, signal });
+    const { recent = NONE } = await get<RefusalList>('api/v1/discarded', {}, { tenant, signal });
     return { tenant, recent };
   });
   return query.data?.tenant === tenant && !query.error ? query.data.recent : NONE;

@@ -8,23 +8,10 @@ import { useQuery } from '../data/use-query';
 import { barred } from '../ui/access';
 import { GraphState } from '../ui/graph-state';
 import { Notice } from '../ui/notice';
+import type { ActiveCount, Cardinality as Report } from '../data/wire';
 
-interface Usage {
-  active: number;
-  /** 0 means no limit. */
-  limit: number;
-}
-
-/** The answer of `/api/v1/cardinality`. It has at most a few hundred labels. */
-interface Report {
-  services: Usage;
-  series: Usage;
-  thread_series: number;
-  labels: { name: string; values: number; is_estimate: boolean }[];
-}
-
-const usageText = ({ active, limit }: Usage): string => `${formatCount(active)}${limit ? ` of ${formatCount(limit)}` : ''}`;
-const isFull = ({ active, limit }: Usage): boolean => limit > 0 && active >= limit;
+const usageText = ({ active, limit }: ActiveCount): string => `${formatCount(active)}${limit ? ` of ${formatCount(limit)}` : ''}`;
+const isFull = ({ active, limit }: ActiveCount): boolean => limit > 0 && active >= limit;
 
 /** `children` are the controls in the head of the card. */
 export function Cardinality({ children }: { children: ReactNode }) {

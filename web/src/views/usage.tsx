@@ -6,30 +6,9 @@ import { formatCount } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { Notice } from '../ui/notice';
 import { SortedTable, type Column } from '../ui/sorted-table';
+import type { Limit, UsageReport, UsageRow as Row } from '../data/wire';
 
-interface Row {
-  tenant: string;
-  life: number;
-  is_earlier_life: boolean;
-  day?: string;
-  service?: string;
-  profiles: number;
-  is_estimate: boolean;
-  bytes: number;
-  stored_bytes: number;
-  refused: Record<string, number>;
-  queries: number;
-  query_ms: number;
-  query_rows: number;
-}
-
-interface Limit {
-  name: string;
-  value: string;
-  source: keyof typeof SOURCES;
-}
-
-const SOURCES = { api: 'admin API', file: 'runtime-config.file', default: 'default' };
+const SOURCES: Record<string, string> = { api: 'admin API', file: 'runtime-config.file', default: 'default' };
 const USUAL_LIMITS = ['ingestion_rate_mb', 'max_stored_bytes', 'retention_period', 'max_global_series_per_tenant', 'max_services_per_tenant', 'max_profile_size_bytes'];
 const FIGURES: Column<Row>[] = [
   { title: 'Profiles', unit: 'count', value: (row) => row.profiles, show: (row) => `${row.is_estimate ? 'about ' : ''}${formatCount(row.profiles)}` },
@@ -64,7 +43,7 @@ interface Props {
 export default function Usage({ tenant, month, chooseMonth, isOperator = false, barred }: Props) {
   const [showsAll, setShowsAll] = useState(false);
   const query = useQuery('the usage', `usage|${tenant}|${month}`, (signal) => {
-    const read = (by: string) => get<{ month: string; rows: Row[]; limits?: Limit[] }>(`api/v1/${isOperator ? 'admin/' : ''}usage`, { month, by, ...(isOperator && { tenant }) }, { tenant, signal });
+    const read = (by: string) => get<UsageReport>(`api/v1/${isOperator ? 'admin/' : ''}usage`, { month, by, ...(isOperator && { tenant }) }, { tenant, signal });
     return Promise.all(['tenant', 'day', 'service'].map(read));
   });
   if (query.error) return barred?.(query.code, query.error) ?? <Notice tone="error" title="The usage could not be read" action={{ text: 'Try again', run: query.retry }}>{query.error}</Notice>;
@@ -85,7 +64,7 @@ export default function Usage({ tenant, month, chooseMonth, isOperator = false, 
           <span className="muted">A maximum of 0 means no limit.</span>
         </SortedTable>
       )}
-      {total.rows.length > 0 && <SortedTable title="By day" rows={[...days.rows].reverse()} columns={named('Day', (row) => row.day)} empty="" />}
+      {total.rows.length > 0 && <SortedTable title="By day" rows={[...days.rows].reverse()} columns={named('Day', (row) => row.day ?? '')} empty="" />}
       {total.rows.length > 0 && <SortedTable title="By service" rows={[...services.rows].sort((a, b) => b.bytes - a.bytes)} columns={named('Service', (row) => row.service || '(no single service)')} empty="" />}
     </>
   );

@@ -140,7 +140,7 @@ pub struct Token {
     pub times: Option<TokenTimes>,
 }
 
-/// The tokens of a file have no times.
+// The tokens of a file have no times.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TokenTimes {
     pub created_at_ms: i64,

@@ -43,7 +43,7 @@ pub struct FunctionTimeline {
     pub unit: String,
     pub step_ms: i64,
     pub timestamps: Vec<i64>,
-    /// Of all functions and groups, including those that are not listed. Divide by it for shares.
+    /// The sum over all functions and groups, including those that are not listed. Divide by it for shares.
     pub totals: Vec<i64>,
     /// The totals of each group. Empty unless the request groups by a label.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
