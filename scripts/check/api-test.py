@@ -93,10 +93,12 @@ def call_methods(call: Api) -> None:
     profile = base64.b64encode(exercised.PROFILE.read_bytes()).decode()
     file = call("AdHocProfile_Upload", {"name": "cpu.pprof", "profile": profile})["id"]
     rule = call("RecordingRules_UpsertRecordingRule", {"metricName": "profiles_cpu", "matchers": [f'{{__profile_type__="{exercised.TYPE}"}}']})["rule"]["id"]
+    # Of two fields with one number the last counts, so appending field 9 gives the profile a new time.
+    recent = base64.b64encode(exercised.PROFILE.read_bytes() + b"\x48" + exercised.varint(time.time_ns())).decode()
     labels = [{"name": "__name__", "value": "process_cpu"}, {"name": "service_name", "value": "till"}]
     build = {"gnuBuildId": "0123456789abcdef"}
     bodies: dict[str, Any] = {
-        "Pusher_Push": {"series": [{"labels": labels, "samples": [{"rawProfile": profile}]}]},
+        "Pusher_Push": {"series": [{"labels": labels, "samples": [{"rawProfile": recent}]}]},
         "Querier_ProfileTypes": times, "Querier_LabelNames": times, "Querier_LabelValues": {**times, "name": "version"},
         "Querier_Series": times, "Querier_SelectMergeStacktraces": selection, "Querier_SelectMergeProfile": selection,
         "Querier_SelectMergeSpanProfile": {**selection, "spanSelector": ["0102030405060708"]}, "Querier_SelectSeries": {**selection, "step": 60, "groupBy": ["pod"]},

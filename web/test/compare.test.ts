@@ -30,7 +30,7 @@ function diffOf(left: Record<string, number>, right: Record<string, number>) {
 function resultOf(values: [number, number], rest: Partial<Comparison>): Comparison {
   const asked = { by: 'self' as const, confidence: 0.95, least: 0, limit: 9, sameLoad: false };
   const sides: Comparison['sides'] = [{ profiles: 9, value: values[0] }, { profiles: 9, value: values[1] }];
-  return { asked, summary: '', sides, unit: 'cores', perProcess: false, perProfile: false, workChange: 0, totalChanged: false, notes: [], tested: 3, changed: [], changedCount: 0, uncertain: [], unjudged: [], unjudgedCount: 0, leftOut: 0, ...rest };
+  return { asked, summary: '', sides, value_unit: 'cores', per_process: false, per_profile: false, work_change: 0, total_changed: false, notes: [], tested: 3, changed: [], changed_count: 0, uncertain: [], unjudged: [], unjudged_count: 0, left_out: 0, ...rest };
 }
 
 describe('two graphs', () => {
@@ -47,7 +47,7 @@ describe('two graphs', () => {
 describe('the colours of a diff', () => {
   // The work halved, and `discount` costs 30 % more for the same work.
   const release = diffOf({ 'main;price;discount': 1, 'main;parse': 5, 'main;render': 4 }, { 'main;price;discount': 0.65, 'main;parse': 2.5, 'main;render': 2 });
-  const found = resultOf([10, 5.15], { workChange: -0.5, changed: [change('discount', 0.3)] });
+  const found = resultOf([10, 5.15], { work_change: -0.5, changed: [change('discount', 0.3)] });
   it('show what costs more for the same work, although everything costs less', () => {
     const { tree } = scaleDiff(release, found, 'work');
     expect(coloursOf(tree)).toEqual({ '': 1, main: 1, 'main;price': 1, 'main;price;discount': 1, 'main;parse': 0, 'main;render': 0 });
@@ -70,11 +70,11 @@ describe('the colours of a diff', () => {
     expect(coloursOf(callers(tree, tree.names.indexOf('alloc')))).toEqual({ '': 1, a: 1, b: 0 });
   });
   it('compare a pod with the average of its peers', () => {
-    const { tree } = scaleDiff(diffOf({ a: 4 }, { a: 1.8 }), resultOf([1, 1.8], { perProcess: true, workChange: 0.8 }), 'value');
+    const { tree } = scaleDiff(diffOf({ a: 4 }, { a: 1.8 }), resultOf([1, 1.8], { per_process: true, work_change: 0.8 }), 'value');
     expect([totalsOf(tree).a, coloursOf(tree).a]).toEqual([[1, 1.8], 1]);
   });
   it('show a total that changed under the same load, even if no single function did so clearly', () => {
-    expect(coloursOf(scaleDiff(diffOf({ a: 1 }, { a: 2 }), resultOf([1, 2], { totalChanged: true }), 'work').tree).a).toBe(1);
+    expect(coloursOf(scaleDiff(diffOf({ a: 1 }, { a: 2 }), resultOf([1, 2], { total_changed: true }), 'work').tree).a).toBe(1);
   });
   it('wait for the result', () => expect(new Set(Object.values(coloursOf(scaleDiff(release, 'pending', 'work').tree)))).toEqual(new Set([0])));
   it('show untested differences for the same work, as the summary does', () => {
@@ -100,7 +100,7 @@ describe('late minus early', () => {
 describe('the verdict of a release', () => {
   it('colours its function and its callees, even if the test of the two ranges did not confirm them', () => {
     const diff = diffOf({ 'main;slow;parse': 10, 'main;rest;parse': 30 }, { 'main;slow;parse': 20, 'main;rest;parse': 33 });
-    const result = resultOf([40, 53], { workChange: 0, tested: 3, changed: [], release: { verdict: 'fail', function: 'slow' } });
+    const result = resultOf([40, 53], { work_change: 0, tested: 3, changed: [], release: { verdict: 'fail', function: 'slow' } });
     expect(coloursOf(scaleDiff(diff, result, 'work').tree)).toMatchObject({ 'main;slow': 1, 'main;slow;parse': 1, 'main;rest': 0, 'main;rest;parse': 0 });
   });
 });

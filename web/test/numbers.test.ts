@@ -123,7 +123,7 @@ describe('tables', () => {
   const source: Source = { queries: [], narrowed: {} };
   const diff: Source = { ...source, sides: { leftTicks: 1, rightTicks: 4, byShare: false } };
   const call = (depth: number, name: string, value: number): CallRow => ({ depth, function: name, self: amount(0), total: amount(value) });
-  const report = { tree: { flamebearer: { names: ['total', 'f'], levels: [[0, 8, 0, 0], [0, 8, 8, 1]] }, scale: 1 / 16 }, functions: [{ function: 'f', self: amount(0.5), total: amount(0.5) }] };
+  const report = { tree: { flamebearer: { names: ['total', 'f'], levels: [[0, 8, 0, 0], [0, 8, 8, 1]], maxSelf: 8, numTicks: 8 }, scale: 1 / 16 }, functions: [{ function: 'f', services: 1, self: amount(0.5), total: amount(0.5) }] };
   it('and their graph are in the unit of the total', async () => {
     serve(report);
     const { tree, unit, table } = await graphOf(QUERY, { maxNodes: 9 }, CALL);
@@ -140,7 +140,7 @@ describe('tables', () => {
     expect([restOf(tree, 0), restOf(tree, 2)]).toEqual([5, 2]);
   });
   it('of a diff join the shares of both sides', () => {
-    const side = (name: string) => ({ functions: [{ function: 'main', self: amount(0), total: amount(9, 9) }, { function: name, self: amount(3, 6), total: amount(3, 6) }], functions_found: 2 });
+    const side = (name: string) => ({ functions: [{ function: 'main', services: 1, self: amount(0), total: amount(9, 9) }, { function: name, services: 1, self: amount(3, 6), total: amount(3, 6) }], functions_found: 2 });
     const { rows, found } = tableOf([side('old'), side('new')], diff);
     expect([found, rows.map(({ label, leftTotal, rightTotal }) => [label, leftTotal, rightTotal])]).toEqual([3, [['main', 1, 4], ['old', 0.5, 0], ['new', 0, 2]]]);
   });
@@ -153,7 +153,7 @@ describe('tables', () => {
 });
 
 describe('functions over time', () => {
-  const row = { function: 'f', self: amount(0.3), total: amount(0.6), self_series: [0.3, 0.3], total_series: [0.6, 0] };
+  const row = { function: 'f', services: 1, self: amount(0.3), total: amount(0.6), self_series: [0.3, 0.3], total_series: [0.6, 0] };
   const report = { step_ms: 10_000, timestamps: [0, 10_000], series: [0.6, 0.6], functions: [row] };
   it('are parts of what each step costs', () => {
     expect(functionSteps(report, 'self')).toEqual({ times: [5000, 15_000], totals: [0.6, 0.6], functions: [{ name: 'f', values: [0.3, 0.3] }] });

@@ -99,9 +99,9 @@ describe('functions over time', () => {
 });
 
 describe('services of a function', () => {
-  const place = (service: string, total: number | null) => ({ service, total, self: null, types: [], files: [], first: 0, last: 0 });
+  const place = (service_name: string, total: number | null) => ({ service_name, profile_types: [], files: [], first_ms: 0, last_ms: 0, total: [total] });
   it('stand by what they spend in it', () => {
-    expect(bySize([place('c', null), place('b', 0.1), place('a', null), place('d', 0.5)]).map((each) => each.service)).toEqual(['d', 'b', 'a', 'c']);
+    expect(bySize([place('c', null), place('b', 0.1), place('a', null), place('d', 0.5)]).map((each) => each.service_name)).toEqual(['d', 'b', 'a', 'c']);
   });
 });
 
@@ -156,21 +156,21 @@ describe('what changed', () => {
   const rows = [change('b', 0.1, 0.07), change('a', 0.2, 0.22, 0.04), change('new', 0, 0.01)];
   const asked = { by: 'self' as const, confidence: 0.95, least: 0, limit: 9, sameLoad: false };
   const sides: Comparison['sides'] = [{ profiles: 240, value: 2 }, { profiles: 1200, value: 3 }];
-  const found = { asked, summary: '', sides, unit: 'cores', perProcess: false, perProfile: false, workChange: 0.5, totalChanged: false, notes: [], uncertain: [], tested: 40, changed: rows, changedCount: 3, unjudged: [], unjudgedCount: 0, leftOut: 0 };
+  const found = { asked, summary: '', sides, value_unit: 'cores', per_process: false, per_profile: false, work_change: 0.5, total_changed: false, notes: [], uncertain: [], tested: 40, changed: rows, changed_count: 3, unjudged: [], unjudged_count: 0, left_out: 0 };
   it('is said in plain words', () => {
     const { title, text } = verdict(found);
     expect(title).toBe('3 of 40 functions changed beyond the noise');
     expect(text).toBe('Most of all b, from 0.200 cores to 0.140 cores (−30 %) for the same work. Over 240 and 1\u202f200 profiles, the chance that any of them is a false alarm is at most 5 %.');
-    expect(verdict({ ...found, perProcess: true, asked: { ...asked, confidence: 0.999, sameLoad: true } }).text).toMatch(/per pod for the same load\. .* at most 0.1 %\.$/);
-    expect(verdict({ ...found, changed: [], changedCount: 0, asked: { ...asked, by: 'total', least: 0.005 } })).toEqual({
+    expect(verdict({ ...found, per_process: true, asked: { ...asked, confidence: 0.999, sameLoad: true } }).text).toMatch(/per pod for the same load\. .* at most 0.1 %\.$/);
+    expect(verdict({ ...found, changed: [], changed_count: 0, asked: { ...asked, by: 'total', least: 0.005 } })).toEqual({
       title: 'No function changed by 0.5 percentage points or more beyond the noise',
       text: 'Over 240 and 1\u202f200 profiles, the costs of 40 functions for the same work differ by no more than chance explains, or by less. More processes and longer ranges show smaller changes.',
     });
   });
   it('cannot be told of too few profiles, and says why', () => {
-    const few = { ...found, tested: 0, changed: [], changedCount: 0, unjudgedCount: 9, unjudged: [{ ...change('a', 0, 1), reason: 'the baseline has 2 profiles, 5 are the fewest' }] };
+    const few = { ...found, tested: 0, changed: [], changed_count: 0, unjudged_count: 9, unjudged: [{ ...change('a', 0, 1), reason: 'the baseline has 2 profiles, 5 are the fewest' }] };
     expect(verdict(few)).toMatchObject({ title: 'Too few profiles for a result', text: expect.stringMatching(/^The baseline has 2 profiles, 5 are the fewest\. Choose longer ranges/) });
-    expect(verdict({ ...few, unjudged: [], unjudgedCount: 0 }).title).toBe('No functions here');
+    expect(verdict({ ...few, unjudged: [], unjudged_count: 0 }).title).toBe('No functions here');
   });
   it.each([
     ['change', false, 'b a new'],

@@ -347,55 +347,20 @@ function fileOf({ id = '', name = '', uploadedAt = 0 }: wire.AdhocprofilesV1AdHo
   return { id, name, uploaded: Number(uploadedAt) };
 }
 
-/** A service that ran a function. */
-export interface FunctionPlace {
-  service: string;
-  types: string[];
-  files: string[];
-  /** Milliseconds, as `last`. */
-  first: number;
-  last: number;
-  /** Its shares of the service's whole, 0 to 1, where they were asked for; null where the service has none. */
-  self: number | null;
-  total: number | null;
-}
-
-/** A function of the index, and the services that ran it. */
-export interface IndexedFunction {
-  name: string;
-  services: FunctionPlace[];
-}
-
 const INDEX = 'api/v1/functions';
 
 /** Functions whose names match. */
-export async function functionIndex(regex: string, range: Instants, limit: number, call: Call): Promise<{ functions: IndexedFunction[]; more: boolean }> {
-  const answer = await get<wire.FunctionList>(INDEX, { regex, from: timeText(range.start), until: timeText(range.end), limit: String(limit) }, call);
-  return { functions: (answer.functions ?? []).map(functionOf), more: answer.more ?? false };
+export function functionIndex(regex: string, range: Instants, limit: number, call: Call): Promise<wire.FunctionList> {
+  return get(INDEX, { regex, from: timeText(range.start), until: timeText(range.end), limit: String(limit) }, call);
 }
 
 /** One function with its shares of each service's whole, of one profile type. */
-export async function functionShares(name: string, type: string, range: Instants, call: Call): Promise<FunctionPlace[]> {
+export async function functionShares(name: string, type: string, range: Instants, call: Call): Promise<wire.IndexedService[]> {
   // Points are at the start and at the end; that of the end is the whole range.
   const step = String(Math.max(1, Math.floor((range.end - range.start) / 1000)));
   const parameters = { regex: quoteRegex(name), query: `${type}{}`, shares: '1', from: timeText(range.start), until: timeText(range.end), step, limit: '1' };
   const answer = await get<wire.FunctionList>(INDEX, parameters, call);
-  return (answer.functions ?? []).map(functionOf)[0]?.services ?? [];
-}
-
-function functionOf({ name = '', services = [] }: wire.IndexedFunction): IndexedFunction {
-  return {
-    name,
-    services: services.map((each) => ({
-      service: each.service_name ?? '',
-      types: each.profile_types ?? [],
-      files: each.files ?? [],
-      first: each.first_ms ?? 0,
-      last: each.last_ms ?? 0,
-      self: each.self?.at(-1) ?? null,
-      total: each.total?.at(-1) ?? null,
-    })),
-  };
+  return answer.functions[0]?.services ?? [];
 }
 
 const MILLISECONDS: Record<string, number> = { ms: 1, s: 1e3, m: 6e4, h: 3.6e6, d: 8.64e7, w: 6.048e8, y: 3.1536e10 };

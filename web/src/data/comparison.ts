@@ -27,33 +27,13 @@ export interface FunctionChange {
   reason: string;
 }
 
-/** The server's result. Functions are in order of their change, the largest first. */
-export interface Comparison {
+type Shown = 'summary' | 'value_unit' | 'per_process' | 'per_profile' | 'work_change' | 'total_changed' | 'notes' | 'tested' | 'changed_count' | 'unjudged_count' | 'left_out';
+
+/** What the page shows of the server's result, with one form for all lists of functions. */
+export interface Comparison extends Pick<WireComparison, Shown>, Record<'changed' | 'uncertain' | 'unjudged', FunctionChange[]> {
   asked: CompareOptions;
-  /** The result in a few sentences. */
-  summary: string;
-  /** If the sides are two versions with enough history, the verdict that a release would get. The summary states it. */
   release?: Pick<ReleaseJudgement, 'verdict' | 'function'> | null;
   sides: Pick<Side, 'profiles' | 'value'>[];
-  /** The unit of the sides' values. */
-  unit: string;
-  /** Whether these values are per process. */
-  perProcess: boolean;
-  /** Whether they are sums per profile. */
-  perProfile: boolean;
-  /** The relative change of the amount of work; null if a side has no cost. */
-  workChange: number | null;
-  /** For the same load: whether the total changed beyond the noise. */
-  totalChanged: boolean;
-  notes: Note[];
-  tested: number;
-  changed: FunctionChange[];
-  changedCount: number;
-  /** Large differences that are within the noise. */
-  uncertain: FunctionChange[];
-  unjudged: FunctionChange[];
-  unjudgedCount: number;
-  leftOut: number;
 }
 
 export interface CompareOptions {
@@ -86,29 +66,12 @@ export function changeOf({ function: name, baseline: before, p_adjusted: p = 1, 
 /** Tests which functions cost more or less for the same work. */
 export async function compareFunctions(left: Query, right: Query, asked: CompareOptions, call: Call): Promise<Comparison> {
   const answer = await postJson<WireComparison>(COMPARE, request(left, right, asked), call);
-  return {
-    asked,
-    summary: answer.summary,
-    release: answer.release,
-    sides: [answer.baseline, answer.candidate],
-    unit: answer.value_unit,
-    perProcess: answer.per_process,
-    perProfile: answer.per_profile,
-    workChange: answer.work_change,
-    totalChanged: answer.total_changed,
-    notes: answer.notes ?? [],
-    tested: answer.tested,
-    changed: answer.changed.map(changeOf),
-    changedCount: answer.changed_count,
-    uncertain: (answer.uncertain ?? []).map(changeOf),
-    unjudged: answer.unjudged.map(changeOf),
-    unjudgedCount: answer.unjudged_count,
-    leftOut: answer.left_out,
-  };
+  const [changed, uncertain, unjudged] = [answer.changed, answer.uncertain ?? [], answer.unjudged].map((rows) => rows.map(changeOf));
+  return { ...answer, asked, sides: [answer.baseline, answer.candidate], notes: answer.notes ?? [], changed, uncertain, unjudged };
 }
 
 /** What follows a value of a result, in the words of the server's summary. */
-export const perWhat = ({ perProcess, perProfile }: Comparison): string => (perProfile ? ' per profile' : perProcess ? ' per pod' : '');
+export const perWhat = ({ per_process: perProcess, per_profile: perProfile }: Comparison): string => (perProfile ? ' per profile' : perProcess ? ' per pod' : '');
 
 /** The flame graphs of both sides in one tree. */
 export interface Diff {
@@ -145,7 +108,7 @@ export function scaleDiff({ tree, totals }: Omit<Diff, 'queries' | 'notes'>, res
     // Colours that came before the result could contradict it.
     return { tree: result === 'pending' && wanted !== 'share' ? confirmChanges(scaled, new Map()) : scaled, unit: isAlike ? totals[0].value_unit : '%', scale };
   }
-  const { sides, unit, workChange, tested, changed, totalChanged, release } = result;
+  const { sides, value_unit: unit, work_change: workChange, tested, changed, total_changed: totalChanged, release } = result;
   if (wanted !== 'work') return { tree: scaleTo(sides[0].value, sides[1].value, wanted), unit, scale: wanted };
   if (workChange === null || workChange <= -1) return { tree: scaleTo(sides[0].value, sides[1].value, 'value'), unit, scale: 'value' };
   const scaled = scaleTo(sides[0].value, sides[1].value / (1 + workChange), 'work');

@@ -94,7 +94,7 @@ export function Changes({ left, right, result: answer, open }: Props) {
         {found && (
           <div className="change-scroll">
             <Verdict {...verdict(found)} />
-            {rows.length > 0 && <ChangeTable rows={rows} sure={percent(found.asked.confidence)} baseline={found.sides[0].value} unit={found.unit} sort={sort} ascending={ascending} setSort={(key, up) => update({ sort: key, ascending: up }, 'replace')} marked={state.func} choose={open} />}
+            {rows.length > 0 && <ChangeTable rows={rows} sure={percent(found.asked.confidence)} baseline={found.sides[0].value} unit={found.value_unit} sort={sort} ascending={ascending} setSort={(key, up) => update({ sort: key, ascending: up }, 'replace')} marked={state.func} choose={open} />}
             {rows.length === 0 && found.changed.length > 0 && <p className="nothing">None of them has “{search}” in its name</p>}
             <Rest of={found} />
           </div>
@@ -119,15 +119,15 @@ function Verdict({ title, text }: Words) {
 }
 
 /** A function's cost in the baseline, and for the same work in the comparison. */
-function costs({ before, after, relative }: FunctionChange, { sides: [baseline], unit }: Comparison): string {
+function costs({ before, after, relative }: FunctionChange, { sides: [baseline], value_unit: unit }: Comparison): string {
   return `from ${formatValue(before * baseline.value, unit)} to ${formatValue(after * baseline.value, unit)} (${formatRelative(relative)})`;
 }
 
 /** What the test found, and what that rests on. */
 export function verdict(found: Comparison): Words {
-  const { asked, sides, tested, changed, changedCount } = found;
+  const { asked, sides, tested, changed, changed_count: changedCount } = found;
   const counts = `${formatCount(sides[0].profiles)} and ${formatCount(sides[1].profiles)} profiles`;
-  if (tested === 0 && found.unjudgedCount === 0) return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
+  if (tested === 0 && found.unjudged_count === 0) return { title: 'No functions here', text: `There are ${counts}, and no samples with names in them.` };
   if (tested === 0) return { title: 'Too few profiles for a result', text: `${capital(found.unjudged[0]?.reason ?? `there are ${counts}`)}. Choose longer ranges or fewer labels; the differences below may be chance.` };
   const size = asked.least ? ` by ${percent(asked.least)} percentage ${asked.least === 0.01 ? 'point' : 'points'} or more` : '';
   const functions = tested === 1 ? '1 function' : `${formatCount(tested)} functions`;
@@ -146,7 +146,7 @@ const capital = (text: string) => text.charAt(0).toUpperCase() + text.slice(1);
 
 /** What the table leaves out. */
 function Rest({ of }: { of: Comparison }) {
-  const more = of.changedCount - of.changed.length;
+  const more = of.changed_count - of.changed.length;
   return (
     <div className="change-rest">
       {more > 0 && <p className="hint">{formatCount(more)} more functions changed by less.</p>}
@@ -162,10 +162,10 @@ function Rest({ of }: { of: Comparison }) {
           </ul>
         </>
       )}
-      {of.leftOut > 0 && <p className="hint">{formatCount(of.leftOut)} functions are too small to be tested.</p>}
-      {of.unjudgedCount > 0 && (
+      {of.left_out > 0 && <p className="hint">{formatCount(of.left_out)} functions are too small to be tested.</p>}
+      {of.unjudged_count > 0 && (
         <details open={of.tested === 0}>
-          <summary>{of.unjudgedCount === 1 ? 'One function' : `${formatCount(of.unjudgedCount)} functions`} could not be tested</summary>
+          <summary>{of.unjudged_count === 1 ? 'One function' : `${formatCount(of.unjudged_count)} functions`} could not be tested</summary>
           <ul aria-label="Functions that could not be tested">
             {of.unjudged.map((each) => (
               <li key={each.name}>
@@ -173,7 +173,7 @@ function Rest({ of }: { of: Comparison }) {
               </li>
             ))}
           </ul>
-          {of.unjudgedCount > of.unjudged.length && <p className="hint">and {formatCount(of.unjudgedCount - of.unjudged.length)} smaller ones</p>}
+          {of.unjudged_count > of.unjudged.length && <p className="hint">and {formatCount(of.unjudged_count - of.unjudged.length)} smaller ones</p>}
         </details>
       )}
     </div>

@@ -55,7 +55,7 @@ export function Compare({ theme, services }: Props) {
   const [tops, setTops] = useState<Record<Which, number>>({ left: 0, right: 0 });
   const setTop = useCallback((which: Which, value: number) => setTops((before) => (before[which] === value ? before : { ...before, [which]: value })), []);
   const found = result.stale && !result.loading ? undefined : result.data;
-  const panel = { whole, theme, services, top: alike ? Math.max(tops.left, tops.right) : 0, setTop, perProcess: found?.perProcess ?? false };
+  const panel = { whole, theme, services, top: alike ? Math.max(tops.left, tops.right) : 0, setTop, perProcess: found?.per_process ?? false };
   const title = titleOf(left, right);
   const sideBySide = { text: 'Side by side', run: () => update({ side: 'both' }) };
   const lacking = both.data?.totals.map(({ profiles }) => profiles === 0) ?? [];
@@ -175,7 +175,7 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
         {data.summary}
       </b>
       <span>
-        {data.sides.map(({ value }) => formatValue(value, data.unit)).join(' → ')}
+        {data.sides.map(({ value }) => formatValue(value, data.value_unit)).join(' → ')}
         {perWhat(data)}
       </span>
     </p>
@@ -186,7 +186,7 @@ function Headline({ result, tellsProblems }: { result: QueryState<Comparison>; t
 function ScaleLegend({ scaled: { scale, tree }, result }: { scaled: ScaledDiff; result: QueryState<Comparison> }) {
   const found = result.stale ? undefined : result.data;
   const each = found ? perWhat(found) : '';
-  const factor = 1 / (1 + (found?.workChange ?? 0)) - 1;
+  const factor = 1 / (1 + (found?.work_change ?? 0)) - 1;
   const adjusted = Math.abs(factor) < 0.005 ? '' : `: the comparison is scaled by ${formatRelative(factor)}`;
   const mix = found?.notes.some(({ kind }) => kind === 'mix_changed') ? '. Only the colours and Changes allow for some kinds of requests being more frequent' : '';
   const meaning = { work: `Cost${each} for the same work${adjusted}${mix}`, value: `Cost${each} as measured, including more or less work`, share: 'Share of each side’s total' }[scale];

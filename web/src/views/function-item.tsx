@@ -1,7 +1,7 @@
 // One function in the list of all services' functions: what it costs, and in which services.
 
 import { useEffect, useRef, useState } from 'react';
-import { functionShares, type FunctionPlace, type Query } from '../data/api';
+import { functionShares, type Query } from '../data/api';
 import type { Kind } from '../data/kinds';
 import { readings, type Amount, type FunctionAmounts, type Reading } from '../data/readings';
 import { queryKey } from '../data/selection';
@@ -11,6 +11,7 @@ import { dateTime } from '../data/time';
 import { preferredType, typeLabel } from '../data/types';
 import { OF_SERVICE } from '../data/url';
 import { useQuery } from '../data/use-query';
+import type { IndexedService } from '../data/wire';
 import { formatCount, formatShare, formatValue } from '../data/units';
 import { shortName } from '../flame/draw';
 import { packageOf } from '../flame/package';
@@ -44,7 +45,7 @@ interface Props {
   /** Its costs in the chosen kind, if it has any. */
   row?: FunctionAmounts;
   /** The services that ran it, if it was searched for. */
-  places?: FunctionPlace[];
+  places?: IndexedService[];
   by: 'self' | 'total';
   /** Of all services. */
   total?: Reading;
@@ -63,9 +64,9 @@ export function FunctionItem({ name, row, places, by, total, kind, query }: Prop
   }, [expanded]);
   const files = [...new Set(places?.flatMap((each) => each.files))];
   const typeIn = (types: string[]) => kind?.types.find((id) => types.includes(id)) ?? preferredType(types);
-  const open = ({ service, types }: FunctionPlace) => update({ ...OF_SERVICE, view: 'explore', service, type: typeIn(types), pane: 'both', func: name, search: `"${name}"` });
+  const open = ({ service_name: service, profile_types: types }: IndexedService) => update({ ...OF_SERVICE, view: 'explore', service, type: typeIn(types), pane: 'both', func: name, search: `"${name}"` });
   // A function that is not in the chosen kind shows its shares of another type.
-  const otherType = row || !places ? '' : typeIn(places.flatMap((each) => each.types));
+  const otherType = row || !places ? '' : typeIn(places.flatMap((each) => each.profile_types));
   const isOther = otherType !== '' && !kind?.types.includes(otherType);
   return (
     <li ref={item} className={places || expanded ? undefined : 'ranked'}>
@@ -87,8 +88,8 @@ export function FunctionItem({ name, row, places, by, total, kind, query }: Prop
       {!expanded && places && (
         <p className="function-services">
           {places.slice(0, SERVICES_SHOWN).map((each) => (
-            <button type="button" key={each.service} className="chip" title={`${each.types.map(typeLabel).join(', ')}; last seen ${dateTime(each.last)}`} onClick={() => open(each)}>
-              {each.service}
+            <button type="button" key={each.service_name} className="chip" title={`${each.profile_types.map(typeLabel).join(', ')}; last seen ${dateTime(each.last_ms)}`} onClick={() => open(each)}>
+              {each.service_name}
             </button>
           ))}
           {places.length > SERVICES_SHOWN && <span className="muted">and {formatCount(places.length - SERVICES_SHOWN)} more services</span>}
@@ -104,7 +105,7 @@ interface SharesProps {
   /** The stored types that the query reads, and their name. */
   types: string[];
   label: string;
-  open: (place: FunctionPlace) => void;
+  open: (place: IndexedService) => void;
 }
 
 /** What the function costs in each service, as that service's own table shows it. */
@@ -114,17 +115,17 @@ function Shares({ name, query, types, label, open }: SharesProps) {
   const answer = useQuery('shares of a function', `shares|${queryKey(state.tenant, query)}|${name}|${count}`, async (signal) => {
     const call = { tenant: state.tenant, signal };
     const found = (await Promise.all(types.map((type) => functionShares(name, type, query, call)))).flat();
-    const places = [...new Map(bySize(found.filter(({ total }) => total !== null)).map((place) => [place.service, place])).values()];
+    const places = [...new Map(bySize(found.filter((place) => shareOf(place) !== null)).map((place) => [place.service_name, place])).values()];
     const waiting = places.slice(0, count);
-    const rows: { place: FunctionPlace; amounts: FunctionAmounts; whole: Reading }[] = [];
+    const rows: { place: IndexedService; amounts: FunctionAmounts; whole: Reading }[] = [];
     const read = async () => {
       for (let place = waiting.shift(); place; place = waiting.shift()) {
-        const { functions, total } = await readings({ ...query, selector: selector(place.service, '') }, { include: ['functions'], function: name }, call);
+        const { functions, total } = await readings({ ...query, selector: selector(place.service_name, '') }, { include: ['functions'], function: name }, call);
         if (functions[0]) rows.push({ place, amounts: functions[0], whole: total });
       }
     };
     await Promise.all(Array.from({ length: AT_ONCE }, read));
-    rows.sort((a, b) => b.amounts.total.value - a.amounts.total.value || (a.place.service < b.place.service ? -1 : 1));
+    rows.sort((a, b) => b.amounts.total.value - a.amounts.total.value || (a.place.service_name < b.place.service_name ? -1 : 1));
     return { rows, more: Math.max(0, places.length - count) };
   });
   const { rows = [], more = 0 } = answer.data ?? {};
@@ -149,10 +150,10 @@ function Shares({ name, query, types, label, open }: SharesProps) {
           </thead>
           <tbody>
             {rows.map(({ place, amounts: { self, total }, whole: { value_unit: unit } }) => (
-              <tr key={place.service} onClick={() => open(place)}>
+              <tr key={place.service_name} onClick={() => open(place)}>
                 <td>
                   <button type="button" className="link plain" onClick={(event) => { event.stopPropagation(); open(place); }}>
-                    {place.service}
+                    {place.service_name}
                   </button>
                 </td>
                 <td className="number">{formatValue(self.value, unit)}</td>
@@ -161,7 +162,7 @@ function Shares({ name, query, types, label, open }: SharesProps) {
                   <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, total.share)})` }} aria-hidden="true" />
                   <span className="value">{formatShare(total.share, 1)}</span>
                 </td>
-                <td>{dateTime(place.last)}</td>
+                <td>{dateTime(place.last_ms)}</td>
               </tr>
             ))}
           </tbody>
@@ -176,7 +177,10 @@ function Shares({ name, query, types, label, open }: SharesProps) {
   );
 }
 
+/** The last point covers the whole range. */
+const shareOf = ({ total }: IndexedService): number | null => total?.at(-1) ?? null;
+
 /** The service that spends most in it first, then by name. */
-export function bySize(places: FunctionPlace[]): FunctionPlace[] {
-  return [...places].sort((a, b) => (b.total ?? -1) - (a.total ?? -1) || (a.service < b.service ? -1 : 1));
+export function bySize(places: IndexedService[]): IndexedService[] {
+  return [...places].sort((a, b) => (shareOf(b) ?? -1) - (shareOf(a) ?? -1) || (a.service_name < b.service_name ? -1 : 1));
 }
