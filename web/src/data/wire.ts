@@ -379,7 +379,6 @@ export interface components {
             /** @description Most bytes first. Those beyond 10,000 are added up as `other`. */
             services: components["schemas"]["Cost"][];
         };
-        /** @description The tokens of a file have no times. */
         CreatedToken: {
             /** Format: int64 */
             created_at_ms?: number;
@@ -769,7 +768,7 @@ export interface components {
             /** Format: int64 */
             step_ms: number;
             timestamps: number[];
-            /** @description Of all functions and groups, including those that are not listed. Divide by it for shares. */
+            /** @description The sum over all functions and groups, including those that are not listed. Divide by it for shares. */
             totals: number[];
             unit: string;
         };
@@ -980,7 +979,6 @@ export interface components {
             /** @description The cost including its calls, inlined or not. */
             total: components["schemas"]["Amount"];
         };
-        /** @description The tokens of a file have no times. */
         ListedToken: {
             /** Format: int64 */
             created_at_ms?: number;
@@ -1721,7 +1719,6 @@ export interface components {
             from: components["schemas"]["Moment"];
             until: components["schemas"]["Moment"];
         };
-        /** @description The tokens of a file have no times. */
         Token: {
             /** Format: int64 */
             created_at_ms?: number;
