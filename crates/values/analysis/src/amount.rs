@@ -1,5 +1,11 @@
 //! Formats the values of profiles for people, in the unit of their profile type.
 
+/// Formats a number with its noun: `1 profile`, `2 profiles`.
+pub fn count_nouns(number: impl std::fmt::Display, noun: &str) -> String {
+    let number = number.to_string();
+    format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
+}
+
 /// Formats a value with a suitable multiple of its unit: `1.25s`, `35.1 min`, `64.0MiB`, `12.3k`.
 pub fn format_value(value: f64, unit: &str) -> String {
     let scale: &[(f64, &str)] = match unit {

@@ -1,6 +1,6 @@
 //! Presents a reading in the same way on the command line and in MCP.
 
-use crate::amount::{format_reading, format_value};
+use crate::amount::{count_nouns, format_reading, format_value};
 use crate::reading::{Measure, Reading};
 
 /// Up to this average number of processes, a state is presented as that of one process. Restarts make processes overlap briefly.
@@ -11,8 +11,7 @@ const ONE_PROCESS_MAX: f64 = 1.05;
 pub fn explain_value(reading: &Reading, unit: &str) -> String {
     match reading.measure {
         Measure::Rate => {
-            let plural = if reading.profiles == 1 { "" } else { "s" };
-            format!(" ({} in {} profile{plural})", format_value(reading.sum as f64, unit), reading.profiles)
+            format!(" ({} in {})", format_value(reading.sum as f64, unit), count_nouns(reading.profiles, "profile"))
         }
         Measure::Average if is_average_of_several(reading) => {
             let together = format_reading(reading.together, &reading.value_unit);

@@ -6,6 +6,7 @@ use flamelake_model::function_series::FunctionValue;
 
 use super::outcome::Outcome;
 use super::result::{Change, Comparison, SameWork, UntestedFunction};
+use crate::amount::count_nouns;
 use crate::finding::Verdict;
 use crate::markup::{format_code, format_text, format_words};
 
@@ -88,11 +89,11 @@ impl Comparison {
             _ => "",
         };
         let [before, after] = [&self.baseline, &self.candidate]
-            .map(|side| format!("{}{per} in {} profiles", quote(&side.text), side.profiles));
+            .map(|side| format!("{}{per} in {}", quote(&side.text), count_nouns(side.profiles, "profile")));
         format!(
-            "{before} before, {after} after. Chance of any false alarm: at most {} %. {} functions could not be judged.\n",
+            "{before} before, {after} after. Chance of any false alarm: at most {} %. {} could not be judged.\n",
             format_number((1.0 - self.confidence) * 100.0),
-            self.unjudged_count
+            count_nouns(self.unjudged_count, "function")
         )
     }
 }
@@ -171,7 +172,7 @@ Total +98 %. Work +100 %. For the same work, the candidate costs 1.2 % less: `sh
 
 … and 1 more
 
-1.00 cores in 200 profiles before, 1.98 cores in 100 profiles after. Chance of any false alarm: at most 5 %. 1 functions could not be judged.
+1.00 cores in 200 profiles before, 1.98 cores in 100 profiles after. Chance of any false alarm: at most 5 %. 1 function could not be judged.
 
 | Not judged | Before | After | Why |
 |---|---:|---:|---|

@@ -4,6 +4,7 @@ use super::observations::{Observations, ProcessCost};
 use super::result::Ceiling;
 use super::table::{OWN, Row, Table};
 use super::work::{Estimate, Work};
+use crate::amount::count_nouns;
 use crate::judge::noise::{Rows, Variance, quantile};
 use crate::judge::significance::{TestResult, holm};
 
@@ -215,7 +216,7 @@ pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table, same_loa
     let count = |side: usize| table.columns_of(Row::Slice(side)).count();
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;
     Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
-        few if few < least as u64 => format!("the {name} has {few} profiles, {least} are the fewest"),
+        few if few < least as u64 => format!("the {name} has {}, {least} are the fewest", count_nouns(few, "profile")),
         _ => format!("the {name} has cost at {} different times, {least} are the fewest", count(side)),
     })
 }

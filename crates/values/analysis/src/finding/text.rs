@@ -1,6 +1,7 @@
 //! The texts of findings and releases that depend on the request: prices, what was checked, and Markdown.
 
 use super::{Checked, Finding, FindingState, Release, Verdict};
+use crate::amount::count_nouns;
 use crate::markup::{format_code, format_words};
 use crate::money::Prices;
 
@@ -24,7 +25,6 @@ impl Checked {
             return "Nothing has been checked yet. The first check comes within 20 minutes of the first profile."
                 .to_owned();
         }
-        let count = |number: usize, noun: &str| format!("{number} {noun}{}", if number == 1 { "" } else { "s" });
         let not_judged = match self.releases_not_judged {
             0 => String::new(),
             number => format!(", and could not judge {number}"),
@@ -32,10 +32,10 @@ impl Checked {
         format!(
             "Checked {}: {} with a version label for regressions, and {} with profiles of memory or goroutines for leaks. Judged {} in the \
              last seven days{not_judged}.",
-            count(self.services, "service"),
+            count_nouns(self.services, "service"),
             self.services_with_versions,
             self.services_with_memory,
-            count(self.releases_judged, "release"),
+            count_nouns(self.releases_judged, "release"),
         )
     }
 }
