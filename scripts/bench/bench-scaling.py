@@ -62,18 +62,20 @@ def day_rows(programs: list[pathlib.Path], stacks: int) -> Iterator[list[str | f
         # A real day has many blocks. A single one would not be merged, and only a merge writes rollups.
         with measuring.side_by_side(programs, data, measuring.NO_MERGING, "--ingester.flush-bytes=4MiB") as servers:
             now_ns = measuring.loadgen(servers, *DAY, f"--stacks={stacks}", measuring.age_flag(end), "--flush", "--push-only").now_ns
+            stored_ms = [measuring.cpu_ms(server) for server in servers]
         with measuring.side_by_side(programs, data, "--compactor.compaction-interval=1s") as servers:
             for server in servers:
                 measuring.wait_until_merged(server)
-            cells: list[list[float]] = [[] for _ in servers]
+            # The whole life of a profile: its push and flush in the first process, and its merges in this one.
+            cells = [[(before + measuring.cpu_ms(server)) / DAY_PROFILES] for server, before in zip(servers, stored_ms, strict=True)]
             for hours in (1, 24):
                 counted = [measuring.metric(server, "flamelake_querier_samples_total") for server in servers]
                 report = measuring.loadgen(servers, *DAY, f"--now={now_ns}", f"--last={hours}", f"--runs={RUNS}", *measuring.only([measuring.SERVICE]))
                 measuring.require_same_answers(report)
                 for row, server, before, figures in zip(cells, servers, counted, report.figures, strict=True):
                     row += [figures[measuring.SERVICE]["cpu_ms"], (measuring.metric(server, "flamelake_querier_samples_total") - before) / (RUNS + 1)]
-            for program, server, (hour_ms, hour_read, day_ms, day_read) in zip(programs, servers, cells, strict=True):
-                yield [program.name, stacks, hour_ms, day_ms, day_ms / hour_ms, hour_read, day_read, *block_sizes(server)]
+            for program, server, (life_ms, hour_ms, hour_read, day_ms, day_read) in zip(programs, servers, cells, strict=True):
+                yield [program.name, stacks, hour_ms, day_ms, day_ms / hour_ms, hour_read, day_read, life_ms, *block_sizes(server)]
 
 
 def main() -> None:
@@ -87,7 +89,8 @@ def main() -> None:
     if arguments.only != "day":
         print_growth(arguments.program)
     if arguments.only != "growth":
-        head = ["flame graph of one pod", "stacks", "CPU ms: hour", "day", "factor", "samples read: hour", "day", "bytes per profile", "rollups, % of samples"]
+        head = ["flame graph of one pod", "stacks", "CPU ms: hour", "day", "factor", "samples read: hour", "day"]
+        head += ["CPU ms to store a profile", "bytes per profile", "rollups, % of samples"]
         measuring.print_table(head, (row for stacks in arguments.day_stacks for row in day_rows(arguments.program, stacks)))
 
 
