@@ -40,6 +40,9 @@ time.sleep(1)
 
 #[tokio::test]
 async fn the_python_sdk_pushes() -> anyhow::Result<()> {
+    if !tools::has_real_clock("the_python_sdk_pushes") {
+        return Ok(());
+    }
     let server = Server::start(ServerOptions::new()).await?;
     let Some(python) = tools::python_with("the_python_sdk_pushes", "pyroscope") else { return Ok(()) };
     let folder = tempfile::tempdir()?;

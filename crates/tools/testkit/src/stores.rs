@@ -42,8 +42,8 @@ impl Store {
             StoreKind::Azurite => "azurite",
             StoreKind::GcsMock => "gcs-mock",
         };
-        if name.starts_with("minio") {
-            tools::require_real_clock(who)?;
+        if !tools::has_real_clock(who) {
+            return None;
         }
         let library = package_dir().ancestors().map(|dir| dir.join("scripts/lib")).find(|dir| dir.is_dir());
         let launcher = Command::new(python)

@@ -37,8 +37,8 @@ pub fn python_with(who: &str, module: &str) -> Option<PathBuf> {
 
 /// Finds a program that succeeds with the arguments `probe`, in the tools' folder (`FLAMELAKE_TOOLS`) or on `PATH`, or reports a skip.
 pub fn program(who: &str, name: &str, probe: &[&str]) -> Option<PathBuf> {
-    if ["prometheus", "versitygw"].contains(&name) {
-        require_real_clock(who)?;
+    if ["go", "javac", "prometheus", "rustc", "versitygw"].contains(&name) && !has_real_clock(who) {
+        return None;
     }
     let tool = cache("FLAMELAKE_TOOLS", "bin").map(|bin| bin.join(name));
     let found = [tool, Some(name.into())].into_iter().flatten().find(|program| succeeds(program, probe));
@@ -70,13 +70,14 @@ pub fn clock_shift_s() -> i64 {
     text.and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }
 
-/// Reports a skip if the clock is too far off for a server that libfaketime cannot reach. S3 refuses signatures from 15 minutes away.
-pub(crate) fn require_real_clock(who: &str) -> Option<()> {
+/// Reports a skip if the clock is shifted, for a test with a part that cannot follow it: programs in Go and the times of files keep the
+/// real clock, and Chromium, rustc and Python's sleep stall or fail. A few minutes do no harm; S3 refuses signatures from 15 minutes away.
+pub fn has_real_clock(who: &str) -> bool {
     let is_real = clock_shift_s().abs() <= 600;
     if !is_real {
-        skip(who, SkipKind::Machine, "the clock is shifted, which servers in Go do not follow");
+        skip(who, SkipKind::Machine, "the clock is shifted, and a part of the test cannot follow it");
     }
-    is_real.then_some(())
+    is_real
 }
 
 /// Reports a skip because something is missing that `make test` installs or builds with the program `installer`, such as `npm`.

@@ -40,7 +40,10 @@ fn scrape(server: &Server, words: &str, wait: impl FnOnce()) {
         .args(["scrape", "-l", "service_name=shop", "--url", &server.url])
         .args(words.split(' '))
         .stdout(Stdio::null());
-    let mut child = command.env_clear().env("HTTP_PROXY", format!("http://{proxy}")).spawn().unwrap();
+    for other in ["NO_PROXY", "no_proxy", "http_proxy", "ALL_PROXY", "all_proxy"] {
+        command.env_remove(other);
+    }
+    let mut child = command.env("HTTP_PROXY", format!("http://{proxy}")).spawn().unwrap();
     wait();
     assert!(
         Command::new("kill").arg(child.id().to_string()).status().unwrap().success() && child.wait().unwrap().success()
