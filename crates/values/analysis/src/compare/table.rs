@@ -6,7 +6,7 @@ mod function_trie;
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_model::top_k::{CommonPaths, TreeSet};
-use flamelake_model::tree::Tree;
+use flamelake_model::tree::{ROOT, Tree};
 
 use self::function_trie::{FunctionNumbers, FunctionTrie};
 use crate::judge::call_paths::{CallPaths, Column, Place, contains};
@@ -21,7 +21,7 @@ const TESTED_MAX: usize = 1_000;
 /// The memory of one function with its names.
 const FUNCTION_BYTES: usize = 512;
 /// The memory of one common path in the indexes.
-const PATH_BYTES: usize = 48;
+const PATH_BYTES: usize = 56;
 /// Shares are added up as whole numbers. This one stands for a whole side.
 const WHOLE: f64 = (1_u64 << 60) as f64;
 pub(super) const OWN: usize = 0;
@@ -66,6 +66,8 @@ pub struct Table {
     /// Where each common path is in `call_paths`.
     places: Vec<Place>,
     trie: FunctionTrie,
+    /// The calls of the functions whose total is tested, which are far fewer. It is built for the first row, and when a row has new paths.
+    tested: Option<FunctionTrie>,
     /// The common paths of the baseline, with their own shares.
     baseline: Vec<(u32, i64)>,
 }
@@ -81,42 +83,59 @@ impl Table {
         let mut paths = CommonPaths::default();
         let (mut sums, mut shares) = ([vec![0_i64], vec![0]], [vec![0.0], vec![0.0]]);
         for (side, (trees, weight)) in (0..2).flat_map(|side| sides[side].iter().map(move |part| (side, part))) {
-            let values = paths.number_values(trees);
+            let mut values = paths.number_values(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
             shares.iter_mut().for_each(|shares| shares.resize(paths.paths().len() + 1, 0.0));
             // The stored values of a path are added up first, so that the result does not depend on where they were stored.
-            let mut own = vec![0_i64; sums[side].len()];
-            values.into_iter().for_each(|(path, value)| own[path as usize] = own[path as usize].wrapping_add(value));
-            for (at, value) in own.into_iter().enumerate().skip(1) {
+            values.sort_by_key(|(path, _)| *path);
+            for same in values.chunk_by(|left, right| left.0 == right.0).filter(|same| same[0].0 != ROOT) {
+                let (at, value) = (same[0].0 as usize, same.iter().fold(0_i64, |sum, it| sum.wrapping_add(it.1)));
                 sums[side][at] = sums[side][at].wrapping_add(value);
                 shares[side][at] += value as f64 * weight;
             }
         }
-        for shares in &mut shares {
-            let whole = shares.iter().map(|value| value.max(0.0)).sum::<f64>().max(f64::MIN_POSITIVE);
-            shares.iter_mut().for_each(|value| *value = value.max(0.0) / whole);
-        }
-        let (names, numbers) = number_functions(sums.each_ref().map(|sums| list_names(paths.paths(), sums)));
-        let functions =
+        let shares = shares.map(|shares| {
+            let shares = Vec::from_iter((0_u32..).zip(shares).filter(|(_, value)| *value > 0.0));
+            let whole: f64 = shares.iter().map(|(_, value)| value).sum();
+            Vec::from_iter(shares.into_iter().map(|(path, value)| (path, value / whole)))
+        });
+        let (names, numbers) = number_functions(list_names(paths.paths(), &sums));
+        let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
         let call_paths = CallPaths::of_values(usual_sample, paths.paths(), [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
-        let list = |side: usize, whole: f64| (0..).zip(&shares[side]).map(move |(path, share)| (path, share * whole));
+        let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
         // Shares are exact, whereas the samples of replaced functions go to their callers.
-        let [exact, trie] =
-            [&Replacements::default(), &replacements].map(|it| FunctionTrie::new(paths.paths(), &places, &numbers, it));
-        let (rows, baseline) = Default::default();
-        let mut table =
-            Self { call_paths, columns, totals, rows, functions, numbers, replacements, paths, places, trie, baseline };
+        let (none, all) = (Replacements::default(), vec![true; functions.len()]);
+        let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
+        let (exact, trie) = ((!replacements.paths.is_empty()).then(|| to_trie(&none)), to_trie(&replacements));
+        let (rows, tested, baseline) = Default::default();
+        let mut table = Self {
+            call_paths,
+            columns,
+            totals,
+            rows,
+            functions,
+            numbers,
+            replacements,
+            paths,
+            places,
+            trie,
+            tested,
+            baseline,
+        };
         for side in [0, 1] {
             let values = Vec::from_iter(list(side, WHOLE).map(|it| (it.0, it.1 as i64)).filter(|it| it.1 > 0));
-            let judged = table.add_up(&values, |_| true);
+            let judged = table.add_up(&table.trie, &values, |_| true);
+            let has_overhead = values.iter().any(|(path, _)| table.places[*path as usize].is_none());
+            let exact = exact.as_ref().or(has_overhead.then_some(&table.trie));
+            let mut shares = exact.map_or_else(|| judged.clone(), |trie| trie.add_up(&values));
             // The collector is not in the trie, and its samples give its share.
-            let shares = exact.add_up(&values).into_iter().chain(judged.last().copied());
-            for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.zip(&judged)) {
+            shares[judged.len() - 1] = judged[judged.len() - 1];
+            for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.iter().zip(&judged)) {
                 for by in [OWN, TOTAL] {
                     costs[by].shares[side] = shares[by] / WHOLE;
                     costs[by].samples[side] = judged[by] / WHOLE * totals[side];
@@ -136,21 +155,21 @@ impl Table {
 
     /// Returns the own and the total value of each function, from the values of common paths. Only those count that are in a wanted
     /// node of the call paths, so the profiler's overhead never does.
-    fn add_up(&self, values: &[(u32, i64)], is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
-        let node_of = |(path, _): &(u32, i64)| self.places[*path as usize].map(|(node, _)| node);
+    fn add_up(&self, trie: &FunctionTrie, values: &[(u32, i64)], is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
+        let node_of = |(path, _): &(u32, i64)| self.places[*path as usize].map(|(node, _)| node as usize);
         let wanted =
             Vec::from_iter(values.iter().copied().filter(|it| it.1 > 0 && node_of(it).is_some_and(&is_wanted)));
         let collector = self.call_paths.find(COLLECTOR).filter(|_| !self.numbers.contains_key(COLLECTOR));
         let collects =
             |it: &&(u32, i64)| collector.zip(node_of(it)).is_some_and(|(all, node)| contains(&all.paths, node));
-        let mut sums = self.trie.add_up(&wanted);
-        sums.push([0.0, wanted.iter().filter(collects).map(|it| it.1 as f64).sum()]);
+        let mut sums = trie.add_up(&wanted);
+        sums[self.functions.len() - 1][TOTAL] = wanted.iter().filter(collects).map(|it| it.1 as f64).sum();
         sums
     }
 
     /// Returns the own and the total samples that each function has in some nodes of the baseline.
     pub(super) fn count_samples_in(&self, is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
-        let sums = self.add_up(&self.baseline, is_wanted);
+        let sums = self.add_up(&self.trie, &self.baseline, is_wanted);
         sums.into_iter().map(|sums| sums.map(|sum| sum / WHOLE * self.totals[0])).collect()
     }
 
@@ -159,16 +178,20 @@ impl Table {
         let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.number_values(trees)));
         let (paths, sample) = (self.paths.paths(), self.call_paths.sample);
         if self.places.len() <= paths.len() {
-            self.places = self.call_paths.locate(paths);
-            self.trie = FunctionTrie::new(paths, &self.places, &self.numbers, &self.replacements);
+            (self.places, self.tested) = (self.call_paths.locate(paths), None);
         }
+        let tested = self.tested.take().unwrap_or_else(|| {
+            let wanted = Vec::from_iter(self.functions.iter().map(|(_, costs)| costs[TOTAL].rows.is_some()));
+            FunctionTrie::new(paths, &self.places, &self.numbers, &self.replacements, &wanted)
+        });
         let column = self.call_paths.add_up(&self.places, values.iter().map(|it| (it.0, it.1.max(0) as f64)), sample);
         if column.total() > 0.0 {
-            for (sums, (_, costs)) in self.add_up(&values, |_| true).into_iter().zip(&mut self.functions) {
+            for (sums, (_, costs)) in self.add_up(&tested, &values, |_| true).into_iter().zip(&mut self.functions) {
                 (0..2).for_each(|by| costs[by].rows.iter_mut().for_each(|rows| rows.push(sums[by] / sample)));
             }
             self.rows.push((row, column, process_ms));
         }
+        self.tested = Some(tested);
     }
 
     /// Estimates the memory that the table uses once it has all rows.
@@ -186,7 +209,7 @@ impl Table {
             (shares.iter().copied().chain(judged).fold(0.0, f64::max) * 1e12).ceil() as i64
         };
         let mut ranked: Vec<usize> = (0..self.functions.len()).filter(|at| size(*at) > 0).collect();
-        ranked.sort_by_key(|at| -size(*at));
+        ranked.sort_by_cached_key(|at| -size(*at));
         ranked
     }
 
@@ -208,21 +231,21 @@ impl Table {
     }
 }
 
-/// Lists the names on the paths to the nodes that have a value.
-fn list_names<'a>(paths: &'a Tree, values: &[i64]) -> Vec<&'a str> {
-    let (mut has_value, mut is_used) =
-        (Vec::from_iter(values.iter().map(|value| *value != 0)), vec![false; paths.names().len()]);
-    for (at, (parent, name, _)) in (1..values.len()).zip(paths.iter_ids()).rev() {
-        has_value[parent as usize] |= has_value[at];
-        is_used[name as usize] |= has_value[at];
+/// Lists the names on the paths to the nodes that have a value. Each has a bit for each side on which that is so.
+fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a str, u8)> {
+    let mut of_nodes =
+        Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
+    let mut of_names = vec![0; paths.names().len()];
+    for (at, (parent, name, _)) in (1..before.len()).zip(paths.iter_ids()).rev() {
+        of_nodes[parent as usize] |= of_nodes[at];
+        of_names[name as usize] |= of_nodes[at];
     }
-    paths.names().zip(is_used).filter(|(_, is_used)| *is_used).map(|(name, _)| name).collect()
+    paths.names().zip(of_names).filter(|(_, sides)| *sides != 0).collect()
 }
 
 /// Names that differ only in a line or an address are one function. It keeps its stored name unless one side has several.
-fn number_functions(names: [Vec<&str>; 2]) -> (Vec<String>, FunctionNumbers) {
-    let mut all: Vec<_> =
-        (0..2).flat_map(|side| names[side].iter().map(move |it| (stable_name(it), side, *it))).collect();
+fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
+    let mut all = Vec::from_iter(names.into_iter().map(|(name, sides)| (stable_name(name), sides, name)));
     all.sort_unstable();
     // Namesakes stay apart if each states its file. Otherwise, the file is known in some profiles only.
     for same in all.chunk_by_mut(|left, right| left.0 == right.0) {
@@ -236,10 +259,10 @@ fn number_functions(names: [Vec<&str>; 2]) -> (Vec<String>, FunctionNumbers) {
     }
     let (mut names, mut numbers) = (Vec::new(), FunctionNumbers::default());
     for same in all.chunk_by(|left, right| left.0 == right.0) {
-        let is_shared = same.iter().any(|it| it.1 != same[0].1);
+        let is_shared = same.iter().fold(0, |sides, it| sides | it.1) == 0b11;
         numbers.extend(same.iter().map(|(_, _, name)| ((*name).to_owned(), (names.len(), is_shared))));
         names.push(match same {
-            [(_, _, name)] | [(_, 0, _), (_, 1, name)] => (*name).to_owned(),
+            [(_, _, name)] | [(_, 0b01, _), (_, 0b10, name)] => (*name).to_owned(),
             _ => same[0].0.to_string(),
         });
     }

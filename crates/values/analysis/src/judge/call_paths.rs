@@ -8,7 +8,7 @@ use std::ops::Range;
 
 use flamelake_model::common_divisor;
 use flamelake_model::tree::Tree;
-use foldhash::{HashMap, HashMapExt};
+use foldhash::{HashMap, HashMapExt, HashSet};
 
 use super::names::{is_overhead, stable_name};
 use super::runtime_work::{COLLECTOR, RuntimeWork};
@@ -21,7 +21,7 @@ const NODES_MAX: usize = 12_000;
 const FEW_SAMPLES: f64 = 50_000.0;
 
 /// The nearest node of the call paths, and whether it is the same path. The profiler's overhead has none.
-pub(crate) type Place = Option<(usize, bool)>;
+pub(crate) type Place = Option<(u32, bool)>;
 
 /// The call paths. Node 0 is the root.
 #[derive(Debug, Default)]
@@ -86,6 +86,12 @@ impl Column {
         paths.iter().map(|nodes| self.of(nodes)).sum()
     }
 
+    /// Returns the first of `nodes` that have this cost together, or all. It takes at least one.
+    pub(crate) fn take(&self, nodes: &Range<usize>, cost: f64) -> Range<usize> {
+        let short = self.0[nodes.start + 1..nodes.end].partition_point(|sum| sum - self.0[nodes.start] < cost);
+        nodes.start..nodes.start + short + 1
+    }
+
     pub(crate) fn own(&self, node: usize) -> f64 {
         self.0[node + 1] - self.0[node]
     }
@@ -116,32 +122,39 @@ impl CallPaths {
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
         let scales = sums.map(|sum| ONE / sum.max(sums[0].max(sums[1]).min(FEW_SAMPLES * sample)));
         let share = |id: u32| (0..2).map(|side| (values[side][id as usize].max(0) as f64 * scales[side]) as i64).sum();
-        let (mut union, names) = (Tree::new(), Vec::from_iter(paths.names().map(stable_name)));
-        let nodes = (1..).zip(paths.iter_ids()).map(|(id, (parent, name, _))| (id, parent, name, share(id)));
-        union.merge_named(nodes, |name| &*names[name as usize]);
-        let nodes: Vec<(u32, u32, i64)> = std::iter::once((0, 0, 0)).chain(union.iter_ids()).collect();
-        let name = |at: usize| if at == 0 { "" } else { union.name(nodes[at].1) };
-        let mut totals: Vec<i64> = nodes.iter().map(|node| node.2).collect();
-        for at in (1..nodes.len()).rev() {
-            totals[nodes[at].0 as usize] += totals[at];
-        }
+        let stable = Vec::from_iter(paths.names().map(stable_name));
+        let mut union = Tree::new();
+        // Paths fall together only if names do, which is rare.
+        let (paths, mut totals, stable) = if HashSet::from_iter(&stable).len() == stable.len() {
+            (paths, Vec::from_iter((0..=paths.len() as u32).map(share)), Vec::from_iter(stable.iter().map(|it| &**it)))
+        } else {
+            let nodes = (1..).zip(paths.iter_ids()).map(|(id, (parent, name, _))| (id, parent, name, share(id)));
+            union.merge_named(nodes, |name| &*stable[name as usize]);
+            (&union, std::iter::once(0).chain(union.iter_ids().map(|node| node.2)).collect(), union.names().collect())
+        };
+        (1..totals.len())
+            .zip(paths.iter_ids())
+            .rev()
+            .for_each(|(at, (parent, ..))| totals[parent as usize] += totals[at]);
         let mut least = (SHARE_MIN * ONE) as i64;
-        if totals.len() > NODES_MAX {
-            least = least.max(*totals.clone().select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1);
+        let mut large = Vec::from_iter(totals.iter().copied().filter(|total| *total > least));
+        if large.len() > NODES_MAX {
+            least = *large.select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1;
         }
-        let mut kept: Vec<usize> = (1..nodes.len()).filter(|at| totals[*at] > least).collect();
-        // The order of a tree's nodes depends on where its profiles are stored, and the verdict must not.
-        kept.sort_unstable_by_key(|at| std::cmp::Reverse(name(*at)));
-        let mut below: HashMap<usize, Vec<usize>> = HashMap::new();
-        kept.into_iter().for_each(|at| below.entry(nodes[at].0 as usize).or_default().push(at));
+        let mut below: HashMap<usize, Vec<(&str, usize)>> = HashMap::new();
+        for (at, (parent, name, _)) in (1..).zip(paths.iter_ids()).filter(|(at, _)| totals[*at] > least) {
+            below.entry(parent as usize).or_default().push((stable[name as usize], at));
+        }
 
         let (mut call_paths, mut names) = (Self { sample, ..Self::default() }, Vec::new());
-        let mut pending = vec![(0, 0, 0)];
-        while let Some((at, parent, depth)) = pending.pop() {
-            let node = call_paths.parents.len();
+        let mut pending = vec![(("", 0), 0, 0)];
+        while let Some(((name, at), parent, depth)) = pending.pop() {
+            let (node, mut callees) = (call_paths.parents.len(), below.remove(&at).unwrap_or_default());
             call_paths.parents.push(parent);
-            names.push((name(at), depth));
-            pending.extend(below.remove(&at).unwrap_or_default().into_iter().map(|child| (child, node, depth + 1)));
+            names.push((name, depth));
+            // The order of a tree's nodes depends on where its profiles are stored, and the verdict must not.
+            callees.sort_unstable();
+            pending.extend(callees.into_iter().rev().map(|callee| (callee, node, depth + 1)));
         }
         call_paths.index(&names);
         call_paths
@@ -187,7 +200,7 @@ impl CallPaths {
     /// Makes a column from the values of the nodes that [`Self::locate`] has placed. One sample has the value `sample`.
     pub(crate) fn add_up(&self, places: &[Place], values: impl Iterator<Item = (u32, f64)>, sample: f64) -> Column {
         let mut costs = vec![0.0; self.count_nodes()];
-        values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node] += value));
+        values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node as usize] += value));
         // Stored values are whole numbers, so their sums do not depend on the order. They become samples last.
         Column::of_nodes(costs.into_iter().map(|cost| cost / sample))
     }
@@ -195,7 +208,8 @@ impl CallPaths {
     /// Returns the place of each node of a tree, beginning with its root.
     pub(crate) fn locate(&self, tree: &Tree) -> Vec<Place> {
         let mut known = self.known.borrow_mut();
-        let mut places = vec![Some((0, true))];
+        let mut places = Vec::with_capacity(tree.len() + 1);
+        places.push(Some((0, true)));
         for (parent, name, _) in tree.iter_ids() {
             let place = places[parent as usize].and_then(|(above, is_same)| {
                 if !is_same {
@@ -206,8 +220,8 @@ impl CallPaths {
                     let number = self.numbers.get(&*stable_name(name)).copied();
                     *known.entry(name.to_owned()).or_insert((!is_overhead(name), number))
                 });
-                let own = number.and_then(|number| self.children.get(&(above, number)));
-                counts.then(|| own.map_or((above, false), |node| (*node, true)))
+                let own = number.and_then(|number| self.children.get(&(above as usize, number)));
+                counts.then(|| own.map_or((above, false), |node| (*node as u32, true)))
             });
             places.push(place);
         }

@@ -32,15 +32,15 @@ impl Controls {
 
     /// Like [`Self::of`], in bundles of `size` samples.
     pub(crate) fn in_bundles(paths: &[Range<usize>], [before, after]: [&Column; 2], size: f64) -> Self {
-        let (mut bundles, mut bundle, mut cost) = (Vec::new(), Vec::<Range<usize>>::new(), 0.0);
-        for node in paths.iter().flat_map(Range::clone) {
-            match bundle.last_mut() {
-                Some(last) if last.end == node => last.end += 1,
-                _ => bundle.push(node..node + 1),
-            }
-            cost += before.own(node);
-            if cost >= size {
-                bundles.push((std::mem::take(&mut bundle), std::mem::take(&mut cost)));
+        let (mut bundles, mut bundle, mut cost) = (Vec::new(), Vec::new(), 0.0);
+        for mut rest in paths.iter().cloned() {
+            while !rest.is_empty() {
+                let nodes = before.take(&rest, size - cost);
+                (rest.start, cost) = (nodes.end, cost + before.of(&nodes));
+                bundle.push(nodes);
+                if cost >= size {
+                    bundles.push((std::mem::take(&mut bundle), std::mem::take(&mut cost)));
+                }
             }
         }
         bundles.push((bundle, cost));

@@ -9,7 +9,8 @@ const UNKNOWN: u32 = u32::MAX;
 /// A node or name that is about to get its number.
 const LISTED: u32 = u32::MAX - 1;
 /// The numbers of call tries are forgotten when they are this many times as many as the paths, and more than [`KEPT_NODES_MIN`].
-const KEPT_FACTOR: usize = 4;
+/// The last hour of a cluster has seven tries of one program: those of four blocks and three heads.
+const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
 
 /// The paths of all trees so far. A path keeps its number when others are added.

@@ -44,12 +44,12 @@ impl<'a> FunctionFold<'a> {
             // The total stays the same on the way up, until a node has a self value or another child.
             let next = last(values).max(last(&waiting));
             loop {
-                if !recursive_calls.contains(node) {
-                    let name = trie.name_of(node) as usize;
-                    sums[name][1] = sums[name][1].wrapping_add(total);
-                    if !std::mem::replace(&mut is_found[name], true) {
-                        found.push(name as u32);
-                    }
+                // A recursive call adds 0, because a branch on it could not be predicted.
+                let name = trie.name_of(node) as usize;
+                sums[name][1] = sums[name][1].wrapping_add(total * i64::from(!recursive_calls.contains(node)));
+                if !is_found[name] {
+                    is_found[name] = true;
+                    found.push(name as u32);
                 }
                 let parent = trie.parent_of(node);
                 if parent + 1 != node || parent <= next {

@@ -7,6 +7,8 @@ use foldhash::HashMap;
 use crate::judge::call_paths::{Place, contains};
 use crate::judge::replaced::Replacements;
 
+const NO_FUNCTION: u32 = u32::MAX;
+
 /// The number of the function for each stored name, and whether both sides have the function.
 pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
 
@@ -14,39 +16,61 @@ pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
 #[derive(Debug)]
 pub(super) struct FunctionTrie {
     trie: CallTrie,
-    /// For each common path, the node that gets its own cost, and the function of that node.
+    /// For each common path, the nearest node at or above it, and the function that gets its own cost.
     owners: Vec<(u32, u32)>,
-    /// The trie's name id for each function.
-    names: Vec<Option<u32>>,
+    /// Each function that has a node, with its name id in the trie.
+    names: Vec<(u32, u32)>,
+    functions: usize,
 }
 
 impl FunctionTrie {
-    pub(super) fn new(paths: &Tree, places: &[Place], numbers: &FunctionNumbers, replaced: &Replacements) -> Self {
+    /// Only the calls of the functions that are `wanted` get nodes, and only these get a total.
+    pub(super) fn new(
+        paths: &Tree,
+        places: &[Place],
+        numbers: &FunctionNumbers,
+        replaced: &Replacements,
+        wanted: &[bool],
+    ) -> Self {
         // A function that both sides have is judged even below a replaced one, unless a minifier chose its name.
         let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
         let functions = Vec::from_iter(paths.names().map(of_name));
-        let (mut owners, mut calls) = (vec![(0, 0)], vec![(0, 0)]);
-        for (path, (parent, name, _)) in (1..).zip(paths.iter_ids()) {
-            let is_replaced = || places[path as usize].is_some_and(|(node, _)| contains(&replaced.paths, node));
-            let function = functions[name as usize].filter(|(_, is_stable)| *is_stable || !is_replaced());
-            let caller = owners[parent as usize];
-            owners.push(function.map_or(caller, |(function, _)| (path, function)));
-            calls.push((caller.0, owners[path as usize].1));
+        let (mut owners, mut calls) = (Vec::with_capacity(places.len()), vec![(0, NO_FUNCTION)]);
+        owners.push((0, NO_FUNCTION));
+        for ((parent, name, _), place) in paths.iter_ids().zip(&places[1..]) {
+            let is_replaced = || place.is_some_and(|(node, _)| contains(&replaced.paths, node as usize));
+            let (mut node, mut owner) = owners[parent as usize];
+            if let Some((function, _)) = functions[name as usize].filter(|it| it.1 || !is_replaced()) {
+                owner = function;
+                if wanted[function as usize] {
+                    calls.push((node, function));
+                    node = calls.len() as u32 - 1;
+                }
+            }
+            owners.push((node, owner));
         }
-        let trie = CallTrie::of_paths(&mut owners, calls.len(), |path| calls[path as usize], |_| "");
-        let mut names = vec![None; numbers.values().map(|it| it.0 + 1).max().unwrap_or(0)];
-        for &(node, function) in owners.iter().filter(|(node, _)| *node != 0) {
-            names[function as usize] = Some(trie.name_of(node));
+        let mut nodes = Vec::from_iter((0..calls.len() as u32).map(|node| (node, ())));
+        let trie = CallTrie::of_paths(&mut nodes, calls.len(), |node| calls[node as usize], |_| "");
+        owners.iter_mut().for_each(|(node, _)| *node = nodes[*node as usize].0);
+        let mut names = vec![(0, 0); trie.name_count()];
+        for (&(node, ()), &(_, function)) in nodes.iter().zip(&calls).skip(1) {
+            names[trie.name_of(node) as usize] = (function, trie.name_of(node));
         }
-        Self { trie, owners, names }
+        Self { trie, owners, names, functions: wanted.len() }
     }
 
     /// Takes the self values of common paths, and returns the sums in the order of the functions.
     pub(super) fn add_up(&self, values: &[(u32, i64)]) -> Vec<[f64; 2]> {
-        let mut values = Vec::from_iter(values.iter().map(|(path, value)| (self.owners[*path as usize].0, *value)));
-        values.sort_by_key(|(node, _)| *node);
+        let (mut sums, mut of_nodes) = (vec![[0_i64; 2]; self.functions], Vec::with_capacity(values.len()));
+        for &(path, value) in values {
+            let (node, function) = self.owners[path as usize];
+            sums.get_mut(function as usize).into_iter().for_each(|[own, _]| *own = own.wrapping_add(value));
+            of_nodes.push((node, value));
+        }
+        of_nodes.sort_unstable_by_key(|(node, _)| *node);
         let mut fold = FunctionFold::new(&self.trie);
-        fold.run(&values);
-        self.names.iter().map(|name| name.map_or([0; 2], |name| fold.sums_of(name)).map(|sum| sum as f64)).collect()
+        fold.run(&of_nodes);
+        self.names.iter().for_each(|&(function, name)| sums[function as usize][1] = fold.sums_of(name)[1]);
+        sums.into_iter().map(|sums| sums.map(|sum| sum as f64)).collect()
     }
 }
