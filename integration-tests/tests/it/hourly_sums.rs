@@ -25,9 +25,10 @@ fn options() -> ServerOptions {
     ])
 }
 
-/// 10:00 of a day in the past.
+/// 10:00 of a day in the past. It stays the same if midnight passes during a test.
 fn days_ago(days: i64) -> i64 {
-    (now_ns() / 1_000_000 / DAY_MS - days) * DAY_MS + 10 * HOUR_MS
+    static TODAY: std::sync::LazyLock<i64> = std::sync::LazyLock::new(|| now_ns() / 1_000_000 / DAY_MS);
+    (*TODAY - days) * DAY_MS + 10 * HOUR_MS
 }
 
 /// Pushes a profile for each minute of some hours. Pod `a` uses one core, and pod `b` three. Every other hour begins exactly on time.
