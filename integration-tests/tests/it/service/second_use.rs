@@ -178,12 +178,23 @@ async fn damage_stops_neither_the_bill_nor_a_removal() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn profiles_that_expire_before_the_daily_count_are_billed() -> anyhow::Result<()> {
+    bill_expired_profiles(now_ns() - 7_200_000_000_000).await
+}
+
+/// Once its last block has gone, nothing else leads a count to that month.
+#[tokio::test]
+async fn late_profiles_of_a_month_whose_blocks_have_expired_are_billed() -> anyhow::Result<()> {
+    let now = chrono::DateTime::from_timestamp_nanos(now_ns());
+    bill_expired_profiles(now_ns() - i64::from(chrono::Datelike::day(&now) + 1) * 86_400_000_000_000).await
+}
+
+async fn bill_expired_profiles(at_ns: i64) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, server) =
         start(folder.path(), &["compactor.retention-grace=0s", "validation.reject-older-than=0"]).await?;
-    let (agent, at_ns) = (root.with_new_token("agent", "acme", "push")?, now_ns() - 7_200_000_000_000);
+    let agent = root.with_new_token("agent", "acme", "push")?;
     for round in 1..=2 {
-        root.admin("tenants create acme retention_period=9d")?;
+        root.admin("tenants create acme retention_period=90d")?;
         for value in 1..=5 {
             push_cpu(&agent.client(), "shop", &format!("main;f{round} {value}"), at_ns).await?;
         }
@@ -194,9 +205,9 @@ async fn profiles_that_expire_before_the_daily_count_are_billed() -> anyhow::Res
         })
         .await?;
     }
-    // The profiles can be from the month before.
-    let bills = [root.admin("usage")?, root.admin("usage --month last")?];
-    ensure!(bills.iter().filter_map(|bill| bill[0]["profiles"].as_u64()).sum::<u64>() == 10, "{bills:?}");
+    let bill =
+        root.admin(&format!("usage --month {}", &chrono::DateTime::from_timestamp_nanos(at_ns).to_rfc3339()[..7]))?;
+    ensure!(bill[0]["profiles"] == 10, "{bill}");
     Ok(())
 }
 

@@ -25,20 +25,26 @@ impl Admin {
 
     /// Counts everything that was acknowledged before the call.
     pub(crate) async fn recount(&self, tenant: &TenantId) -> Result<(), StatusError> {
+        self.flush_and_count(tenant, BTreeSet::new()).await
+    }
+
+    async fn flush_and_count(&self, tenant: &TenantId, months: BTreeSet<Month>) -> Result<(), StatusError> {
         let meters = self.read_meters(0..=i64::MAX, Some(tenant)).await?;
         self.deps.ingesters.confirm().await.map_err(|(_, error)| error)?;
         try_join_all(self.deps.ingesters.all_for_admin().iter().map(|member| member.api.flush(Some(tenant.clone()))))
             .await?;
-        self.count_days(tenant, &meters, i64::MAX, BTreeSet::new()).await
+        self.count_days(tenant, &meters, i64::MAX, months).await
+    }
+
+    /// Lists the months in which any tenant has a statement.
+    async fn list_months(&self) -> Result<BTreeSet<Month>, StatusError> {
+        let months = self.bucket.list_folders(FOLDER).await.map_err(to_status)?;
+        Ok(months.iter().filter_map(|it| Month::parse(it)).collect())
     }
 
     /// Counts all months, also those whose last blocks are gone. If profiles go and come between two counts, only the difference shows.
     pub(crate) async fn count_removed(&self, tenant: &TenantId) -> Result<(), StatusError> {
-        let months = self.bucket.list_folders(FOLDER).await.map_err(to_status)?;
-        let (meters, months) = (
-            self.read_meters(0..=i64::MAX, Some(tenant)).await?,
-            months.iter().filter_map(|it| Month::parse(it)).collect(),
-        );
+        let (months, meters) = (self.list_months().await?, self.read_meters(0..=i64::MAX, Some(tenant)).await?);
         self.count_days(tenant, &meters, i64::MAX, months).await
     }
 
@@ -137,13 +143,15 @@ impl DerivedData for Admin {
 
     async fn around_expiry(&self, tenant: &TenantId, newest_ns: i64) {
         let count = async {
-            let end_day = self.first_open_day();
+            // The blocks that have just gone may have been the last of their month.
+            let (end_day, months) = (self.first_open_day(), self.list_months().await?);
             // Only an open day can have rows in the ingesters. If they cannot flush, the blocks are counted all the same.
             if TimestampNs(newest_ns).to_ms().0.div_euclid(DAY_MS) >= end_day {
-                return if self.recount(tenant).await.is_ok() { Ok(()) } else { self.count_removed(tenant).await };
+                let counted = self.flush_and_count(tenant, months).await;
+                return if counted.is_ok() { counted } else { self.count_removed(tenant).await };
             }
             let meters = self.read_meters(0..=end_day - 1, Some(tenant)).await?;
-            self.count_days(tenant, &meters, end_day, BTreeSet::new()).await
+            self.count_days(tenant, &meters, end_day, months).await
         };
         self.report("usage", count.await);
     }
