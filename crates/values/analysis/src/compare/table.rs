@@ -66,7 +66,7 @@ pub struct Table {
     /// Where each common path is in `call_paths`.
     places: Vec<Place>,
     trie: FunctionTrie,
-    /// The calls of the functions whose total is tested, which are far fewer. It is built for the first row, and when a row has new paths.
+    /// Only the calls of the functions whose total is tested. It is built for the first row, and when a row has new paths.
     tested: Option<FunctionTrie>,
     /// The common paths of the baseline, with their own shares.
     baseline: Vec<(u32, i64)>,

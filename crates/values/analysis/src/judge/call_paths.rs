@@ -124,7 +124,7 @@ impl CallPaths {
         let share = |id: u32| (0..2).map(|side| (values[side][id as usize].max(0) as f64 * scales[side]) as i64).sum();
         let stable = Vec::from_iter(paths.names().map(stable_name));
         let mut union = Tree::new();
-        // Paths fall together only if names do, which is rare.
+        // The paths need merging only if two names have the same stable name.
         let (paths, mut totals, stable) = if HashSet::from_iter(&stable).len() == stable.len() {
             (paths, Vec::from_iter((0..=paths.len() as u32).map(share)), Vec::from_iter(stable.iter().map(|it| &**it)))
         } else {
