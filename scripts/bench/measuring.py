@@ -133,7 +133,12 @@ def encode(*fields: tuple[int, int | bytes]) -> bytes:
 
 
 def post(server: Server, path: str, body: bytes, kind: str) -> None:
-    status, text = exercised.ask(server.url + path, "POST", body, {**HEADERS, "Content-Type": f"application/{kind}"})
+    """A server that is short of memory answers 503. Like an agent, this then sends again, for up to a minute."""
+    for _ in range(120):
+        status, text = exercised.ask(server.url + path, "POST", body, {**HEADERS, "Content-Type": f"application/{kind}"})
+        if status != 503:
+            break
+        time.sleep(0.5)
     assert status < 300, text
 
 
