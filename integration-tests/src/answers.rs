@@ -22,7 +22,8 @@ pub fn tree_of(graph: &FlameGraph) -> anyhow::Result<Tree> {
     let mut parents: Vec<(i64, i64, String)> = Vec::new();
     for (depth, level) in graph.levels.iter().enumerate() {
         ensure!(level.values.len() % 4 == 0, "level {depth} is not made of quadruples");
-        let (mut x, mut row) = (0, Vec::new());
+        let mut x = 0;
+        let mut row = Vec::new();
         for bar in level.values.chunks_exact(4) {
             let [offset, total, own, name] = [bar[0], bar[1], bar[2], bar[3]];
             let name = graph.names.get(usize::try_from(name)?).context("a name index out of range")?;

@@ -133,7 +133,8 @@ impl Drop for BadS3 {
 
 impl Shared {
     fn choose_outcome(&self) -> (Duration, Outcome) {
-        let (faults, mut rng) = (*self.faults.lock(), self.rng.lock());
+        let faults = *self.faults.lock();
+        let mut rng = self.rng.lock();
         let delay = faults.delay_max.mul_f64(rng.random_range(0.0..1.0));
         let point: f64 = rng.random_range(0.0..1.0);
         let status =

@@ -159,8 +159,9 @@ impl Client {
         }
         let response = request.send().await?;
         let header = |name| response.headers().get(name).and_then(|v| v.to_str().ok()).unwrap_or_default().to_owned();
-        let (status, content_type, encoding) =
-            (response.status().as_u16(), header(CONTENT_TYPE), header(CONTENT_ENCODING));
+        let status = response.status().as_u16();
+        let content_type = header(CONTENT_TYPE);
+        let encoding = header(CONTENT_ENCODING);
         let body = response.bytes().await?.to_vec();
         let body = if encoding == "gzip" { gunzip(&body)? } else { body };
         Ok((status, content_type, body))
@@ -276,7 +277,8 @@ impl Client {
         let mut rest = &body[..];
         let mut answer = None;
         while rest.len() >= 5 {
-            let (flag, length) = (rest[0], u32::from_be_bytes([rest[1], rest[2], rest[3], rest[4]]) as usize);
+            let flag = rest[0];
+            let length = u32::from_be_bytes([rest[1], rest[2], rest[3], rest[4]]) as usize;
             let frame = rest.get(5..5 + length).context("a gRPC-Web frame is cut short")?;
             rest = &rest[5 + length..];
             if flag & 0x80 == 0 {

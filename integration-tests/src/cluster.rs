@@ -105,7 +105,8 @@ impl Cluster {
         let folder = tempfile::Builder::new().prefix("flamelake-s3-").tempdir()?;
         let Some(s3) = S3Server::start_with_tls(who, folder.path(), authority)? else { return Ok(None) };
         let Some(etcd) = Etcd::start_with_tls(who, authority) else { return Ok(None) };
-        let (trusted, own) = (authority.certificate(), authority.issue("etcd-client"));
+        let trusted = authority.certificate();
+        let own = authority.issue("etcd-client");
         let flags = [
             format!("storage.s3.tls-ca-path={}", trusted.display()),
             format!("ring.etcd.tls-ca-path={}", trusted.display()),

@@ -96,7 +96,8 @@ impl Golden {
     /// content for the copy.
     fn copy(&self, to: &Path, pushes: impl Fn(&Path) -> anyhow::Result<String>) -> anyhow::Result<()> {
         for scenario in &self.scenarios {
-            let (from, to) = (self.folder.join(scenario), to.join(scenario));
+            let from = self.folder.join(scenario);
+            let to = to.join(scenario);
             fs::create_dir(&to)?;
             fs::write(to.join("pushes.jsonl"), pushes(&from.join("pushes.jsonl"))?)?;
             let mut kept = String::new();

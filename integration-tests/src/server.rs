@@ -153,8 +153,12 @@ impl Server {
     /// Reserves a folder and ports for a server, without starting it.
     pub fn prepare(options: ServerOptions) -> anyhow::Result<Self> {
         let folder = tempfile::Builder::new().prefix("flamelake-it-").tempdir().context("make a folder")?;
-        let (port, internal_port) = (free_port(), free_port());
-        let (more_flags, child, starts, is_mounted) = (Vec::new(), None, 0, false);
+        let port = free_port();
+        let internal_port = free_port();
+        let more_flags = Vec::new();
+        let child = None;
+        let starts = 0;
+        let is_mounted = false;
         Ok(Self { options, more_flags, folder, port, internal_port, child, starts, is_mounted })
     }
 
@@ -219,7 +223,8 @@ impl Server {
 
     /// Starts a second process on the same folder, with different ports. The caller must wait for it to exit.
     pub fn spawn_rival(&mut self) -> anyhow::Result<Child> {
-        let (port, internal_port) = (free_port(), free_port());
+        let port = free_port();
+        let internal_port = free_port();
         self.spawn(port, internal_port)
     }
 

@@ -94,7 +94,8 @@ impl Wire {
         let listener = TcpListener::bind(address).await.with_context(|| format!("bind {address}"))?;
         let address = listener.local_addr()?;
         let up = Links { all: Link::Up, by_pid: BTreeMap::new() };
-        let (links, upstream) = (watch::Sender::new(up), upstream.to_owned());
+        let links = watch::Sender::new(up);
+        let upstream = upstream.to_owned();
         let task_links = links.clone();
         let task = tokio::spawn(async move {
             while let Ok((stream, from)) = listener.accept().await {
@@ -147,7 +148,8 @@ async fn connect(near: TcpStream, upstream: String, mut watcher: LinkWatcher) {
     }
     let Ok(far) = TcpStream::connect(&upstream).await else { return };
     let _ = (near.set_nodelay(true), far.set_nodelay(true));
-    let ((near_in, near_out), (far_in, far_out)) = (near.into_split(), far.into_split());
+    let (near_in, near_out) = near.into_split();
+    let (far_in, far_out) = far.into_split();
     tokio::join!(copy(near_in, far_out, watcher.clone()), copy(far_in, near_out, watcher));
 }
 

@@ -9,7 +9,8 @@ fn main() -> io::Result<()> {
     let variable = |name| env::var_os(name).map(PathBuf::from).ok_or_else(|| io::Error::other(name));
     let here = variable("CARGO_MANIFEST_DIR")?;
     // Both folders are kept in git, because Cargo reruns a build script every time if a watched path is missing.
-    let (built, released) = (here.join("../../../web/dist"), here.join("page"));
+    let built = here.join("../../../web/dist");
+    let released = here.join("page");
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed={}", built.display());
     println!("cargo::rerun-if-changed={}", released.display());

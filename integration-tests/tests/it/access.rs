@@ -91,7 +91,8 @@ fn is_authorised(status: StatusCode) -> bool {
 async fn each_token_opens_its_routes() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let file = folder.path().join("tokens");
-    let (mut tokens, mut lines) = (Vec::new(), String::new());
+    let mut tokens = Vec::new();
+    let mut lines = String::new();
     for right in ["push", "query", "write-settings", "delete", "admin"] {
         let (token, line) = generate_token(right)?;
         lines += &format!("{line}\n");

@@ -67,7 +67,9 @@ async fn later_is_as_now_in_every_format() -> anyhow::Result<()> {
         return Ok(());
     }
     let mut server = start_server(&["a", "b"]).await?;
-    let (a, b, range) = (server.tenant("a"), server.tenant("b"), Range::around_now());
+    let a = server.tenant("a");
+    let b = server.tenant("b");
+    let range = Range::around_now();
     let mut kept = Vec::new();
     for format in FORMATS {
         let query = query(format, range);
@@ -110,7 +112,8 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
         return Ok(());
     }
     let mut server = start_server(&["a"]).await?;
-    let (a, range) = (server.tenant("a"), Range::around_now());
+    let a = server.tenant("a");
+    let range = Range::around_now();
     let mut wrong = query(FORMATS[1], range);
     wrong["labelSelector"] = json!("{x=");
     let id = submit(&a, &wrong).await?;

@@ -66,7 +66,8 @@ async fn every_protocol_and_route_wants_a_token_with_the_right() -> anyhow::Resu
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     let nobody = server.client();
     let wrong = bearer(&server, &push.replace("flk_", "flk-"));
-    let (out, no) = ("unauthenticated", "permission_denied");
+    let out = "unauthenticated";
+    let no = "permission_denied";
     for protocol in Protocol::ALL {
         let rows = [
             (&nobody, [out, out]),
@@ -142,7 +143,9 @@ async fn a_token_is_its_tenant() -> anyhow::Result<()> {
     let both = generate_token(&file, "team-a,team-b", "query")?;
     let server =
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.display()))).await?;
-    let (a, b, both) = (bearer(&server, &a), bearer(&server, &b), bearer(&server, &both));
+    let a = bearer(&server, &a);
+    let b = bearer(&server, &b);
+    let both = bearer(&server, &both);
     push_cpu(&a, "s", "main;alpha 1", now_ns()).await?;
     push_cpu(&b, "s", "main;bravo 2", now_ns()).await?;
     push_cpu(&b.clone().with_tenant("team-b"), "s", "main;bravo 4", now_ns()).await?;
@@ -198,7 +201,8 @@ async fn the_file_is_read_again_and_a_broken_one_changes_nothing() -> anyhow::Re
 #[tokio::test]
 async fn files_of_tokens_may_have_any_line_end() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
-    let (file, own) = (folder.path().join("tokens"), folder.path().join("own"));
+    let file = folder.path().join("tokens");
+    let own = folder.path().join("own");
     let tokens = [generate_token(&file, "anonymous", "query")?, generate_token(&file, "anonymous", "query")?];
     std::fs::write(&file, format!("# ours\n{}", std::fs::read_to_string(&file)?).replace('\n', "\r"))?;
     let server = Server::start(ServerOptions::new().flag(&format!("auth.tokens-file={}", file.display()))).await?;

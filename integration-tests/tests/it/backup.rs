@@ -75,7 +75,8 @@ async fn delete_now(client: &Client, selector: &str) -> anyhow::Result<String> {
 /// Damages the first file that is chosen.
 fn flip_a_bit(root: &Path, is_chosen: impl Fn(&str) -> bool) -> anyhow::Result<()> {
     let file = files(root)?.into_iter().find(|file| is_chosen(&file.to_string_lossy())).context("a file")?;
-    let (mut bytes, modified) = (fs::read(&file)?, fs::metadata(&file)?.modified()?);
+    let mut bytes = fs::read(&file)?;
+    let modified = fs::metadata(&file)?.modified()?;
     bytes[30] ^= 1;
     fs::write(&file, bytes)?;
     // Like a bad disk, this leaves no trace in a listing.
@@ -103,8 +104,10 @@ fn options() -> ServerOptions {
 #[tokio::test]
 async fn a_backup_has_the_rows_of_the_log_and_the_documents_and_copies_them_once() -> anyhow::Result<()> {
     for log in ["log.url=bucket", "log.url="] {
-        let (server, to) = (Server::start(options().flag(log)).await?, tempfile::tempdir()?);
-        let (storage, backup) = (folder(&server.data()), folder(to.path()));
+        let server = Server::start(options().flag(log)).await?;
+        let to = tempfile::tempdir()?;
+        let storage = folder(&server.data());
+        let backup = folder(to.path());
         push(&server, "small", "shop", 1).await?;
         server.flush().await?;
         push(&server, "small", "shop", 10).await?;
@@ -137,7 +140,8 @@ async fn a_backup_has_the_rows_of_the_log_and_the_documents_and_copies_them_once
 #[tokio::test]
 async fn a_delete_reaches_nightly_backups_and_plain_copies() -> anyhow::Result<()> {
     let mut server = Server::start(options().flag("compactor.blocks-per-merge-max=2")).await?;
-    let (to, plain) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let to = tempfile::tempdir()?;
+    let plain = tempfile::tempdir()?;
     for night in 0..2 {
         push(&server, "t", "secret", 1000).await?;
         push(&server, "t", "shop", 1).await?;
@@ -169,7 +173,8 @@ async fn a_delete_reaches_nightly_backups_and_plain_copies() -> anyhow::Result<(
 
 #[tokio::test]
 async fn a_backup_that_is_killed_at_any_write_restores_the_old_or_the_new_state() -> anyhow::Result<()> {
-    let (server, first) = (Server::start(options()).await?, tempfile::tempdir()?);
+    let server = Server::start(options()).await?;
+    let first = tempfile::tempdir()?;
     push(&server, "t", "shop", 1).await?;
     run("backup", &folder(&server.data()), &folder(first.path())).await?;
     push(&server, "t", "shop", 10).await?;
@@ -203,8 +208,11 @@ async fn a_backup_that_is_killed_at_any_write_restores_the_old_or_the_new_state(
 
 #[tokio::test]
 async fn a_mistake_or_damage_does_not_overwrite_a_backup() -> anyhow::Result<()> {
-    let (server, other, to) = (Server::start(options()).await?, Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options()).await?;
+    let other = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     push(&server, "t", "shop", 1).await?;
     run("backup", &storage, &backup).await?;
     expect_refusal("backup", &storage, &storage, "data of a server").await?;
@@ -236,8 +244,10 @@ async fn a_mistake_or_damage_does_not_overwrite_a_backup() -> anyhow::Result<()>
 
 #[tokio::test]
 async fn compactors_export_how_the_last_backup_ended() -> anyhow::Result<()> {
-    let (mut server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let mut server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     let read = async |server: &Server, name: &str| server.metric(&format!("flamelake_backup_{name}_seconds")).await;
     push(&server, "t", "shop", 1).await?;
     ensure!(read(&server, "age_max").await? == 0.0, "no backup is expected yet");
@@ -270,7 +280,8 @@ async fn a_copy_passes_through_every_kind_of_store() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
     push(&server, "t", "shop", 3).await?;
     // This document is larger than a piece of a copy.
-    let (large, content) = ("tenants/t/adhoc/large", (0..9_000_000_u32).map(|at| (at % 251) as u8).collect::<Vec<_>>());
+    let large = "tenants/t/adhoc/large";
+    let content = (0..9_000_000_u32).map(|at| (at % 251) as u8).collect::<Vec<_>>();
     fs::create_dir_all(server.data().join("tenants/t/adhoc"))?;
     fs::write(server.data().join(large), &content)?;
     run("backup", &folder(&server.data()), &bucket(&azure)).await?;
@@ -297,7 +308,8 @@ async fn a_cluster_on_minio_is_backed_up_under_load() -> anyhow::Result<()> {
     for name in ["a", "b"] {
         cluster.add_with(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
     }
-    let (clients, to) = ([cluster.client("a"), cluster.client("b")], tempfile::tempdir()?);
+    let clients = [cluster.client("a"), cluster.client("b")];
+    let to = tempfile::tempdir()?;
     let pushers = Pushers::start_on(&clients, 0);
     for client in &clients {
         let merges = async |cluster: &mut Cluster| {

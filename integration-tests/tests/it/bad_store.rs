@@ -35,7 +35,8 @@ async fn run(who: &str, faults: &str, flags: &[&str]) -> anyhow::Result<()> {
     let options = ServerOptions::new().fast_pushes().flags(quick).flags(flags.iter().copied());
     let mut server = Server::start(options).await?;
     let pushers = Pushers::start(&server, 3);
-    let (mut flushes, mut failures) = (0.0, 0.0);
+    let mut flushes = 0.0;
+    let mut failures = 0.0;
     for _ in 0..3 {
         server.kill()?;
         launch(&mut server, faults, &mut rng).await?;

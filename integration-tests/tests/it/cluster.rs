@@ -42,7 +42,8 @@ async fn roles_in_processes_of_their_own_answer_as_one() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::start("roles_in_processes", ServerOptions::new(), &ROLES).await? else {
         return Ok(());
     };
-    let (push, query) = (cluster.client("distributor-0"), cluster.client("querier-0"));
+    let push = cluster.client("distributor-0");
+    let query = cluster.client("querier-0");
     let mut pushed = push_some(&push, 0).await?;
     expect_sum(&query, pushed).await?;
     cluster.flush(&["ingester-0", "ingester-1", "ingester-2"]).await?;
@@ -85,7 +86,8 @@ async fn a_lost_ingester_is_recovered_by_another() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::start("a_lost_ingester", ServerOptions::new(), &ROLES).await? else {
         return Ok(());
     };
-    let (push, query) = (cluster.client("distributor-0"), cluster.client("querier-0"));
+    let push = cluster.client("distributor-0");
+    let query = cluster.client("querier-0");
     let pushed = push_some(&push, 0).await?;
     cluster.server("ingester-1").kill()?;
     // Queries succeed again once the killed ingester is no longer a member.
@@ -122,7 +124,8 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
         let flags = if name == "ingester-1" { vec![log_on_disk.as_str()] } else { Vec::new() };
         cluster.add_with(name, target, &flags).await?;
     }
-    let (push, query) = (cluster.client("distributor-0"), cluster.client("querier-0"));
+    let push = cluster.client("distributor-0");
+    let query = cluster.client("querier-0");
     let url = cluster.server("querier-0").url();
     let mut pushed = push_some(&push, 0).await?;
     cluster.flush(&["ingester-1"]).await?;
@@ -178,7 +181,8 @@ async fn a_log_that_moves_to_a_disk_and_back_is_read_once() -> anyhow::Result<()
     let Some(mut cluster) = Cluster::start("a_log_that_moves", ServerOptions::new(), &ROLES).await? else {
         return Ok(());
     };
-    let (push, query) = (cluster.client("distributor-0"), cluster.client("querier-0"));
+    let push = cluster.client("distributor-0");
+    let query = cluster.client("querier-0");
     let disk = tempfile::Builder::new().prefix("flamelake-disk-").tempdir()?;
     let on_disk = format!("log.url=file://{}/log", disk.path().display());
     let mut pushed = 0;
@@ -212,7 +216,8 @@ async fn an_ingester_is_led_out_by_its_admin_port() -> anyhow::Result<()> {
     cluster.add("all-0", "all").await?;
     let port = free_port();
     cluster.add_with("ingester-1", "ingester", &[&format!("server.admin-listen-port={port}")]).await?;
-    let (front, admin) = (cluster.client("all-0"), Client::new(&format!("http://127.0.0.1:{port}")));
+    let front = cluster.client("all-0");
+    let admin = Client::new(&format!("http://127.0.0.1:{port}"));
     ensure!(cluster.client("ingester-1").get_status("/ring").await? == 404, "the admin port is split off");
     ensure!(admin.get_status("/ring").await? == 200);
     let mut pushed = push_some(&front, 0).await?;

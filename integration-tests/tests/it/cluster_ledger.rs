@@ -75,7 +75,8 @@ impl Run {
 
     /// Like `expect_service`, but sends the queries to the process `front`.
     pub(crate) async fn expect_service_at(&self, front: &str, what: &str) -> anyhow::Result<()> {
-        let (begun, before) = (Instant::now(), self.pushers.ledger().acknowledged());
+        let begun = Instant::now();
+        let before = self.pushers.ledger().acknowledged();
         until("a first push", async || Ok(self.pushers.ledger().acknowledged() > 0)).await?;
         self.pushers.ledger().verify(&self.cluster.client(front)).await?;
         let query_time = begun.elapsed();
@@ -108,7 +109,8 @@ async fn survives_the_death_of_everybody() -> anyhow::Result<()> {
         run.expect_service(name).await?;
     }
     // Two ingesters are down at once, for long enough that the third recovers their logs.
-    let (a, b) = (INGESTERS[0], INGESTERS[1]);
+    let a = INGESTERS[0];
+    let b = INGESTERS[1];
     run.cluster.server(a).kill()?;
     run.cluster.server(b).kill()?;
     run.expect_service("two ingesters lost").await?;

@@ -41,7 +41,8 @@ async fn a_small_tenant_depends_on_one_ingester() -> anyhow::Result<()> {
     let Some(mut cluster) = Cluster::start("a_small_tenant_depends_on_one_ingester", options, &processes).await? else {
         return Ok(());
     };
-    let (small, nobody) = (cluster.server("front").tenant("small"), cluster.server("front").tenant("nobody"));
+    let small = cluster.server("front").tenant("small");
+    let nobody = cluster.server("front").tenant("nobody");
     push_services(&small).await?;
     let once = total(&small).await?;
     let [home] = with_metric(&mut cluster, &INGESTERS, "flamelake_ingester_profiles_total").await?[..] else {

@@ -79,7 +79,8 @@ async fn a_flat_program_takes_one_round_and_gives_the_flame_graph_of_its_stacks(
     let Some(mut cluster) = Cluster::start("a_flat_program_takes_one_round", options, &processes).await? else {
         return Ok(());
     };
-    let (client, mut totals) = (cluster.client("front"), BTreeMap::<Vec<String>, i64>::new());
+    let client = cluster.client("front");
+    let mut totals = BTreeMap::<Vec<String>, i64>::new();
     let range = Range::around_now();
     let request = json!({"profileTypeID": CPU, "labelSelector": "{}", "start": range.start_ms, "end": range.end_ms, "maxNodes": 500});
     for part in 0..4 {

@@ -29,7 +29,9 @@ fn selector(version: &str) -> String {
 }
 
 fn diff(server: &Server, before: &str, after: &str, more: &[&str]) -> anyhow::Result<Output> {
-    let (query, base, url) = (selector(after), selector(before), server.url());
+    let query = selector(after);
+    let base = selector(before);
+    let url = server.url();
     let arguments = ["diff", "--url", &url, "--query", &query, "--base-query", &base, "--confidence", "99.9%"];
     Ok(Command::new(binary()?).args(arguments).args(more).output()?)
 }
@@ -204,7 +206,8 @@ async fn both_gates_fail_for_regressions_only() -> anyhow::Result<()> {
             ("twice", &["--same-load"], 4, "the total grew by 100.00 %"),
             ("slower", &[], 4, "the cost of encode grew by 6.00 %"),
         ] {
-            let (query, base) = (selector(&format!("{version}{suffix}")), selector(&format!("usual{suffix}")));
+            let query = selector(&format!("{version}{suffix}"));
+            let base = selector(&format!("usual{suffix}"));
             let arguments = ["--url", &server.url(), "--query", &query, "--base-query", &base, "--fail-over", "2%"];
             let output = Command::new(binary()?).args(command).args(arguments).args(flags).output()?;
             let text = text(&output).replace('-', "−");

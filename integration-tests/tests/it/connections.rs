@@ -51,7 +51,8 @@ async fn wait_for_closed_files(server: &Server, files_before: usize) -> anyhow::
 /// Runs `harm`, then checks that the server still works, has leaked no files, and has not grown too much.
 async fn expect_no_harm(server: &Server, harm: impl AsyncFnOnce(&Server) -> anyhow::Result<()>) -> anyhow::Result<()> {
     expect_service(server).await?;
-    let (files, memory) = (server.open_files()?, server.memory_bytes()?);
+    let files = server.open_files()?;
+    let memory = server.memory_bytes()?;
     harm(server).await?;
     wait_for_closed_files(server, files).await?;
     let grown = server.memory_bytes()?.saturating_sub(memory);

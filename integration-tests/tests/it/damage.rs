@@ -325,7 +325,8 @@ async fn a_log_in_the_middle_and_at_its_end() -> anyhow::Result<()> {
         let log = newest_log(&server.data())?;
         let mut bytes = fs::read(&log)?;
         let records = records(&bytes);
-        let (middle, last) = (records.len() - 6, records.len() - 2);
+        let middle = records.len() - 6;
+        let last = records.len() - 2;
         let mut flip = |record: usize| {
             let at = rng.random_range(records[record]..records[record + 1]);
             bytes[at] ^= 0x10;

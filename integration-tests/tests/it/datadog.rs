@@ -95,7 +95,8 @@ async fn tags_kinds_spans_and_the_tenant_arrive() -> anyhow::Result<()> {
         ("delta-mutex.pprof", locks(6)),
         ("event", br#"{"tags_profiler": "service:shop,version:1:2,profile_seq:7"}"#.to_vec()),
     ];
-    let (body, form) = (to_form(&parts), [FORM]);
+    let body = to_form(&parts);
+    let form = [FORM];
     // The header holds `a:x`.
     for (client, status) in [(server.client(), 401), (server.client().with_authorization("Basic YTp4"), 200)] {
         ensure!(client.post("/profiling/v1/input", &form, body.clone()).await?.0 == status);

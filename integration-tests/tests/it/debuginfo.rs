@@ -52,7 +52,8 @@ pub(crate) fn addresses(file: &Path, own: &str) -> anyhow::Result<Vec<u64>> {
         let fields: Vec<&str> = line.split_whitespace().collect();
         let [start, bytes, kind, name] = fields[..] else { continue };
         if "tTW".contains(kind) && name.contains(own) {
-            let (start, bytes) = (u64::from_str_radix(start, 16)?, u64::from_str_radix(bytes, 16)?);
+            let start = u64::from_str_radix(start, 16)?;
+            let bytes = u64::from_str_radix(bytes, 16)?;
             out.extend((start..start + bytes).step_by(5));
         }
     }
@@ -69,12 +70,14 @@ fn addr2line(file: &Path, addresses: &[u64]) -> anyhow::Result<BTreeMap<u64, Fra
     arguments.extend(addresses.iter().map(|address| format!("{address:#x}")));
     let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
     let printed = run("addr2line", &arguments, Path::new("/"))?;
-    let (mut out, mut lines) = (BTreeMap::new(), printed.lines().peekable());
+    let mut out = BTreeMap::new();
+    let mut lines = printed.lines().peekable();
     while let Some(line) = lines.next() {
         let address = u64::from_str_radix(line.strip_prefix("0x").context("an address")?, 16)?;
         let mut frames = Frames::new();
         while lines.peek().is_some_and(|line| !line.starts_with("0x")) {
-            let (name, place) = (lines.next().unwrap_or_default(), lines.next().unwrap_or_default());
+            let name = lines.next().unwrap_or_default();
+            let place = lines.next().unwrap_or_default();
             let place = place.split(" (discriminator").next().unwrap_or_default();
             let (file, line) = place.rsplit_once(':').context("a place")?;
             let file = file.rsplit('/').next().unwrap_or_default().replace("??", "");
@@ -94,7 +97,8 @@ pub(crate) fn profile(name: &str, id: &str, addresses: &[u64], mapping: (u64, u6
     };
     let cpu = pprof::ValueType { r#type: text("cpu"), unit: text("nanoseconds") };
     let (memory_start, memory_limit, file_offset) = mapping;
-    let (filename, build_id) = (text(&format!("/usr/bin/{name}")), text(id));
+    let filename = text(&format!("/usr/bin/{name}"));
+    let build_id = text(id);
     let mapping =
         pprof::Mapping { id: 1, memory_start, memory_limit, file_offset, filename, build_id, ..Default::default() };
     let location =
@@ -151,8 +155,10 @@ fn upload(server: &Server, file: &Path) -> anyhow::Result<String> {
 
 /// Compiles the sample program in `language`. If the compiler is missing, reports a skip and returns `None`.
 pub(crate) fn compile(who: &str, folder: &Path, language: &str) -> anyhow::Result<Option<PathBuf>> {
-    let (file, sources) = (folder.join(language), sources());
-    let (out, source) = (file.display().to_string(), |name: &str| sources.join(name).display().to_string());
+    let file = folder.join(language);
+    let sources = sources();
+    let out = file.display().to_string();
+    let source = |name: &str| sources.join(name).display().to_string();
     let (compiler, arguments) = match language {
         "c" => ("gcc", vec!["-g", "-O2", "-Wl,--build-id", "-o", &out, "hot.c"]),
         "cpp" => ("g++", vec!["-g", "-O2", "-Wl,--build-id", "-o", &out, "hot.cpp"]),
@@ -170,7 +176,8 @@ pub(crate) fn compile(who: &str, folder: &Path, language: &str) -> anyhow::Resul
 async fn late_upload(language: &str, own: &str) -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile("late_upload", folder.path(), language)? else { return Ok(()) };
-    let (id, at) = (build_id(&file)?, addresses(&file, own)?);
+    let id = build_id(&file)?;
+    let at = addresses(&file, own)?;
     let expected = addr2line(&file, &at)?;
     ensure!(expected.values().any(|frames| frames.len() > 1), "nothing was inlined: the test asks too little");
     let server = Server::start(ServerOptions::new()).await?;
@@ -304,7 +311,8 @@ async fn functions_of_addresses_are_found_once_their_binary_is_there() -> anyhow
     let folder = tempfile::tempdir()?;
     let who = "functions_of_addresses_are_found_once_their_binary_is_there";
     let Some(file) = compile(who, folder.path(), "c")? else { return Ok(()) };
-    let (id, at) = (build_id(&file)?, addresses(&file, OWN)?);
+    let id = build_id(&file)?;
+    let at = addresses(&file, OWN)?;
     let expected = costs(&addr2line(&file, &at)?, OWN);
     ensure!(expected.len() > 2, "the test asks too little: {expected:?}");
     let mut server = Server::start(ServerOptions::new()).await?;
@@ -345,13 +353,15 @@ async fn rust_has_the_names_of_addr2line() -> anyhow::Result<()> {
 async fn go_has_the_lines_of_its_source() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile("go_has_the_lines_of_its_source", folder.path(), "go")? else { return Ok(()) };
-    let (id, at) = (build_id(&file)?, addresses(&file, "main.sum")?);
+    let id = build_id(&file)?;
+    let at = addresses(&file, "main.sum")?;
     let server = Server::start(ServerOptions::new()).await?;
     upload(&server, &file)?;
     push_native(&server, "go", profile("go", &id, &at, (0, 0, 0))).await?;
     let source = fs::read_to_string(sources().join("hot.go"))?;
     let line_of = |text: &str| source.lines().position(|line| line.contains(text)).map(|at| at as i64 + 1);
-    let (mix, sum) = (line_of("func (m *mixer)").context("mix")?, line_of("func sum").context("sum")?);
+    let mix = line_of("func (m *mixer)").context("mix")?;
+    let sum = line_of("func sum").context("sum")?;
     let shown = query_frames(&server, "go").await?;
     for frames in shown.values() {
         let (name, file, line) = frames.last().context("no frame")?;
@@ -377,7 +387,8 @@ async fn stripped_binaries_have_the_names_of_what_was_kept() -> anyhow::Result<(
     let who = "stripped_binaries_have_the_names_of_what_was_kept";
     let folder = tempfile::tempdir()?;
     let Some(file) = compile(who, folder.path(), "c")? else { return Ok(()) };
-    let (id, folder) = (build_id(&file)?, folder.path());
+    let id = build_id(&file)?;
+    let folder = folder.path();
     run("objcopy", &["--only-keep-debug", "c", "c.debug"], folder)?;
     run("objcopy", &["--strip-debug", "c", "c.symbols"], folder)?;
     run("objcopy", &["--strip-all", "c", "c.stripped"], folder)?;
@@ -409,7 +420,8 @@ async fn names_follow_the_uploads_and_their_sums_are_cached() -> anyhow::Result<
     let folder = tempfile::tempdir()?;
     let Some(file) = compile("names_follow_the_uploads", folder.path(), "c")? else { return Ok(()) };
     run("objcopy", &["--strip-debug", "c", "c.symbols"], folder.path())?;
-    let (id, at) = (build_id(&file)?, addresses(&file, "flame_")?);
+    let id = build_id(&file)?;
+    let at = addresses(&file, "flame_")?;
     let with_inlined = costs(&addr2line(&file, &at)?, "flame_");
     let server = Server::start(ServerOptions::new()).await?;
     let own_costs = async || {
@@ -462,7 +474,8 @@ async fn uploads_keep_to_their_protocol() -> anyhow::Result<()> {
     let file = |id: &str| serde_json::json!({"file": {"gnuBuildId": id, "name": "x", "type": "TYPE_EXECUTABLE_FULL"}});
     let id = serde_json::json!({"gnuBuildId": "ab12"});
     let post = |body: Vec<u8>, offset: &'static str| {
-        let (client, path) = (client.clone(), path.clone());
+        let client = client.clone();
+        let path = path.clone();
         async move { Ok::<_, anyhow::Error>(client.post(&path, &[("upload-offset", offset)], body).await?.0) }
     };
     let code = |answer: (u16, serde_json::Value)| answer.1["code"].as_str().unwrap_or_default().to_owned();

@@ -51,7 +51,8 @@ fn serve(folder: &Path) -> anyhow::Result<(Files, String)> {
 async fn what_nobody_uploaded_is_fetched() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let Some(file) = compile(WHO, folder.path(), "c")? else { return Ok(()) };
-    let (id, at) = (build_id(&file)?, addresses(&file, "flame_")?);
+    let id = build_id(&file)?;
+    let at = addresses(&file, "flame_")?;
     let served = folder.path().join("buildid").join(&id);
     fs::create_dir_all(&served)?;
     fs::copy(&file, served.join("debuginfo"))?;

@@ -51,7 +51,8 @@ async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
 }
 
 async fn wait_for_pushes(pushers: &Pushers) -> anyhow::Result<()> {
-    let (before, begun) = (pushers.ledger().acknowledged(), Instant::now());
+    let before = pushers.ledger().acknowledged();
+    let begun = Instant::now();
     while pushers.ledger().acknowledged() < before + 20 {
         ensure!(begun.elapsed() < WITHIN, "pushes do not go on");
         tokio::time::sleep(Duration::from_millis(20)).await;

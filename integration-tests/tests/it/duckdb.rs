@@ -98,7 +98,8 @@ async fn duckdb_sees_what_the_api_answers() -> anyhow::Result<()> {
     }
     let duckdb_sums = duckdb(&python, &server.data().join("tenants/anonymous/blocks"))?;
     ensure!(duckdb_sums.blocks == 3, "{} blocks of three flushes", duckdb_sums.blocks);
-    let (client, range) = (server.client(), Range::around_now());
+    let client = server.client();
+    let range = Range::around_now();
     for (service, profiles) in &pushed {
         for profile_type in [CPU, HEAP] {
             let key = (service.clone(), profile_type.to_owned());

@@ -38,7 +38,8 @@ async fn push_version(
 ) -> anyhow::Result<()> {
     for (pod, factor) in factors.into_iter().enumerate() {
         let profile = |cell: i64| {
-            let (orders, pages) = (1.0 + 0.3 * (cell as f64 / 3.0).sin(), 1.0 + 0.5 * (cell as f64 / 2.0).cos());
+            let orders = 1.0 + 0.3 * (cell as f64 / 3.0).sin();
+            let pages = 1.0 + 0.5 * (cell as f64 / 2.0).cos();
             let steps = [
                 ("order;shop.parse", 2.0 * orders),
                 ("order;shop.save", 3.0 * orders),
@@ -127,8 +128,8 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     let per_hour = find("sessions")?["amount"].as_f64().context("amount")? / f64::from(6 << 20);
     ensure!((per_hour - 1.0).abs() < 0.03, "{answer}");
     let regression = find("shop")?;
-    let (cores, cost) =
-        (regression["cores"].as_f64().context("cores")?, regression["cost_per_year"].as_f64().context("cost")?);
+    let cores = regression["cores"].as_f64().context("cores")?;
+    let cost = regression["cost_per_year"].as_f64().context("cost")?;
     let basis = regression["evidence"]["basis"].as_str().context("basis")?;
     ensure!(basis.starts_with("Measured per pod: shop.price cost ") && basis.ends_with("with 3 pods."), "{basis}");
     ensure!((0.1..0.2).contains(&cores) && (cost / cores - 372.3).abs() < 0.01, "{regression}");
@@ -156,7 +157,8 @@ async fn a_refresh_finds_what_was_planted_and_a_delete_removes_its_names() -> an
     };
     let request = json!({"profile_type": "cpu", "baseline": side("baseline"), "candidate": side("candidate")});
     let (_, compared) = client.json("api/v1/compare", &request).await?;
-    let (release, cores) = (&compared["release"], regression["cores"].as_f64().context("cores")?);
+    let release = &compared["release"];
+    let cores = regression["cores"].as_f64().context("cores")?;
     let added =
         release["growth"].as_f64().zip(compared["baseline"]["value"].as_f64()).map(|(part, total)| part * total);
     ensure!(release["verdict"] == "fail" && release["function"] == regression["function"], "{compared}");
@@ -330,7 +332,8 @@ async fn counted_requests_tell_slower_code_from_more_work() -> anyhow::Result<()
         push_steady(&client, [service, version], -18..0, &STEADY.map(|(stack, seconds)| (stack, seconds * 118 / 100)))
             .await?;
     }
-    let (answer, expected) = (refresh(&client).await?, ["regression open flag ", "regression open slow 2 "]);
+    let answer = refresh(&client).await?;
+    let expected = ["regression open flag ", "regression open slow 2 "];
     ensure!(list(&answer) == expected, "{answer}");
     let summary = &get(&client, "findings?service=slow").await?["findings"][0]["summary"];
     ensure!(
@@ -346,10 +349,8 @@ async fn counted_requests_tell_slower_code_from_more_work() -> anyhow::Result<()
 async fn a_waiting_release_gets_its_verdict_from_the_watch_and_its_waste_counts_once() -> anyhow::Result<()> {
     let server =
         Server::start(ServerOptions::new().fast_pushes().flags([OLD_PROFILES, "findings.interval=200ms"])).await?;
-    let (client, wasteful) = (
-        server.client(),
-        [&STEADY[..], &[("main.check;regexp.MustCompile;regexp.Compile;regexp.compile", 100)]].concat(),
-    );
+    let client = server.client();
+    let wasteful = [&STEADY[..], &[("main.check;regexp.MustCompile;regexp.Compile;regexp.compile", 100)]].concat();
     for (service, stacks, code) in [("same", &STEADY[..], 0), ("slow", &wasteful, 4)] {
         push_steady(&client, [service, "1"], -40..-9, &STEADY).await?;
         // The watch finds its tenants in the bucket.

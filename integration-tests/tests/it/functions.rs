@@ -75,7 +75,8 @@ async fn expect_series(client: &Client, start: i64) -> anyhow::Result<()> {
 #[tokio::test]
 async fn costliest_functions_over_time_from_head_and_blocks() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
-    let (client, start) = (server.tenant("functions"), start());
+    let client = server.tenant("functions");
+    let start = start();
     push_some(&client, start).await?;
     expect_series(&client, start).await?;
     server.flush().await?;
@@ -130,14 +131,16 @@ async fn expect_index(client: &Client, start: i64) -> anyhow::Result<()> {
 #[tokio::test]
 async fn functions_are_found_in_head_blocks_and_terminal() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let (client, start) = (server.client(), start());
+    let client = server.client();
+    let start = start();
     push_some(&client, start).await?;
     expect_index(&client, start).await?;
     server.flush().await?;
     expect_index(&client, start).await?;
     let command = ["query", "functions", "idl", "--output", "csv", "--url", &server.url()];
     let output = std::process::Command::new(binary()?).args(command).output()?;
-    let (rows, errors) = (String::from_utf8(output.stdout)?, String::from_utf8_lossy(&output.stderr).into_owned());
+    let rows = String::from_utf8(output.stdout)?;
+    let errors = String::from_utf8_lossy(&output.stderr).into_owned();
     ensure!(output.status.success() && rows.starts_with("function,service_name,"), "{rows}{errors}");
     ensure!(rows.contains("\r\nidle,shop,"), "{rows}");
     Ok(())
@@ -154,7 +157,9 @@ async fn a_cluster_adds_up_the_functions_of_its_parts() -> anyhow::Result<()> {
         ("querier-0", "querier"),
     ];
     let Some(cluster) = Cluster::start("a_cluster_adds_up", ServerOptions::new(), &roles).await? else { return Ok(()) };
-    let (push, query, start) = (cluster.client("distributor-0"), cluster.client("querier-0"), start());
+    let push = cluster.client("distributor-0");
+    let query = cluster.client("querier-0");
+    let start = start();
     push_some(&push, start).await?;
     expect_series(&query, start).await?;
     expect_index(&query, start).await?;

@@ -99,8 +99,8 @@ async fn the_data_source_draws() -> anyhow::Result<()> {
     let server = start_with_data().await?;
     let client = server.client();
     let Range { start_ms: start, end_ms: end } = Range::around_now();
-    let (profile_type_id, label_selector) =
-        (CPU.to_owned(), r#"{service_name="shop", "k8s.namespace"="eu"}"#.to_owned());
+    let profile_type_id = CPU.to_owned();
+    let label_selector = r#"{service_name="shop", "k8s.namespace"="eu"}"#.to_owned();
     let request = querier::SelectMergeStacktracesRequest {
         profile_type_id: profile_type_id.clone(),
         label_selector: label_selector.clone(),

@@ -39,7 +39,8 @@ async fn a_generated_client_pushes_and_asks_everything() -> anyhow::Result<()> {
 
     let mut querier = QuerierServiceClient::connect(server.url()).await?;
     let Range { start_ms: start, end_ms: end } = Range::around_now();
-    let (profile_type_id, label_selector) = (CPU.to_owned(), r#"{service_name="generated"}"#.to_owned());
+    let profile_type_id = CPU.to_owned();
+    let label_selector = r#"{service_name="generated"}"#.to_owned();
     let types = querier.profile_types(of_tenant(ProfileTypesRequest { start, end })).await?.into_inner();
     ensure!(types.profile_types.len() == 1 && types.profile_types[0].id == CPU, "{types:?}");
     let names = LabelNamesRequest { start, end, ..Default::default() };

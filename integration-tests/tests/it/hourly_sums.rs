@@ -85,7 +85,8 @@ async fn until_summed(server: &Server, at_ms: i64) -> anyhow::Result<()> {
 
 /// A server on which six hours of 40 days ago are sums. Returns their start.
 async fn start_with_sums() -> anyhow::Result<(Server, i64)> {
-    let (mut server, old) = (Server::start(options()).await?, days_ago(40));
+    let mut server = Server::start(options()).await?;
+    let old = days_ago(40);
     run_shop(&server, old, 6).await?;
     restart(&mut server, &format!("{YEAR} compactor.retention-grace=0s")).await?;
     until_summed(&server, old).await?;
@@ -178,7 +179,8 @@ async fn sums_are_known_as_sums_after_any_change_of_the_settings() -> anyhow::Re
         }
 
         let query = format!(r#"sum(increase(flamelake_profile_value{{profile_type="{CPU}"}}[5m]))"#);
-        let (start, end) = (old / 1000, old / 1000 + 7200);
+        let start = old / 1000;
+        let end = old / 1000 + 7200;
         let found =
             get(&server, &format!("/prometheus/api/v1/query_range?query={query}&start={start}&end={end}&step=300"))
                 .await?;

@@ -23,7 +23,8 @@ async fn ingest(client: &Client, name: &str, from_ns: i64, folded: &str) -> anyh
 #[tokio::test]
 async fn ids_in_selectors_select_samples_and_make_no_series() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let (client, time_ns) = (server.client(), now_ns() - 120_000_000_000);
+    let client = server.client();
+    let time_ns = now_ns() - 120_000_000_000;
     let profile = ProfileBuilder::cpu()
         .time_ns(time_ns)
         .sample("otel", &[1], |s| _ = s.label("span_id", "b7ad6b7169203331").label("trace_id", TRACE))
@@ -66,7 +67,8 @@ async fn ids_in_selectors_select_samples_and_make_no_series() -> anyhow::Result<
 #[tokio::test]
 async fn each_session_counts_once_and_large_files_are_stored() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let (client, time_ns) = (server.client(), now_ns());
+    let client = server.client();
+    let time_ns = now_ns();
     for session in ["0000000000000001", "0000000000000002", "worker-3", "0000000000000002"] {
         ingest(&client, &format!("workers{{__session_id__={session}}}"), time_ns, "main;poll 1").await?;
     }
@@ -115,7 +117,8 @@ async fn a_range_is_cut_with_a_word_and_refused_only_for_its_work() -> anyhow::R
     let refusal = flame(&server.client(), "{}", days(30)).await.err().context("a refusal")?;
     ensure!(format!("{refusal:#}").contains("about 4 samples"), "{refusal:#}");
 
-    let (http, url) = (reqwest::Client::builder().no_proxy().build()?, server.url());
+    let http = reqwest::Client::builder().no_proxy().build()?;
+    let url = server.url();
     for (length, is_cut) in [(30, false), (31, true)] {
         let Range { start_ms, end_ms } = days(length);
         let rpc = json!({"profileTypeID": CPU, "labelSelector": r#"{service_name="small"}"#, "start": start_ms, "end": end_ms});
@@ -127,7 +130,8 @@ async fn a_range_is_cut_with_a_word_and_refused_only_for_its_work() -> anyhow::R
             http.get(format!("{url}/prometheus/api/v1/query?{promql}")),
         ] {
             let response = request.send().await?.error_for_status()?;
-            let (path, header) = (response.url().path().to_owned(), response.headers().get("x-flamelake-range-cut"));
+            let path = response.url().path().to_owned();
+            let header = response.headers().get("x-flamelake-range-cut");
             let sentence = header.map(|value| value.to_str().map(str::to_owned)).transpose()?;
             ensure!(
                 sentence.as_ref().is_some_and(|text| text.contains("kept for 30d")) == is_cut,

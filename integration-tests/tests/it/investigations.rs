@@ -50,7 +50,8 @@ async fn fill(client: &Client) -> anyhow::Result<()> {
         {
             let start = now - if is_new { AGO } else { 2 * AGO };
             let is_worse = is_new && region == "eu";
-            let (mut cpu, mut heap) = (Vec::new(), Vec::new());
+            let mut cpu = Vec::new();
+            let mut heap = Vec::new();
             for at in 0..PROFILES {
                 let time = start + at * (AGO / PROFILES);
                 let stacks = stacks(service, &mut random, is_worse);
@@ -227,7 +228,8 @@ async fn investigate(complaint: Complaint, assistant: &mut Assistant) -> anyhow:
             ensure!(one["service"] == "checkout" && one["file"] == "shop/server.go", "{found}");
             let series = json!({ "service": one["service"], "function": one["function"], "from": "now-50m" });
             let points = list(&assistant.call("cost_over_time", series).await?["points"])?;
-            let (first, last) = (&points[1][1][0], &points[points.len() - 2][1][0]);
+            let first = &points[1][1][0];
+            let last = &points[points.len() - 2][1][0];
             // One of the two regions became ten times worse, so their sum grew about fivefold.
             ensure!(number(last) > 4.0 * number(first), "{points:?}");
             text(&one["function"])?

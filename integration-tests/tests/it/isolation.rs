@@ -31,7 +31,8 @@ const ROUTES: [&str; 17] = [
 ];
 
 async fn push_word(client: &Client, word: &str, number: usize) -> anyhow::Result<()> {
-    let (service, pod) = (format!("{word}-service"), format!("{word}-pod"));
+    let service = format!("{word}-service");
+    let pod = format!("{word}-pod");
     let labels = [("__name__", "process_cpu"), ("service_name", service.as_str()), ("pod", pod.as_str())];
     let folded = format!("{word}_main;{word}_work{number} 7");
     push(client, &push_request(&labels, vec![(cpu_profile(&folded, now_ns()), "")])).await??;
@@ -41,7 +42,8 @@ async fn push_word(client: &Client, word: &str, number: usize) -> anyhow::Result
 #[tokio::test]
 async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().multitenant()).await?;
-    let (a, b) = (server.tenant("team-a"), server.tenant("team-b"));
+    let a = server.tenant("team-a");
+    let b = server.tenant("team-b");
     // Put half of the data in blocks and half in heads.
     for number in 0..2 {
         push_word(&a, "alpha", number).await?;
@@ -60,7 +62,8 @@ async fn no_method_and_no_route_tells_of_another_tenant() -> anyhow::Result<()> 
         ensure!(discarded.matches(&service).count() == 2 && discarded.matches("reason").count() == 2, "{discarded}");
     }
     let range = Range::around_now();
-    let (mut answered, mut own) = (0, 0);
+    let mut answered = 0;
+    let mut own = 0;
     for method in METHODS {
         // This has every field that any method needs. The other methods ignore or reject the extra fields.
         let all = json!({

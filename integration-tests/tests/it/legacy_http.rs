@@ -103,7 +103,8 @@ async fn heatmaps_and_stats_over_head_and_blocks() -> anyhow::Result<()> {
         let map = ask(&client, "SelectHeatmap", &question("INDIVIDUAL", "INDIVIDUAL")).await?;
         let series = &map["series"][0];
         ensure!(series["labels"] == json!([{"name": "pod", "value": "p"}]), "{at}: {map}");
-        let (first, last) = (&series["slots"][0], &series["slots"][1]);
+        let first = &series["slots"][0];
+        let last = &series["slots"][1];
         ensure!(first["timestamp"] == ms(start) && last["timestamp"] == ms(start + 120 * second), "{at}: {map}");
         ensure!(first["counts"][0] == 1 && last["counts"][19] == 1, "{at}: {map}");
         ensure!(last["yMin"][0] == 1.0 && last["yMin"][19] == 20.0, "{at}: {map}");

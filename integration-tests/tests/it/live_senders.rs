@@ -206,7 +206,8 @@ async fn the_go_sdk_pushes() -> anyhow::Result<()> {
     let Some(binary) = tokio::task::spawn_blocking(go_client).await?? else { return Ok(()) };
     let server = Server::start(ServerOptions::new()).await?;
     let sender = Sender::start(Command::new(binary), &server)?;
-    let (sender, server) = (&sender, &server);
+    let sender = &sender;
+    let server = &server;
     let wait_for = |kind: String, function| async move { sender.wait_for(server, "gobusy", &kind, function).await };
 
     let (samples, _) = wait_for("process_cpu:samples:count:cpu:nanoseconds".to_owned(), "main.goSpinHere").await?;

@@ -52,8 +52,11 @@ async fn run(who: &str, failure: Failure, recovery: Recovery) -> anyhow::Result<
             stopping = Some(tokio::spawn(async move { server.stop().await }));
         }
     }
-    let (client, begun) = (cluster.client("b"), Instant::now());
-    let (mut queries, mut failed, mut slowest) = (0, Vec::new(), Duration::ZERO);
+    let client = cluster.client("b");
+    let begun = Instant::now();
+    let mut queries = 0;
+    let mut failed = Vec::new();
+    let mut slowest = Duration::ZERO;
     while queries == 0 || begun.elapsed() < recovery.query_duration {
         let one = Instant::now();
         if let Err(error) = pushers.ledger().verify_once(&client).await {

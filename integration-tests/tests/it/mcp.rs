@@ -66,7 +66,10 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
     let [query_a, query_b, push_a, push_b] =
         [("team-a", "query"), ("team-b", "query"), ("team-a", "push"), ("team-b", "push")]
             .map(|(tenant, right)| generate_token(&file, tenant, right));
-    let (query_a, query_b, push_a, push_b) = (query_a?, query_b?, push_a?, push_b?);
+    let query_a = query_a?;
+    let query_b = query_b?;
+    let push_a = push_a?;
+    let push_b = push_b?;
     let server =
         Server::start(ServerOptions::new().multitenant().flag(&format!("auth.tokens-file={}", file.display()))).await?;
     for (token, service) in [(&push_a, "shop-of-a"), (&push_b, "shop-of-b")] {
@@ -102,8 +105,10 @@ async fn assistants_see_what_their_token_allows() -> anyhow::Result<()> {
     // Repeat over stdio with `flamelake mcp`, which reads the token from a file so that the assistant never sees it.
     let token_file = folder.path().join("token");
     std::fs::write(&token_file, &query_a)?;
-    let (binary, url) = (binary()?, server.url());
-    let (program, token_file) = (binary.to_string_lossy(), token_file.to_string_lossy());
+    let binary = binary()?;
+    let url = server.url();
+    let program = binary.to_string_lossy();
+    let token_file = token_file.to_string_lossy();
     let words = [&*program, "mcp", "--url", &url, "--token-file", &token_file, "--tenant", "team-a"];
     let found = parse_output(&assistant(&python, "legacy", json!({}), &words, calls).await?)?;
     let services = found["answers"][0]["text"].as_str().context("a text")?;

@@ -53,7 +53,8 @@ impl ShiftedClock {
     }
 
     pub(crate) fn shift(&self, days: i64) -> anyhow::Result<()> {
-        let (new, file) = (self.folder.path().join("new"), self.folder.path().join("clock"));
+        let new = self.folder.path().join("new");
+        let file = self.folder.path().join("clock");
         fs::write(&new, format!("{:+}\n", days * DAY_S + tools::clock_shift_s()))?;
         Ok(fs::rename(new, file)?)
     }

@@ -66,7 +66,8 @@ async fn push_jfr(client: &Client, start: i64) -> anyhow::Result<()> {
     let length = expected["java.jfr.gz"]["types"][CPU]["total"].as_i64().context("the CPU time of the recording")? / 2;
     let mut recording = flamelake_testkit::profile::gunzip(&std::fs::read(folder.join("java.jfr.gz"))?);
     // The header of a chunk has its size at byte 8, its start at byte 32, and its duration at byte 40.
-    let (mut chunks, mut next) = (Vec::new(), 0);
+    let mut chunks = Vec::new();
+    let mut next = 0;
     while next < recording.len() {
         chunks.push(next);
         next += usize::try_from(u64::from_be_bytes(recording[next + 8..next + 16].try_into()?))?;
@@ -114,7 +115,8 @@ async fn push_otlp(client: &Client, start: i64) -> anyhow::Result<()> {
 #[tokio::test]
 async fn two_cores_cost_the_same_in_pprof_jfr_and_otlp() -> anyhow::Result<()> {
     let server = Server::start(options()).await?;
-    let (client, start) = (server.client(), START * SECOND);
+    let client = server.client();
+    let start = START * SECOND;
     for pod in ["a", "b"] {
         push_one_core(&client, &[("service_name", "pprof"), ("pod", pod)], start, 16).await?;
     }
@@ -154,7 +156,8 @@ async fn costs_follow_prices_and_sampling_rules_and_warn_of_two_profilers() -> a
         r#"distributor.sampling={"usage_groups":{"few":{"probability":0.2}}}"#,
     ]);
     let server = Server::start(options).await?;
-    let (client, start) = (server.client(), START * SECOND);
+    let client = server.client();
+    let start = START * SECOND;
     for pod in ["a", "b"] {
         push_one_core(&client, &[("service_name", "sampled"), ("pod", pod)], start, 200).await?;
     }

@@ -30,7 +30,9 @@ const STEPS: usize = 40;
 const STORIES_AT_ONCE: usize = 3;
 
 async fn play(seed: u64, played: &mut Vec<String>) -> anyhow::Result<()> {
-    let (mut story, mut model, mut installation) = (Story::new(seed), Model::default(), Installation::start().await?);
+    let mut story = Story::new(seed);
+    let mut model = Model::default();
+    let mut installation = Installation::start().await?;
     for _ in 0..STEPS {
         let step = story.draw(&model);
         played.push(format!("{step:?}"));

@@ -104,7 +104,8 @@ async fn diffs() -> anyhow::Result<()> {
 #[tokio::test]
 async fn render_answers_in_the_format_or_refuses_it() -> anyhow::Result<()> {
     let server = server().await?;
-    let (client, path) = (server.client(), format!("/pyroscope/render?query={CPU}{{service_name=\"T\"}}&format="));
+    let client = server.client();
+    let path = format!("/pyroscope/render?query={CPU}{{service_name=\"T\"}}&format=");
     let text = client.get_text(&format!("{path}collapsed")).await?;
     let [mut lines, mut expected] = [&*text, T].map(|text| Vec::from_iter(text.lines()));
     lines.sort_unstable();

@@ -92,7 +92,8 @@ async fn real_files_have_their_true_totals() -> anyhow::Result<()> {
     let mut seen = 0;
     for (number, row) in index.lines().filter(|row| row.starts_with("pprof/")).enumerate() {
         let columns: Vec<&str> = row.split('\t').collect();
-        let (name, expected) = (columns[0], columns.last().copied().unwrap_or_default());
+        let name = columns[0];
+        let expected = columns.last().copied().unwrap_or_default();
         let plain = gunzip(&std::fs::read(files.join(name))?);
         let service = format!("file{number}");
         store(&server, &service, "n", [plain, wire::int(9, now_ns())].concat()).await.context(name.to_owned())?;

@@ -71,7 +71,8 @@ async fn grafanas_data_source_gets_what_it_asks_for() -> anyhow::Result<()> {
     push_at(&client, "shop", "a", &[at(5), at(15), at(25), at(65)]).await?;
     push_at(&client, "shop", "b", &[at(10)]).await?;
     push_at(&client, "cart", "a", &[at(10), at(70)]).await?;
-    let (start, end) = (base.to_string(), (base + 120).to_string());
+    let start = base.to_string();
+    let end = (base + 120).to_string();
     let range = [("start", start.as_str()), ("end", end.as_str())];
     let ask = |query: &str, step: &str| {
         let pairs = [[("query", query), ("step", step)], range].concat();
@@ -185,7 +186,9 @@ async fn refusals_and_borders_are_those_of_prometheus() -> anyhow::Result<()> {
     push_at(&client, "shop", "a", &times).await?;
     let time = (base + 120).to_string();
     let refused = |query: &str| {
-        let (client, query, time) = (client.clone(), query.to_owned(), time.clone());
+        let client = client.clone();
+        let query = query.to_owned();
+        let time = time.clone();
         async move { post(&client, "query", &[("query", &query), ("time", &time)]).await }
     };
     for (query, status, kind, part) in [
@@ -228,7 +231,8 @@ async fn promtool_asks_as_it_asks_prometheus() -> anyhow::Result<()> {
         ensure!(output.status.success(), "{arguments:?}: {text}{}", String::from_utf8_lossy(&output.stderr));
         Ok(text)
     };
-    let (start, end) = (base.to_string(), (base + 60).to_string());
+    let start = base.to_string();
+    let end = (base + 60).to_string();
     let sums = "sum by (service_name) (sum_over_time(flamelake_profile_value[1m]))";
     let instant = run(&["instant", "--time", &end, &url, sums])?;
     ensure!(instant.contains(&format!("{{service_name=\"shop\"}} => 80000000 @[{end}]")), "{instant}");
@@ -276,7 +280,8 @@ impl Prometheus {
 
     /// Waits until an alert fires, and returns it.
     async fn firing(&self, folder: &Path) -> anyhow::Result<Value> {
-        let (client, mut last) = (Client::new(&self.url), String::new());
+        let client = Client::new(&self.url);
+        let mut last = String::new();
         for _ in 0..TRIES {
             // The request fails until Prometheus has started listening.
             last = client.get_text("/api/v1/alerts").await.unwrap_or_else(|error| error.to_string());

@@ -93,7 +93,8 @@ async fn expect_web_ui(base: &str) -> anyhow::Result<()> {
     for address in [base.to_owned(), format!("{base}/ui/explore"), format!("{base}/comparison")] {
         let page = reqwest::get(&address).await?;
         ensure!(page.status() == 200 && page.url().as_str().starts_with(&format!("{base}/")), "{address}: {page:?}");
-        let (found, html) = (page.url().clone(), page.text().await?);
+        let found = page.url().clone();
+        let html = page.text().await?;
         let Some(script) = html.split('"').find(|part| part.ends_with(".js")) else {
             tools::skip_not_installed(WHO, "npm", "the web UI is not built (make web)");
             return Ok(());
@@ -125,7 +126,8 @@ async fn users_of_a_proxy_are_not_operators() -> anyhow::Result<()> {
         push_cpu(&Client::new(&base), name, "main;work 3", now_ns()).await?;
         for request in [http.get(format!("{base}/config")), http.post(format!("{base}/api/v1/delete")).body("{}")] {
             let answer = request.send().await?;
-            let (status, text) = (answer.status(), answer.text().await?);
+            let status = answer.status();
+            let text = answer.text().await?;
             ensure!(status == 403 && text.contains(reason), "{name}: {status} {text}");
         }
         let metrics = http.get(format!("{base}/metrics")).send().await?.error_for_status()?.text().await?;

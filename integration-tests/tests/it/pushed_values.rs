@@ -84,7 +84,8 @@ async fn post_form(client: &Client, query: &str, profile: ProfileBuilder, config
 #[tokio::test]
 async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().flags(FLAGS).fast_pushes()).await?;
-    let (client, start) = (server.client(), start());
+    let client = server.client();
+    let start = start();
     let heap = |at: i64| ProfileBuilder::heap().time_ns((start + 15 * at) * SECOND);
     send(&client, "process_cpu shop a", (0..3).map(|minute| cpu(start + 60 * minute, 10, 1))).await?;
     send(&client, "memory shop a", [heap(0).stack("main;load", &[1, 400, 1, 400])].into_iter()).await?;
@@ -123,7 +124,8 @@ async fn empty_profiles_count_as_zero_and_stay_hidden() -> anyhow::Result<()> {
 #[tokio::test]
 async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().fast_pushes()).await?;
-    let (client, start) = (server.client(), start());
+    let client = server.client();
+    let start = start();
     let pool = || ProfileBuilder::new(&[("opened", "count"), ("open", "count")]).stack("main;dial", &[30, 7]);
     let query = |name: &str, at: i64| format!("name={name}&from={}&until={}", start + at, start + at + 10);
     for at in [0, 10, 20] {
@@ -161,7 +163,9 @@ async fn declarations_make_states_and_warnings() -> anyhow::Result<()> {
 #[tokio::test]
 async fn push_subtracts_the_files_of_one_process() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new().fast_pushes()).await?;
-    let (client, start, folder) = (server.client(), start(), tempfile::tempdir()?);
+    let client = server.client();
+    let start = start();
+    let folder = tempfile::tempdir()?;
     // The names are not in the order of time. The process restarts before the last file.
     for (name, at, startup, served) in
         [("3", 0, 9000, 100), ("1", 1, 9000, 400), ("2", 2, 9000, 700), ("0", 3, 200, 100)]
@@ -187,7 +191,9 @@ async fn push_subtracts_the_files_of_one_process() -> anyhow::Result<()> {
 async fn an_import_keeps_rates_and_averages() -> anyhow::Result<()> {
     let options = || ServerOptions::new().fast_pushes();
     let (from, to) = tokio::try_join!(Server::start(options()), Server::start(options()))?;
-    let (client, start, folder) = (from.client(), start() + 25, tempfile::tempdir()?);
+    let client = from.client();
+    let start = start() + 25;
+    let folder = tempfile::tempdir()?;
     send(&client, "process_cpu steady a", (0..20).map(|at| cpu(start + 10 * at, 10, 1))).await?;
     send(&client, "process_cpu steady b", (0..8).map(|at| cpu(start + 25 * at, 25, 2))).await?;
     send(&client, "process_cpu scraped a", (0..4).map(|at| cpu(start + 60 * at, 10, 1))).await?;

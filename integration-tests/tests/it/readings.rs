@@ -104,7 +104,8 @@ async fn expect_rhythms(minutes: &Minutes) -> anyhow::Result<()> {
     ensure!(functions == expected && all["functions"][0]["self"]["sum"] == 60 * SECOND, "{functions:?}");
     let packages = lines(&all["packages"], &["/package", "/self/text", "/services"]);
     ensure!(packages == ["main 1.90 cores 2", "json 1.10 cores 2"], "{packages:?}");
-    let (ticks, scale) = (all["tree"]["flamebearer"]["numTicks"].as_f64(), all["tree"]["scale"].as_f64());
+    let ticks = all["tree"]["flamebearer"]["numTicks"].as_f64();
+    let scale = all["tree"]["scale"].as_f64();
     ensure!(text(&json!(ticks.zip(scale).map(|(ticks, scale)| ticks * scale))) == "3", "{}", all["tree"]);
 
     let site = "callSite=main.run&callSite=json.Encode&groupBy=pod&step=2m&include=series,functions";

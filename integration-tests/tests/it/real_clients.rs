@@ -75,7 +75,8 @@ fn rust_client() -> anyhow::Result<Option<PathBuf>> {
     let test = std::env::current_exe()?;
     let target = test.ancestors().nth(3).context("a test lies in deps/")?.join("clients");
     let cargo = std::env::var("CARGO").unwrap_or_else(|_| "cargo".to_owned());
-    let (manifest, folder) = (manifest.to_string_lossy(), target.to_string_lossy());
+    let manifest = manifest.to_string_lossy();
+    let folder = target.to_string_lossy();
     let built = run(&cargo, &["build", "--quiet", "--locked", "--manifest-path", &manifest, "--target-dir", &folder])?;
     if !built.status.success() {
         skip(

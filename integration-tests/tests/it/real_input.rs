@@ -233,7 +233,8 @@ async fn services(client: &Client, profile_type: &str) -> anyhow::Result<Vec<Str
 #[tokio::test]
 async fn what_else_the_table_says() -> anyhow::Result<()> {
     let Some(shared) = flamelake_testkit::shared_dir("what_else_the_table_says") else { return Ok(()) };
-    let (server, corpus) = (Server::start(ServerOptions::new().golden()).await?, shared.join("corpus"));
+    let server = Server::start(ServerOptions::new().golden()).await?;
+    let corpus = shared.join("corpus");
     let client = server.tenant("ebpf");
     send(&client, &corpus, "otlp/otel-ebpf-profile.pb.bin", &Otlp).await?;
     let found = services(&client, "process_cpu:cpu:nanoseconds:cpu:nanoseconds").await?;

@@ -82,7 +82,8 @@ async fn check(client: &Client, expected: &BTreeMap<String, Figures>) -> anyhow:
         ensure!(series == *total as f64, "{profile_type}: the time series has {series}, not {total}");
         let found = function_costs(&tree);
         for name in found.keys().chain(functions.keys()) {
-            let (found, expected) = (found.get(name), functions.get(name));
+            let found = found.get(name);
+            let expected = functions.get(name);
             ensure!(found == expected, "{profile_type}: self and total of {name} are {found:?}, not {expected:?}");
         }
     }
@@ -98,7 +99,8 @@ async fn check_recordings(prefix: &str, count: usize) -> anyhow::Result<()> {
     let mut server = Server::start(ServerOptions::new().multitenant()).await?;
     let mut tenants = Vec::new();
     for (file, Recording { types }) in recordings {
-        let (ingested, pushed) = (format!("ingest-{file}"), format!("push-{file}"));
+        let ingested = format!("ingest-{file}");
+        let pushed = format!("push-{file}");
         ingest(&server.tenant(&ingested), &file).await?;
         push(&server, &pushed, &file)?;
         // Go's block and mutex profiles look the same. Only `flamelake push` can tell them apart, by the file name.

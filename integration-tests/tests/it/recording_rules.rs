@@ -122,7 +122,8 @@ async fn each_window_has_the_value_of_select_series_whatever_is_killed() -> anyh
         return Ok(());
     };
     let mut server = Server::start(options(&prometheus)).await?;
-    let (a, b) = (server.tenant("a"), server.tenant("b"));
+    let a = server.tenant("a");
+    let b = server.tenant("b");
     create(&a, &rule("ruled_pods", &["{service_name=\"ruled\",}"], &["k8s.pod"])).await?;
     create(&a, &rule("ruled_all", &["{service_name=\"ruled\"}"], &[])).await?;
     let mut of_function = rule("ruled_work", &["{service_name=\"ruled\"}"], &["k8s.pod"]);
@@ -214,8 +215,8 @@ async fn a_rule_records_the_average_of_a_state() -> anyhow::Result<()> {
     }
     for (metric, _, _, _, values) in cases {
         let series = |(labels, value): &(&str, f64)| (format!("{labels}tenant=a"), vec![(end_ms, *value)]);
-        let (got, want) =
-            (wait_for_sample(&prometheus, metric, end_ms).await?, values.iter().map(series).collect::<Samples>());
+        let got = wait_for_sample(&prometheus, metric, end_ms).await?;
+        let want = values.iter().map(series).collect::<Samples>();
         ensure!(got == want, "{metric}: got {got:?}, want {want:?}");
     }
     Ok(())

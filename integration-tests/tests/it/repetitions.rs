@@ -41,7 +41,9 @@ async fn all_distributors_route_alike_while_a_tenant_grows() -> anyhow::Result<(
     let Some(mut cluster) = Cluster::start("all_distributors_route_alike", options, &processes).await? else {
         return Ok(());
     };
-    let (busy, idle, mut times) = (cluster.client("busy"), cluster.client("idle"), Vec::new());
+    let busy = cluster.client("busy");
+    let idle = cluster.client("idle");
+    let mut times = Vec::new();
     until("the tenant uses both ingesters", async || {
         let time_ns = now_ns();
         push_cpu(&busy, &format!("s{}", times.len()), "main;work 1", time_ns).await?;
@@ -62,7 +64,8 @@ async fn copies_meet_although_one_is_in_a_small_head_that_ends_on_another_day() 
     let options = with_history().flags(["ingester.flush-interval=2s", "ingester.small-flush-interval=4h"]);
     let processes = [("front", "distributor,querier,store-gateway,compactor"), ("leaving", "ingester")];
     let Some(mut cluster) = Cluster::start("copies_meet", options, &processes).await? else { return Ok(()) };
-    let (front, repeated_ns) = (cluster.client("front"), now_ns() - 2 * DAY_NS);
+    let front = cluster.client("front");
+    let repeated_ns = now_ns() - 2 * DAY_NS;
     push_cpu(&front, "shop", "main;work 1", repeated_ns).await?;
     cluster.add("next", "ingester").await?;
     cluster.server("leaving").stop().await?;
@@ -74,7 +77,8 @@ async fn copies_meet_although_one_is_in_a_small_head_that_ends_on_another_day() 
 
 #[tokio::test]
 async fn a_flush_keeps_one_copy_of_a_profile_whose_id_was_forgotten() -> anyhow::Result<()> {
-    let (server, time_ns) = (Server::start(with_history().flag("ingester.dedup-ids-max=1")).await?, now_ns());
+    let server = Server::start(with_history().flag("ingester.dedup-ids-max=1")).await?;
+    let time_ns = now_ns();
     for stack in ["main;a 1", "main;b 10", "main;a 1"] {
         push_cpu(&server.client(), "shop", stack, time_ns).await?;
     }
@@ -86,7 +90,8 @@ async fn a_flush_keeps_one_copy_of_a_profile_whose_id_was_forgotten() -> anyhow:
 
 #[tokio::test]
 async fn an_import_of_28_days_becomes_merged_days_and_weeks() -> anyhow::Result<()> {
-    let (server, now) = (Server::start(with_history()).await?, now_ns());
+    let server = Server::start(with_history()).await?;
+    let now = now_ns();
     for day in 2..30 {
         push_cpu(&server.client(), "shop", "main;work 1", now - day * DAY_NS).await?;
     }

@@ -62,7 +62,8 @@ async fn everything_lies_in_the_bucket() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_store_that_overwrites_is_refused_or_decided_by_etcd() -> anyhow::Result<()> {
-    let (who, folder) = ("a_store_that_overwrites", tempfile::tempdir()?);
+    let who = "a_store_that_overwrites";
+    let folder = tempfile::tempdir()?;
     let Some(s3) = S3Server::start(who, folder.path())? else { return Ok(()) };
     let Some(etcd) = Etcd::start(who) else { return Ok(()) };
     let proxy = S3WithoutCreate::before(&s3.endpoint())?;
@@ -78,7 +79,8 @@ async fn a_store_that_overwrites_is_refused_or_decided_by_etcd() -> anyhow::Resu
         ];
         options(proxy.endpoint()).flags(flags.iter().map(String::as_str))
     };
-    let (mut one, mut two) = (Server::start(member("one")).await?, Server::start(member("two")).await?);
+    let mut one = Server::start(member("one")).await?;
+    let mut two = Server::start(member("two")).await?;
     let mut pushed = 0;
     for number in 0..12 {
         let server = if number % 2 == 0 { &one } else { &two };

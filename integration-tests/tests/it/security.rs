@@ -69,7 +69,8 @@ async fn secrets_stand_in_no_log_page_metric_or_error() -> anyhow::Result<()> {
     yaml += "storage.s3.access-key-id: ${CANARY_VARIABLE}\n";
     let config = folder.path().join("flamelake.yaml");
     std::fs::write(&config, yaml)?;
-    let (variable, token) = (canary("variable"), canary("token"));
+    let variable = canary("variable");
+    let token = canary("token");
     let options = ServerOptions::new()
         .flag(&format!("config.file={}", config.display()))
         .flag("storage.backend=filesystem")
@@ -181,7 +182,8 @@ fn data(folder: &tempfile::TempDir) -> String {
 async fn raw(server: &Server, request: &str) -> anyhow::Result<(String, bool)> {
     let mut stream = TcpStream::connect(server.url().trim_start_matches("http://")).await?;
     stream.write_all(request.as_bytes()).await?;
-    let (mut answer, mut piece) = (Vec::new(), [0; 4096]);
+    let mut answer = Vec::new();
+    let mut piece = [0; 4096];
     loop {
         match tokio::time::timeout(Duration::from_secs(2), stream.read(&mut piece)).await {
             Err(_) => return Ok((String::from_utf8_lossy(&answer).into_owned(), false)),
@@ -302,7 +304,8 @@ async fn slow_heads_and_bodies_are_cut_off() -> anyhow::Result<()> {
         let mut stream = TcpStream::connect(server.url().trim_start_matches("http://")).await?;
         stream.write_all(begin.as_bytes()).await?;
         let dribbles = what.starts_with("a head");
-        let (begun, mut answer) = (Instant::now(), [0; 1024]);
+        let begun = Instant::now();
+        let mut answer = [0; 1024];
         let closed = async {
             loop {
                 tokio::select! {

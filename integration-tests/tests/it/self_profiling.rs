@@ -72,7 +72,8 @@ async fn profiles_are_taken_in_turn_and_within_bounds() -> anyhow::Result<()> {
     for path in ["?seconds=0", "?seconds=301", "?seconds=x"] {
         ensure!(client.get_status(&format!("/debug/pprof/profile{path}")).await? == 400, "{path}");
     }
-    let (status, text) = (client.get_status("/debug/pprof/heap").await?, client.get_text("/debug/pprof/heap").await?);
+    let status = client.get_status("/debug/pprof/heap").await?;
+    let text = client.get_text("/debug/pprof/heap").await?;
     ensure!(status != 200 && text.contains("_RJEM_MALLOC_CONF=prof:true"), "{status} {text}");
     // One request runs and a second waits for it. A third concurrent request gets 429.
     let ask = || {

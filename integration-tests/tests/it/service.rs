@@ -161,10 +161,12 @@ async fn serve_a_customer(
     );
     ensure!(agent.client().post_status("/api/v1/findings/refresh").await? == 200);
 
-    let (old, agent) = (agent, root.with_new_token("acme-2", "acme", "push,query,delete")?.at(fronts[1]));
+    let old = agent;
+    let agent = root.with_new_token("acme-2", "acme", "push,query,delete")?.at(fronts[1]);
     root.admin("tokens revoke acme-1")?;
     old.expect_refusal(&push(4, "shop"), "was revoked")?;
-    let (refused, tokens) = (root.admin("refused")?, root.admin("tokens list")?);
+    let refused = root.admin("refused")?;
+    let tokens = root.admin("tokens list")?;
     ensure!(
         [&refused[0]["token"], &refused[0]["tenant"], &refused[0]["address"]] == ["acme-1", "acme", "127.0.0.1"],
         "{refused}"
@@ -269,7 +271,8 @@ async fn one_process_serves_a_customer_from_start_to_end() -> anyhow::Result<()>
     expect_nothing_left(&root, &root.url, &server.data())?;
     ensure!(server.logged_errors().is_empty(), "{:?}", server.logged_errors());
 
-    let (tokens, bill) = (root.admin("tokens list --tenant acme2")?, root.admin("usage")?);
+    let tokens = root.admin("tokens list --tenant acme2")?;
+    let bill = root.admin("usage")?;
     server.stop().await?;
     let places = format!("--storage.filesystem.dir={} --backup.filesystem.dir=copy", server.data().display());
     root.run(&format!("admin backup {places}"))?;
@@ -321,7 +324,8 @@ async fn each_route_opens_only_to_its_right() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, options) = prepare(folder.path())?;
     let server = Server::start(options).await?;
-    let (root, http) = (root.at(&server.url()), reqwest::Client::new());
+    let root = root.at(&server.url());
+    let http = reqwest::Client::new();
     root.admin("tenants create b")?;
     let for_operators = "PUT tenants/a,GET tenants,GET tenants/a,PATCH tenants/a,POST tenants/a/suspend,POST tenants/a/resume,\
         DELETE tenants/a,POST tenants/a/resume,POST tenants/a/recount,GET tokens,PUT tokens/x,DELETE tokens/x,GET usage,GET refused,GET members,GET changes,POST repair";

@@ -51,7 +51,8 @@ async fn services(client: &Client, Range { start_ms, end_ms }: Range) -> anyhow:
 
 /// Service `s<n>` has one sample of the value `n` + 1 in each of two blocks, at minute `n` of an hour and of the next one.
 async fn expect_answers(server: &Server, start_ms: i64) -> anyhow::Result<()> {
-    let (client, all) = (server.client(), Range { start_ms, end_ms: start_ms + 2 * HOUR_MS });
+    let client = server.client();
+    let all = Range { start_ms, end_ms: start_ms + 2 * HOUR_MS };
     let total = async |selector: &str| anyhow::Ok(flame_sum(&flame(&client, selector, all).await?));
     let unit = total(r#"{service_name="s0"}"#).await?;
     ensure!(unit > 0 && total(r#"{service_name="nobody"}"#).await? == 0);
@@ -106,7 +107,8 @@ async fn one_member_holds_the_format_back() -> anyhow::Result<()> {
     cluster.add_with("old", "store-gateway", &["catalog.format-max=1"]).await?;
     cluster.add("new", "all").await?;
     // With the same time, both blocks are in one window.
-    let (client, time_ns) = (cluster.client("new"), now_ns());
+    let client = cluster.client("new");
+    let time_ns = now_ns();
     for service in ["a", "b"] {
         push_cpu(&client, service, "main;work 1", time_ns).await?;
         cluster.flush(&["new"]).await?;

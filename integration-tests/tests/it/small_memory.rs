@@ -165,7 +165,8 @@ fn elf(unpacked: usize) -> Vec<u8> {
     }
     let packed = packed.finish().expect("a Vec takes every byte");
     let names = b"\0.debug_info\0.shstrtab\0";
-    let (head, sections) = (64, 64 + packed.len() + names.len());
+    let head = 64;
+    let sections = 64 + packed.len() + names.len();
     let ident = [&b"\x7fELF\x02\x01\x01"[..], &[0; 9]].concat();
     let header = [
         ident,

@@ -92,7 +92,8 @@ async fn a_map_names_the_functions_of_its_version_only() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_corrected_map_replaces_the_wrong_one() -> anyhow::Result<()> {
-    let (server, folder) = (Server::start(ServerOptions::new()).await?, tempfile::tempdir()?);
+    let server = Server::start(ServerOptions::new()).await?;
+    let folder = tempfile::tempdir()?;
     let map = std::fs::read_to_string(format!("{BUNDLE}/shop.js.map"))?;
     let upload_map = |text: &str| {
         std::fs::write(folder.path().join("shop.js.map"), text)?;
@@ -117,7 +118,8 @@ async fn a_corrected_map_replaces_the_wrong_one() -> anyhow::Result<()> {
 #[tokio::test]
 async fn a_map_whose_bytes_are_not_those_announced_is_refused() -> anyhow::Result<()> {
     let server = Server::start(ServerOptions::new()).await?;
-    let (client, service) = (server.client(), "debuginfo.v1alpha1.DebuginfoService");
+    let client = server.client();
+    let service = "debuginfo.v1alpha1.DebuginfoService";
     let file = json!({"file": {"gnuBuildId": "ab12", "name": "shop.js.map", "otelFileId": "0".repeat(32)}});
     ensure!(client.json(&format!("{service}/ShouldInitiateUpload"), &file).await?.0 == 200);
     client.post(&format!("/{service}/Upload/ab12"), &[], std::fs::read(format!("{BUNDLE}/shop.js.map"))?).await?;
@@ -128,7 +130,8 @@ async fn a_map_whose_bytes_are_not_those_announced_is_refused() -> anyhow::Resul
 
 #[tokio::test]
 async fn a_wrong_upload_says_what_is_wrong() -> anyhow::Result<()> {
-    let (server, folder) = (Server::start(ServerOptions::new()).await?, tempfile::tempdir()?);
+    let server = Server::start(ServerOptions::new()).await?;
+    let folder = tempfile::tempdir()?;
     let refusal = upload(&server, &[&format!("{BUNDLE}/shop.js.map")])?;
     ensure!(refusal.as_ref().is_err_and(|why| why.contains("needs --service")), "{refusal:?}");
     let path = folder.path().to_string_lossy();

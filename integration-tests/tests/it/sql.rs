@@ -74,7 +74,8 @@ async fn push_round(server: &Server, round: i64) -> anyhow::Result<()> {
 
 fn compare(server: &Server, python: &Path) -> anyhow::Result<()> {
     let dir = format!("--storage.filesystem.dir={}", server.data().display());
-    let (url, sql) = (server.url(), |statement: &str| rows(python, &["sql", statement, "--output", "json", &dir]));
+    let url = server.url();
+    let sql = |statement: &str| rows(python, &["sql", statement, "--output", "json", &dir]);
     let top = |selector: &str| {
         let all =
             ["query", "top", "-n", "10000", "--output", "json", "--type", CPU, "--url", &url, "--query", selector];
@@ -121,7 +122,8 @@ fn compare(server: &Server, python: &Path) -> anyhow::Result<()> {
     )?;
     let ends =
         sql("SELECT service_name AS function, sum(value)::BIGINT AS total FROM samples_by_function GROUP BY ALL")?;
-    let (totals, ends) = (by_function(&totals, &["total", "profiles"])?, by_function(&ends, &["total"])?);
+    let totals = by_function(&totals, &["total", "profiles"])?;
+    let ends = by_function(&ends, &["total"])?;
     ensure!(totals["shop"][1] == 6.0 && totals["cart"][1] == 3.0, "{totals:?}");
     ensure!(totals["shop"][0] == ends["shop"][0] && totals["cart"][0] == ends["cart"][0], "{totals:?} {ends:?}");
     Ok(())

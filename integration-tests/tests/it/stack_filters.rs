@@ -95,8 +95,12 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
     if tools::program(who, "go", &["version"]).is_none() {
         return Ok(());
     }
-    let (server, folder, mut rng) = (Server::start(ServerOptions::new()).await?, tempfile::tempdir()?, seeded_rng(who));
-    let (whole, filtered, mut rows) = (folder.path().join("whole.pb"), folder.path().join("filtered.pb"), 0);
+    let server = Server::start(ServerOptions::new()).await?;
+    let folder = tempfile::tempdir()?;
+    let mut rng = seeded_rng(who);
+    let whole = folder.path().join("whole.pb");
+    let filtered = folder.path().join("filtered.pb");
+    let mut rows = 0;
     for (at, file) in files.iter().enumerate() {
         push_file(&server, file, &format!("s{at}"))?;
         let types = run(&server, &["query", "types", &format!("s{at}")])?;
@@ -120,11 +124,13 @@ async fn compare_with_pprof(who: &str, files: Vec<PathBuf>) -> anyhow::Result<()
                     format!("{action}={}", words.choose_multiple(&mut rng, 2).copied().collect::<Vec<_>>().join("|"))
                 })
                 .collect();
-            let (stacks, granularity) = (terms.join(" "), if round % 2 == 0 { "functions" } else { "lines" });
+            let stacks = terms.join(" ");
+            let granularity = if round % 2 == 0 { "functions" } else { "lines" };
             let what = format!("{} with {stacks} by {granularity}", file.display());
             terms.push(granularity.to_owned());
             let flags: Vec<String> = terms.iter().map(|term| format!("-{term}")).collect();
-            let (theirs, pairs) = (ask_pprof(&whole, &flags)?, [("query", &*query), ("stacks", &stacks)]);
+            let theirs = ask_pprof(&whole, &flags)?;
+            let pairs = [("query", &*query), ("stacks", &stacks)];
             let report = readings(
                 &server,
                 &[&pairs[..], &[("granularity", granularity), ("include", "functions,places")]].concat(),

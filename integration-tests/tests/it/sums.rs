@@ -80,7 +80,8 @@ async fn check(servers: &[Server], ledger: &[Pushed], random: &mut StdRng, midni
     for _ in 0..rounds(60, 600) {
         let mut reach =
             || [random.random_range(HOUR_MS..2 * HOUR_MS), HOUR_MS, DAY_MS / 2, 9 * DAY_MS][random.random_range(0..4)];
-        let (from_ms, until_ms) = (midnight_ms - reach(), midnight_ms + reach() - 1);
+        let from_ms = midnight_ms - reach();
+        let until_ms = midnight_ms + reach() - 1;
         let (selector, selects) = selectors.choose(random).context("selector")?;
         let step = [300, 360, 1777, 3600, 86_400].choose(random).context("step")?;
         let more = ["", "&groupBy=service_name", "&groupBy=route", ",functions,function_series,tree"]
@@ -215,7 +216,8 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
             .choose(random)
             .context("selector")?;
         let by = ["service_name", "version", "route"].choose(random).context("label")?;
-        let (from_ms, until_ms) = (-random.random_range(1..=2) * HOUR_MS, random.random_range(0..=2) * HOUR_MS);
+        let from_ms = -random.random_range(1..=2) * HOUR_MS;
+        let until_ms = random.random_range(0..=2) * HOUR_MS;
         let path = format!("/api/v1/readings?query={kind}{{{selector}}}&groupBy={by}&include=series,sums,functions");
         let inner =
             range(from_ms + random.random_range(0..HOUR_MS / 2), until_ms - random.random_range(0..HOUR_MS / 2));
@@ -246,7 +248,8 @@ async fn hourly_sums_keep_sums_rates_and_averages() -> anyhow::Result<()> {
     let kept = crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{pod!="2"}"#).await?).await?;
     ensure!(kept.to_string().contains("Hourly sums stay"), "{kept}");
     crate::delete::receipt(&client, &crate::delete::delete(&client, r#"{version="a"}"#).await?).await?;
-    let (total, left) = (&read(&servers[0], &all).await?["total"], ledger.iter().filter(|it| it.pod > 2));
+    let total = &read(&servers[0], &all).await?["total"];
+    let left = ledger.iter().filter(|it| it.pod > 2);
     ensure!(
         total["profiles"] == left.clone().count() && total["sum"] == left.flat_map(|it| it.costs).sum::<i64>(),
         "{total}"

@@ -40,7 +40,8 @@ async fn a_task_that_panics_ends_the_process() -> anyhow::Result<()> {
     let nobody = TcpListener::bind("127.0.0.1:0")?;
     let url = format!("http://{}", nobody.local_addr()?);
     let admin = format!("server.admin-listen-port={}", free_port());
-    let (debuginfod, push) = (format!("symbolizer.debuginfod-urls={url}"), format!("self-profiling.push-url={url}"));
+    let debuginfod = format!("symbolizer.debuginfod-urls={url}");
+    let push = format!("self-profiling.push-url={url}");
     let flags = [
         "server.admin-listen-address=127.0.0.1",
         &admin,

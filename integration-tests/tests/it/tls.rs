@@ -61,7 +61,8 @@ async fn a_cluster_speaks_tls_everywhere_and_takes_new_authorities_while_it_runs
     // Switch to a second CA. Open connections keep working, and new ones must trust the new CA.
     let url = cluster.server("rest").url();
     install(folder.path(), &second, "second")?;
-    let (old, new) = (first.certificate(), second.certificate());
+    let old = first.certificate();
+    let new = second.certificate();
     while Client::trusting(&url, &new)?.get_status("/ready").await.is_err() {
         ensure!(sum(&client).await? == 3, "an open connection was cut");
         tokio::time::sleep(Duration::from_millis(100)).await;

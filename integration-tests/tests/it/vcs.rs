@@ -31,7 +31,8 @@ struct Github {
 impl Github {
     async fn start() -> anyhow::Result<Self> {
         let listener = TcpListener::bind("127.0.0.1:0").await?;
-        let (address, requests) = (listener.local_addr()?, Arc::new(Mutex::new(Vec::new())));
+        let address = listener.local_addr()?;
+        let requests = Arc::new(Mutex::new(Vec::new()));
         let seen = Arc::clone(&requests);
         let task = tokio::spawn(async move {
             while let Ok((stream, _)) = listener.accept().await {
@@ -172,7 +173,8 @@ async fn log_in(server: &Server, code: &str) -> anyhow::Result<(u16, String, Val
 #[tokio::test]
 async fn a_person_logs_in_and_sees_files_and_commits() -> anyhow::Result<()> {
     let (github, server) = start_servers().await?;
-    let (a, b) = (server.tenant("a"), server.tenant("b"));
+    let a = server.tenant("a");
+    let b = server.tenant("b");
     let repository = format!("http://{}/me/app", github.address);
     let app = ask(&a, "GithubApp", "", &json!({})).await?;
     ensure!(app == (200, json!({"clientID": "Iv1", "callbackURL": "https://g/callback"})), "{app:?}");

@@ -22,7 +22,8 @@ pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Re
     };
     let folder = folder.canonicalize().unwrap_or_else(|_| folder.to_owned());
     let root = folder.ancestors().find(|above| above.join(".git").exists()).unwrap_or(&folder);
-    let (file, mut problem) = (&last.place.file, None);
+    let file = &last.place.file;
+    let mut problem = None;
     let paths = match class.filter(|_| file.is_empty() || !file.contains('/') && is_jvm_source(Path::new(file))) {
         Some(class) => find_class(root, &class),
         None => find_module_file(file).into_iter().chain(find_by_path(root, &folder, file)).collect(),
@@ -95,7 +96,8 @@ fn is_jvm_source(path: &Path) -> bool {
 fn find_class(root: &Path, class: &str) -> Vec<PathBuf> {
     // Kotlin puts the functions of `Cart.kt` into the class `CartKt`.
     let ends = [class, class.strip_suffix("Kt").unwrap_or(class)];
-    let (mut found, mut folders) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut folders = vec![root.to_owned()];
     for _ in 0..FOLDERS_MAX {
         let Some(folder) = folders.pop() else { break };
         for entry in std::fs::read_dir(folder).into_iter().flatten().flatten() {
@@ -125,7 +127,8 @@ fn find_misfit(lines: &[String], function: &str, rows: &[LineRow]) -> Option<Str
             Some(_) => {}
         }
     }
-    let (name, start) = (declared_name(function)?, usize::try_from(rows.last()?.start_line).unwrap_or(0));
+    let name = declared_name(function)?;
+    let start = usize::try_from(rows.last()?.start_line).unwrap_or(0);
     if start == 0 {
         return (!lines.iter().any(|line| line.contains(name))).then(|| format!("it has no {name}"));
     }

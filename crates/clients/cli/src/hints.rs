@@ -70,7 +70,8 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
         all.label_values(label_name::SERVICE_NAME).await.unwrap_or_default()
     };
     let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
-    let (then, lately) = (services_of(queries.range).await, services_of([now_ms - day, now_ms]).await);
+    let then = services_of(queries.range).await;
+    let lately = services_of([now_ms - day, now_ms]).await;
     for service in services(&queries.selector) {
         if then.contains(&service) {
             text += &format!("; {service} has other profiles in this range: check its labels and --type");

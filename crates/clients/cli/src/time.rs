@@ -24,7 +24,8 @@ pub(crate) fn range(prefix: &str, from: &str, until: &str) -> anyhow::Result<[i6
     let now = SystemClock::shared().unix_nanos() / 1_000_000;
     let at =
         |flag: &str, text: &str| parse(text, now).map_err(|error| Exit::usage(format!("--{prefix}{flag}: {error}")));
-    let (start, end) = (at("from", from)?, at("until", until)?);
+    let start = at("from", from)?;
+    let end = at("until", until)?;
     if start > end {
         bail!(Exit::Usage(format!("--{prefix}from {from} is after --{prefix}until {until}")));
     }
@@ -104,7 +105,8 @@ impl Zone {
     }
 
     fn show_range(self, [start, end]: [i64; 2]) -> String {
-        let (from, until) = (self.show(start), self.show(end));
+        let from = self.show(start);
+        let until = self.show(end);
         // Do not repeat the date.
         let (day, clock) = until.split_once(' ').unwrap_or_default();
         let until = if from.starts_with(day) { clock } else { &until };

@@ -32,7 +32,8 @@ pub async fn compare(
     // A name is sent, because the sides may store one measurement under different types.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
     let stacks = write_filter(&candidate.stacks);
-    let (before, after) = (baseline.pieces()?, candidate.pieces()?);
+    let before = baseline.pieces()?;
+    let after = candidate.pieces()?;
     let sides = [(&*baseline.selector, &*before), (&*candidate.selector, &*after)];
     Ok(Some((types, candidate.client().compare(&profile_type, sides, &stacks, options).await?)))
 }

@@ -38,7 +38,8 @@ impl Client {
     #[boxed]
     pub async fn findings(&self, request: &FindingsRequest) -> Result<FindingList, CallError> {
         let FindingsRequest { service, kind, all, limit } = request.clone();
-        let (state, limit) = (if all { "all" } else { "open" }.to_owned(), limit.clamp(1, FINDINGS_MAX).to_string());
+        let state = if all { "all" } else { "open" }.to_owned();
+        let limit = limit.clamp(1, FINDINGS_MAX).to_string();
         let parameters = FindingParameters { state, service, kind, limit, ..Default::default() };
         self.fetch_findings(Method::GET, "findings", parameters).await
     }
@@ -47,7 +48,8 @@ impl Client {
     #[boxed]
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
         // The server recognises milliseconds by their 13 digits.
-        let (service, from) = (service.to_owned(), from_ms.max(1_000_000_000_000).to_string());
+        let service = service.to_owned();
+        let from = from_ms.max(1_000_000_000_000).to_string();
         self.fetch_findings(Method::POST, "findings/refresh", FindingParameters { service, from, ..Default::default() })
             .await
     }
@@ -61,7 +63,8 @@ impl Client {
     /// Lists the releases of a service. With a version, the list has exactly that release.
     #[boxed]
     pub async fn releases(&self, service: &str, version: &str) -> Result<ReleaseList, CallError> {
-        let (service, version) = (service.to_owned(), version.to_owned());
+        let service = service.to_owned();
+        let version = version.to_owned();
         self.fetch_findings(Method::GET, "releases", FindingParameters { service, version, ..Default::default() }).await
     }
 

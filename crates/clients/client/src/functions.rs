@@ -37,7 +37,8 @@ impl Client {
 impl FunctionSearch<'_> {
     /// The path and query string of the GET request.
     fn path(&self, profile_type: &str) -> String {
-        let (query, limit) = (format!("{profile_type}{}", self.selector), self.limit.to_string());
+        let query = format!("{profile_type}{}", self.selector);
+        let limit = self.limit.to_string();
         let [from, until] = self.range.map(|ms| ms.to_string());
         let [q, regex] = if self.is_regex { ["", self.text] } else { [self.text, ""] }.map(str::to_owned);
         let parameters = FunctionSearchParameters { q, regex, query, from, until, limit, ..Default::default() };

@@ -55,7 +55,8 @@ impl Client {
     pub fn new(options: &ClientOptions) -> anyhow::Result<Self> {
         let url = &options.url;
         let base = if url.contains("://") { url.clone() } else { format!("http://{url}") };
-        let (base, transport) = (base.trim_end_matches('/').to_owned(), Transport::Network(options.http_client()?));
+        let base = base.trim_end_matches('/').to_owned();
+        let transport = Transport::Network(options.http_client()?);
         Ok(Self { base, tenant: options.tenant.clone(), basic: None, transport, warnings: Arc::default() })
     }
 
@@ -218,7 +219,8 @@ impl Client {
     }
 
     fn to_error(&self, response: &Response<Bytes>) -> CallError {
-        let (base, status) = (&self.base, response.status());
+        let base = &self.base;
+        let status = response.status();
         match parse_error(content_type(response), response.body()) {
             Some(refusal) => refusal.into(),
             None => anyhow!("{base} returned {status}: check that it is the public port of a Flamelake server").into(),
@@ -243,7 +245,8 @@ impl Client {
 }
 
 fn read_text(response: &Response<Bytes>) -> anyhow::Result<String> {
-    let (status, text) = (response.status(), String::from_utf8_lossy(response.body()));
+    let status = response.status();
+    let text = String::from_utf8_lossy(response.body());
     let hint = if status == StatusCode::UNAUTHORIZED { hint(&text) } else { "" };
     ensure!(status.is_success(), "{}{hint} ({status})", text.trim());
     Ok(text.into_owned())

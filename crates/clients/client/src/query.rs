@@ -326,7 +326,8 @@ impl QueryClient {
     }
 
     async fn filtered_pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
-        let (pieces, mut profiles) = (self.pieces()?, Vec::new());
+        let pieces = self.pieces()?;
+        let mut profiles = Vec::new();
         let too_long = || UsageError("with labels, the range must be within the server's max_query_length".to_owned());
         anyhow::ensure!(pieces.len() == 1 || self.stacks.labels.is_empty(), too_long());
         for range in pieces {

@@ -13,7 +13,8 @@ const FIRST_WAIT: Duration = Duration::from_millis(250);
 
 /// Repeats a call with exponential backoff for as long as its error [is transient](CallError::is_transient).
 pub async fn retry_transient<T>(call: impl AsyncFn() -> Result<T, CallError>) -> Result<T, CallError> {
-    let (clock, mut backoff) = (SystemClock::shared(), Backoff::new(FIRST_WAIT, Duration::MAX));
+    let clock = SystemClock::shared();
+    let mut backoff = Backoff::new(FIRST_WAIT, Duration::MAX);
     for _ in 1..ATTEMPTS_MAX {
         match call().await {
             Err(error) if error.is_transient() => clock.sleep(backoff.next_pause()).await,

@@ -23,7 +23,8 @@ pub(crate) async fn poll_blocking<F>(future: F) -> Result<F::Output, JoinError>
 where
     F: Future<Output: Send> + Send + 'static,
 {
-    let (mut future, wakeup) = (Box::pin(future), Arc::new(Wakeup(Notify::new())));
+    let mut future = Box::pin(future);
+    let wakeup = Arc::new(Wakeup(Notify::new()));
     loop {
         let waker = Waker::from(Arc::clone(&wakeup));
         let step = move || match future.as_mut().poll(&mut Context::from_waker(&waker)) {
@@ -62,7 +63,8 @@ mod tests {
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn a_cancelled_call_drops_its_future() {
-        let ((started, has_started), (held, released)) = (oneshot::channel(), oneshot::channel::<()>());
+        let (started, has_started) = oneshot::channel();
+        let (held, released) = oneshot::channel::<()>();
         let call = tokio::spawn(poll_blocking(async move {
             let _held = held;
             started.send(()).unwrap();

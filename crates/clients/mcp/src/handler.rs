@@ -94,7 +94,8 @@ impl ServerHandler for Handler {
         request: CallToolRequestParams,
         context: RequestContext<RoleServer>,
     ) -> Result<CallToolResponse, ErrorData> {
-        let (own, arguments) = (self.context(&context)?, request.arguments.unwrap_or_default());
+        let own = self.context(&context)?;
+        let arguments = request.arguments.unwrap_or_default();
         let name = request.name.clone();
         let answer = poll_blocking(async move { tools::call(&name, arguments, &own).await }).await;
         let answer = answer.map_err(|_| ErrorData::internal_error("the tool stopped unexpectedly", None))?;

@@ -115,13 +115,15 @@ impl Page {
     pub(crate) fn rows(&mut self, name: &str, rows: Vec<Row>, part: f64) -> usize {
         let room =
             |used: usize| (self.budget.saturating_sub(used + FOOTER_BYTES + self.link.len()) as f64 * part) as usize;
-        let (mut text_room, mut json_room) = (room(self.text.len()), room(self.json_bytes));
+        let mut text_room = room(self.text.len());
+        let mut json_room = room(self.json_bytes);
         let mut order: Vec<usize> = (0..rows.len()).collect();
         // The sort is stable, so a parent in a tree is kept before a child of the same weight.
         order.sort_by(|one, other| rows[*other].weight.total_cmp(&rows[*one].weight));
         let mut fits = vec![false; rows.len()];
         for at in order {
-            let (text, json) = (rows[at].text.len() + 1, rows[at].json.to_string().len() + 1);
+            let text = rows[at].text.len() + 1;
+            let json = rows[at].json.to_string().len() + 1;
             if text > text_room || json > json_room {
                 break;
             }

@@ -63,7 +63,8 @@ pub(crate) fn candidate_names(text: &str) -> Vec<String> {
 
 /// Reverses the escapes of [`escape`] and [`quote`]. Other backslashes are kept.
 fn unescape(text: &str) -> String {
-    let (mut out, mut rest) = (String::new(), text);
+    let mut out = String::new();
+    let mut rest = text;
     while let Some((before, after)) = rest.split_once('\\') {
         out.push_str(before);
         let mut chars = after.chars();

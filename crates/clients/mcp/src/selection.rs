@@ -123,7 +123,8 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
     let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
     let refused = context.client.refusals().await.explain(&wanted, quote);
     let refused = refused.map_or_else(String::new, |text| format!("\n{text}"));
-    let (selector, range) = (escape(&profiles.selector), show_range(profiles.range));
+    let selector = escape(&profiles.selector);
+    let range = show_range(profiles.range);
     ToolError(format!("no profiles for {selector}, {range}; {hint}{cut}{refused}"))
 }
 
@@ -153,7 +154,8 @@ fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> 
 pub(crate) fn replace_matchers(labels: &str, other: &str) -> Result<String, ToolError> {
     let [(own, _), (other, _)] = [selector("", labels)?, selector("", other)?];
     let parse = |text: &str| Selector::parse(text).map_err(|error| ToolError(error.message));
-    let (own, other) = (parse(&own)?, parse(&other)?);
+    let own = parse(&own)?;
+    let other = parse(&other)?;
     let is_replaced = |matcher: &&Matcher| other.matchers().iter().any(|one| one.name() == matcher.name());
     let kept = own.matchers().iter().filter(|matcher| !is_replaced(matcher));
     let all = Selector::from_matchers(kept.chain(other.matchers()).cloned().collect()).to_string();

@@ -14,7 +14,8 @@ pub(crate) fn range([from, until]: [&str; 2], default_from: &str, now_ms: i64) -
             ToolError(format!("{name} {} is not a time: use now-1h or 2026-11-22T15:00:00Z", quote(text)))
         })
     };
-    let (start, end) = (at("from", from, default_from)?, at("until", until, "now")?);
+    let start = at("from", from, default_from)?;
+    let end = at("until", until, "now")?;
     if start >= end {
         return Err(ToolError(format!("from ({}) must be before until ({})", show(start), show(end))));
     }
@@ -29,7 +30,8 @@ pub(crate) fn show(ms: i64) -> String {
 
 /// Formats a range without repeating the date: `2026-11-22T15:00:00Z to 16:00:00Z`.
 pub(crate) fn show_range([start, end]: [i64; 2]) -> String {
-    let (from, until) = (show(start), show(end));
+    let from = show(start);
+    let until = show(end);
     let day = from.split('T').next().unwrap_or_default();
     let until = until.strip_prefix(day).map_or(until.as_str(), |clock| clock.trim_start_matches('T'));
     format!("{from} to {until}")

@@ -161,7 +161,8 @@ impl<'de> Visitor<'de> for ShapeVisitor {
     }
 
     fn visit_map<A: MapAccess<'de>>(self, mut map: A) -> Result<Node, A::Error> {
-        let (mut entries, mut keys) = (Vec::new(), std::collections::HashSet::new());
+        let mut entries = Vec::new();
+        let mut keys = std::collections::HashSet::new();
         while let Some((key, node)) = map.next_entry::<String, Node>()? {
             if !keys.insert(key.clone()) {
                 return Err(A::Error::custom(format!("duplicate entry with key {key:?}")));

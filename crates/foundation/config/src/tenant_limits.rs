@@ -151,8 +151,8 @@ impl TenantLimits {
 
     /// Lists the name, the value and the source of each limit of a tenant: `api`, `file` or `default`.
     pub fn explain(&self, tenant: &TenantId) -> Vec<(&'static str, String, &'static str)> {
-        let (texts, state) =
-            (self.for_tenant(tenant).texts(), self.state.read().unwrap_or_else(PoisonError::into_inner));
+        let texts = self.for_tenant(tenant).texts();
+        let state = self.state.read().unwrap_or_else(PoisonError::into_inner);
         let source = |name: &'static str| match (state.stored.get(tenant), state.of_file.get(tenant)) {
             (Some(stored), _) if stored.contains_key(name) => "api",
             (_, Some((_, given))) if given.contains(&name) => "file",
@@ -217,7 +217,9 @@ fn parse(text: &str, origin: &str, defaults: &Limits) -> Result<BTreeMap<TenantI
         _ => false,
     };
     if let Some((key, _)) = top.iter().find(|(key, node)| key != "overrides" && !holds_tiers(node)) {
-        let (key, origin, nearest) = (key.clone(), origin.to_owned(), Some("overrides".to_owned()));
+        let key = key.clone();
+        let origin = origin.to_owned();
+        let nearest = Some("overrides".to_owned());
         return Err(ConfigError::UnknownKeys(vec![crate::UnknownKey { key, origin, nearest }]));
     }
     // An empty or truncated file must not silently reset every tenant's retention.

@@ -268,8 +268,8 @@ fn a_second_retention_below_the_first_is_refused() {
     assert!(
         of("hourly_retention_period: 13d, retention_period: 7d").is_ok() && of("hourly_retention_period: 0").is_ok()
     );
-    let (limits, tenant) =
-        (TenantLimits::open(Limits::default(), None).unwrap(), flamelake_model::TenantId::anonymous());
+    let limits = TenantLimits::open(Limits::default(), None).unwrap();
+    let tenant = flamelake_model::TenantId::anonymous();
     let set =
         |text: &str| limits.check_stored_together(&tenant, &[("hourly_retention_period".into(), text.into())].into());
     assert!(set("13d").is_err() && set("400d").is_ok());

@@ -92,7 +92,8 @@ impl Reader<'_> {
     }
 
     fn expand_error(&self, key: &str, text: &str, error: ExpandError) -> ConfigError {
-        let (key, origin) = (key.to_owned(), self.origin.to_owned());
+        let key = key.to_owned();
+        let origin = self.origin.to_owned();
         match error {
             ExpandError::Unset(variable) => ConfigError::UnsetVariable { key, origin, variable },
             ExpandError::Broken => ConfigError::BrokenVariable { key, origin, text: text.to_owned() },

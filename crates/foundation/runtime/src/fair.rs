@@ -124,7 +124,8 @@ impl<K: Key> FairTurns<K> {
 
     /// Wraps `future` so that it is polled only while it holds a turn for `key`.
     pub fn share<F: Future>(&self, key: K, future: F) -> Shared<K, F> {
-        let (turns, flag) = (self.clone(), Arc::new(WakeFlag::default()));
+        let turns = self.clone();
+        let flag = Arc::new(WakeFlag::default());
         Shared { turns, key, turn: None, waiting: None, flag, future: Box::pin(future) }
     }
 
@@ -258,7 +259,8 @@ impl<K: Key, F> Shared<K, F> {
             return Poll::Ready(turn);
         }
         let waiting = self.waiting.get_or_insert_with(|| {
-            let (turns, key) = (self.turns.clone(), self.key.clone());
+            let turns = self.turns.clone();
+            let key = self.key.clone();
             Box::pin(async move { turns.acquire(&key).await })
         });
         let turn = std::task::ready!(waiting.as_mut().poll(context));
@@ -338,7 +340,8 @@ mod tests {
         let take = |key: char, times: u64| (0..times).for_each(|_| drop(poll(&mut Box::pin(turns.acquire(&key)))));
         let first = || {
             let running = turns.try_acquire().unwrap();
-            let (mut a, mut b) = (Box::pin(turns.acquire(&'a')), Box::pin(turns.acquire(&'b')));
+            let mut a = Box::pin(turns.acquire(&'a'));
+            let mut b = Box::pin(turns.acquire(&'b'));
             assert!(poll(&mut a).is_pending() && poll(&mut b).is_pending());
             drop(running);
             if poll(&mut a).is_ready() { 'a' } else { 'b' }

@@ -96,7 +96,8 @@ impl MemoryPressure {
 
     /// Like [`above`](Self::above), with a custom function that measures the process.
     pub fn of(max: u64, resident: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
-        let (requested, is_high) = (AtomicU64::new(0), AtomicBool::new(false));
+        let requested = AtomicU64::new(0);
+        let is_high = AtomicBool::new(false);
         Self(Some(Arc::new(Monitor { max, resident: Box::new(resident), requested, is_high })))
     }
 
@@ -137,7 +138,8 @@ mod tests {
     #[test]
     fn the_smallest_limit_of_the_groups_above_counts() {
         let folder = tempfile::tempdir().unwrap();
-        let (groups, mounted) = (folder.path().join("cgroup"), folder.path().join("fs"));
+        let groups = folder.path().join("cgroup");
+        let mounted = folder.path().join("fs");
         let smallest = |text: &str| {
             file(groups.clone(), text);
             cgroup_limits(&groups, &mounted).into_iter().min()

@@ -76,7 +76,8 @@ impl Supervisor {
         F: Future<Output = Result<(), E>> + Send + 'static,
         E: std::error::Error + Send + 'static,
     {
-        let (stop, done) = (CancellationToken::new(), CancellationToken::new());
+        let stop = CancellationToken::new();
+        let done = CancellationToken::new();
         let work: BoxFuture<'static, _> = Box::pin(run(stop.clone()).map_err(|error| with_causes(&error)));
         let task = tokio::spawn(panic_if_injected(name, work));
         let abort = task.abort_handle();

@@ -28,7 +28,8 @@ impl Tasks {
     }
 
     fn spawn_boxed(&self, name: &'static str, stop: &CancellationToken, work: BoxFuture<'static, ()>) {
-        let (stop, failed) = (stop.clone(), self.failed.clone());
+        let stop = stop.clone();
+        let failed = self.failed.clone();
         let task = async move {
             let error = match AssertUnwindSafe(panic_if_injected(name, work)).catch_unwind().await {
                 Ok(()) if stop.is_cancelled() => return,
@@ -99,7 +100,8 @@ mod tests {
 
     #[tokio::test]
     async fn the_first_that_ends_untold_is_the_failure() {
-        let (tasks, stop) = (Tasks::default(), CancellationToken::new());
+        let tasks = Tasks::default();
+        let stop = CancellationToken::new();
         let stopped = stop.clone();
         tasks.spawn("steady", &stop, async move { stopped.cancelled().await });
         tasks.spawn("rash", &stop, async { panic!("lost {}", 7) });

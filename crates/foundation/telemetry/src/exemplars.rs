@@ -106,7 +106,8 @@ mod tests {
         let options = HistogramOpts::new("wait_seconds", "How \"long\".").buckets(bounds.to_vec());
         let wait = HistogramVec::new(options, &["method", "route"]).unwrap();
         let served = IntCounter::new("served_total", "Served.").unwrap();
-        let (odd, open) = (IntCounter::new("odd", "Odd.").unwrap(), IntGauge::new("open_total", "Open.").unwrap());
+        let odd = IntCounter::new("odd", "Odd.").unwrap();
+        let open = IntGauge::new("open_total", "Open.").unwrap();
         registry.register(Box::new(wait.clone())).unwrap();
         registry.register(Box::new(served.clone())).unwrap();
         registry.register(Box::new(odd.clone())).unwrap();

@@ -180,7 +180,8 @@ mod tests {
     #[test]
     fn wrong_settings_are_named() {
         let error = |level: &str, format: &str| {
-            let (log_level, log_format) = (level.to_owned(), format.into());
+            let log_level = level.to_owned();
+            let log_format = format.into();
             init(&TelemetryConfig { log_level, log_format, ..TelemetryConfig::default() }, &[]).unwrap_err().to_string()
         };
         assert!(error("loud=very=much", "logfmt").starts_with("log.level \"loud=very=much\" is neither a level"));

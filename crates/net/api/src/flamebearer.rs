@@ -123,7 +123,8 @@ impl Metadata {
             "cpu" => ("samples", RATE_CPU),
             _ => (profile_type.sample_unit.as_str(), RATE),
         };
-        let (units, name) = (units.to_owned(), profile_type.sample_type.clone());
+        let units = units.to_owned();
+        let name = profile_type.sample_type.clone();
         Self { format, spy_name: "", sample_rate, units, name }
     }
 }

@@ -64,7 +64,8 @@ struct Writer {
 impl Writer {
     fn put_message(&mut self, mut reader: Reader<'_>, fields: Fields) -> Result<(), Fault> {
         self.out.push(b'{');
-        let (mut open_list, mut seen) = (0, 0_u32);
+        let mut open_list = 0;
+        let mut seen = 0_u32;
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;
             let (name, kind) = *fields.get(number as usize - 1).ok_or("a field is unknown")?;
@@ -123,7 +124,8 @@ impl Writer {
     }
 
     fn put_new_number(&mut self, value: u64, is_signed: bool) {
-        let (start, mut digits) = (self.out.len(), itoa::Buffer::new());
+        let start = self.out.len();
+        let mut digits = itoa::Buffer::new();
         self.out.push(b'"');
         self.out
             .extend_from_slice(if is_signed { digits.format(value as i64) } else { digits.format(value) }.as_bytes());

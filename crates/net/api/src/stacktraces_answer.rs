@@ -24,9 +24,13 @@ impl Message for StacktracesAnswer {
         let SelectMergeStacktracesResponse { flamegraph: Some(graph), tree, dot, r#async, pprof } = &self.0 else {
             return self.0.encode_to_vec();
         };
-        let (tree, dot, r#async, pprof) = (tree.clone(), dot.clone(), r#async.clone(), pprof.clone());
+        let tree = tree.clone();
+        let dot = dot.clone();
+        let r#async = r#async.clone();
+        let pprof = pprof.clone();
         let rest = SelectMergeStacktracesResponse { flamegraph: None, tree, dot, r#async, pprof };
-        let (mut bytes, mut header) = (vec![0; HEADER_BYTES_USUAL], Vec::new());
+        let mut bytes = vec![0; HEADER_BYTES_USUAL];
+        let mut header = Vec::new();
         put_graph(graph, &mut bytes);
         put_header(1, bytes.len() - HEADER_BYTES_USUAL, &mut header);
         bytes.splice(..HEADER_BYTES_USUAL, header);

@@ -126,7 +126,9 @@ fn fuzz_series_requests() {
 
 #[test]
 fn fuzz_label_requests() {
-    let (matchers, start, end) = (vec![SELECTOR.to_owned(), "{}".to_owned()], 1, 2);
+    let matchers = vec![SELECTOR.to_owned(), "{}".to_owned()];
+    let start = 1;
+    let end = 2;
     check("label names", &[LabelNamesRequest { matchers: matchers.clone(), start, end }]);
     check("label values", &[LabelValuesRequest { name: "pod".to_owned(), matchers: matchers.clone(), start, end }]);
     check("series", &[SeriesRequest { matchers, label_names: vec!["pod".to_owned()], start, end }]);

@@ -90,8 +90,8 @@ fn whole_trees() -> WholeTrees {
 }
 
 fn function_sums() -> PartialQuery {
-    let (filter, functions) =
-        (SampleFilter { within: None, ..filter() }, FunctionMatch::Names(["a".to_owned()].into()));
+    let filter = SampleFilter { within: None, ..filter() };
+    let functions = FunctionMatch::Names(["a".to_owned()].into());
     PartialQuery::FunctionSums { selection: selection(), filter, functions }
 }
 
@@ -321,7 +321,8 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     let send = |asked: &PartialQuery, assembled_for: &PartialQuery| {
         let received = PartialQuery::try_from(query::v1::PartialQuery::from(asked)).unwrap();
         let PartialQuery::TreeSet { demand, .. } = received else { panic!("{received:?}") };
-        let (mut trees, mut assembler) = (TreeSet::new(demand), AnswerAssembler::new(assembled_for, 1 << 20));
+        let mut trees = TreeSet::new(demand);
+        let mut assembler = AnswerAssembler::new(assembled_for, 1 << 20);
         trees.add(source.clone());
         let chunk = answer_chunks(answer(PartialResult::TreeSet(Box::new(trees)))).next().unwrap();
         let bytes = chunk.data.len();

@@ -33,7 +33,8 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
 ///
 /// Some send the user and password of their URL, Java's sends `DD_API_KEY`, and the one for Node.js only `DD_EXTERNAL_ENV`.
 pub fn translate_datadog_credentials(headers: &mut HeaderMap, has_tenants: bool) {
-    let (key, environment) = (headers.remove("dd-api-key"), headers.remove("datadog-external-env"));
+    let key = headers.remove("dd-api-key");
+    let environment = headers.remove("datadog-external-env");
     let entries = environment.iter().flat_map(|value| value.as_bytes().split(|byte| *byte == b','));
     let mut keys = entries
         .filter_map(|entry| entry.trim_ascii().strip_prefix(b"flamelake="))
@@ -89,7 +90,8 @@ pub(crate) fn remove_session(headers: &mut HeaderMap) {
 /// Extracts the token from a `Bearer` or `Basic` header value. Returns `None` if the value is malformed, or the token is empty or too long.
 pub(crate) fn parse(value: &[u8]) -> Option<Vec<u8>> {
     let space = value.iter().position(|byte| *byte == b' ')?;
-    let (scheme, rest) = (&value[..space], value[space..].trim_ascii());
+    let scheme = &value[..space];
+    let rest = value[space..].trim_ascii();
     let token = if scheme.eq_ignore_ascii_case(b"bearer") {
         rest.to_vec()
     } else if scheme.eq_ignore_ascii_case(b"basic") {

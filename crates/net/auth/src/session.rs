@@ -88,7 +88,8 @@ mod tests {
     fn a_text_opens_for_its_purpose_until_it_expires() {
         let clock = FakeClock::at_unix_nanos(1_700_000_000_000_000_000);
         let seal = |secret: &str| SessionSealer::new(&Secret::new(secret), clock.shared());
-        let (ours, other) = (seal(&"a".repeat(32)).unwrap(), seal(&"b".repeat(32)).unwrap());
+        let ours = seal(&"a".repeat(32)).unwrap();
+        let other = seal(&"b".repeat(32)).unwrap();
         assert!(seal("short").unwrap_err().contains("at least 32 characters"));
         let user = User { name: "ann".to_owned(), groups: vec!["team a".to_owned()] };
         let session = ours.issue_session(&user, Duration::from_secs(60)).unwrap();

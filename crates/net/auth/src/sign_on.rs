@@ -161,7 +161,9 @@ impl SignOn {
             && !params.to.contains(|char: char| char == '\\' || char.is_control());
         let command = params.port.zip(params.challenge).map(|(port, challenge)| WaitingCommand { port, challenge });
         let new = || random_text().map_err(|error| StatusError::internal(error.to_string()));
-        let (state, nonce, verifier) = (new()?, new()?, new()?);
+        let state = new()?;
+        let nonce = new()?;
+        let verifier = new()?;
         let to = if is_own && params.to.len() <= RETURN_PATH_BYTES_MAX { params.to } else { format!("{}/", self.path) };
         let sign_in = PendingSignIn { state, nonce, verifier, to, command };
         let request = AuthorizationRequest {

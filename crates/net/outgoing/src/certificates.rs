@@ -43,8 +43,9 @@ struct Verifier {
 
 fn configure(trusted: &[u8], identity: Option<&[u8]>) -> anyhow::Result<ClientConfig> {
     let read = |pem| CertificateDer::pem_slice_iter(pem).collect::<Result<Vec<_>, _>>();
-    let (trusted, mut roots, provider) =
-        (read(trusted)?, RootCertStore::empty(), Arc::new(rustls::crypto::aws_lc_rs::default_provider()));
+    let trusted = read(trusted)?;
+    let mut roots = RootCertStore::empty();
+    let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     ensure!(roots.add_parsable_certificates(trusted.clone()).0 > 0, "the file contains no PEM certificate");
     let usual = WebPkiServerVerifier::builder_with_provider(roots.into(), Arc::clone(&provider)).build()?;
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;

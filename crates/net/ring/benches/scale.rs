@@ -71,7 +71,8 @@ fn main() {
         let lookup = started.elapsed() / KEYS;
         let joining = member(size, &members);
         let after = snapshot(&members.iter().cloned().chain([joining]).collect::<Vec<_>>());
-        let (old, new) = (owners(&before, &keys), owners(&after, &keys));
+        let old = owners(&before, &keys);
+        let new = owners(&after, &keys);
         let moved = old.iter().zip(&new).filter(|(old, new)| old != new).count();
         println!(
             "| {size} | {largest:.2} | {:.2} % | {:.2} % | {} kB | {built:.1?} | {lookup:.1?} |",

@@ -71,10 +71,12 @@ impl Membership {
             tokens: Vec::new(),
             lease: None,
         };
-        let (stop, superseded) = (CancellationToken::new(), CancellationToken::new());
+        let stop = CancellationToken::new();
+        let superseded = CancellationToken::new();
         let registrar = Arc::new(Registrar { shared, store, own: Mutex::new(own), stop, superseded });
         registrar.register_with_retries().await?;
-        let (done, running) = (CancellationToken::new(), Arc::clone(&registrar));
+        let done = CancellationToken::new();
+        let running = Arc::clone(&registrar);
         let until_done = done.clone().drop_guard();
         registrar.shared.tasks.spawn("ring keeper", &registrar.stop, async move {
             Arc::clone(&running).run().await;
@@ -171,7 +173,8 @@ impl Registration {
         let Instance { id, incarnation, roles, address, zone, log_url, opens_marks, storage_format, reads_format } =
             self.instance.clone();
         let tokens = self.tokens.clone();
-        let (state, read_only_since_ms) = (self.state, self.read_only_since_ms);
+        let state = self.state;
+        let read_only_since_ms = self.read_only_since_ms;
         Member {
             format: FORMAT,
             id,

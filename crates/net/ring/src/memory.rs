@@ -141,7 +141,8 @@ impl Keys {
         let revision = self.revision;
         match write {
             Write::Member(member) => {
-                let (id, stored) = (member.id.clone(), RevisedValue { value: Arc::new(member), revision });
+                let id = member.id.clone();
+                let stored = RevisedValue { value: Arc::new(member), revision };
                 self.members.insert(id.clone(), stored.clone());
                 Change::Member(id, Some(stored))
             }
@@ -221,7 +222,8 @@ impl MemberStore for MemoryStore {
 
     async fn watch(&self, after: Revision) -> Result<Changes, StoreError> {
         let generation = self.edit_if_up("watch", |keys| keys.generation)?;
-        let (keys, changed) = (Arc::clone(&self.keys), self.changed.subscribe());
+        let keys = Arc::clone(&self.keys);
+        let changed = self.changed.subscribe();
         let stream = futures::stream::unfold(Some((keys, changed, after)), move |state| async move {
             let (keys, mut changed, after) = state?;
             loop {

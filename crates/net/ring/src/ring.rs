@@ -74,7 +74,8 @@ impl Ring {
     /// Registers this process. It takes over an older registration with the same id, including its tokens.
     #[boxed]
     pub async fn join(&self, instance: Instance, state: State) -> Result<Membership, RingError> {
-        let (shared, store) = (Arc::clone(&self.handle.shared), Arc::clone(&self.handle.store));
+        let shared = Arc::clone(&self.handle.shared);
+        let store = Arc::clone(&self.handle.store);
         Membership::join(shared, store, instance, state).await
     }
 

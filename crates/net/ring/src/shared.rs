@@ -165,12 +165,14 @@ impl Shared {
         let next = state.view.snapshot(before.epoch(), state.remembered.values());
         let unhealthy = next.members().iter().filter(|seen| !seen.healthy);
         let since = |seen: &MemberStatus| {
-            let (id, start) = (&seen.member.id, seen.member.incarnation);
+            let id = &seen.member.id;
+            let start = seen.member.incarnation;
             let known = state.unhealthy_since.get(id).filter(|(of, _)| *of == start);
             (id.clone(), (start, known.map_or(now, |(_, since)| *since)))
         };
         state.unhealthy_since = unhealthy.map(since).collect();
-        let (members, healthy) = (next.members().len(), next.members().iter().filter(|seen| seen.healthy).count());
+        let members = next.members().len();
+        let healthy = next.members().iter().filter(|seen| seen.healthy).count();
         self.metrics.members.set(members as i64);
         self.metrics.members_healthy.set(healthy as i64);
         self.metrics.epoch.set(i64::try_from(next.epoch()).unwrap_or(i64::MAX));

@@ -216,7 +216,8 @@ mod tests {
         };
         let distinct = |owners: &[MemberId]| owners.iter().cloned().collect::<std::collections::BTreeSet<_>>();
         assert_eq!([1, 2, 4, 8, 16, usize::MAX].map(|shards| distinct(&owners(shards)).len()), [1, 2, 4, 8, 12, 12]);
-        let (before, after) = (owners(2), owners(4));
+        let before = owners(2);
+        let after = owners(4);
         assert!(before.iter().zip(&after).all(|(old, new)| old == new || !distinct(&before).contains(new)));
         assert_eq!(snapshot.ingesters_of(&tenant, "s", 1, 3).len(), 3, "neighbours take what the owner refuses");
     }
@@ -256,7 +257,9 @@ mod tests {
         let at =
             |id: &MemberId, members: &[MemberStatus]| members.iter().position(|seen| seen.member.id == *id).unwrap();
         let change = |seen: &mut MemberStatus, edit: fn(&mut Member)| edit(Arc::make_mut(&mut seen.member));
-        let (dead, reads, leaves) = (at(&all[0].id, &members), at(&all[1].id, &members), at(&all[2].id, &members));
+        let dead = at(&all[0].id, &members);
+        let reads = at(&all[1].id, &members);
+        let leaves = at(&all[2].id, &members);
         members[dead].healthy = false;
         change(&mut members[reads], |member| member.read_only_since_ms = Some(1));
         change(&mut members[leaves], |member| member.state = State::Leaving);
@@ -284,7 +287,8 @@ mod tests {
         let after = Snapshot::new(2, members);
         let mut moved = 0;
         for tenant in &tenants {
-            let (was, is) = (before.querier_of(tenant).unwrap(), after.querier_of(tenant).unwrap());
+            let was = before.querier_of(tenant).unwrap();
+            let is = after.querier_of(tenant).unwrap();
             assert!(is.id != gone && (was.id == is.id || was.id == gone));
             moved += usize::from(was.id != is.id);
         }

@@ -17,7 +17,9 @@ impl TokenRing {
     /// Builds the ring from each member's tokens and zone. A duplicate token goes to the first member that has it, so pass the members
     /// sorted by id.
     pub fn new<'a>(members: impl IntoIterator<Item = (&'a [u32], &'a str)>) -> Self {
-        let (mut tokens, mut zones, mut names) = (Vec::new(), Vec::new(), Vec::new());
+        let mut tokens = Vec::new();
+        let mut zones = Vec::new();
+        let mut names = Vec::new();
         for (number, (own, zone)) in members.into_iter().enumerate() {
             tokens.extend(own.iter().map(|token| (*token, number as u32)));
             let zone_number = names.iter().position(|name| *name == zone).unwrap_or_else(|| {

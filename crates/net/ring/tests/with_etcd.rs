@@ -99,8 +99,10 @@ async fn two_processes_see_each_other_and_the_end_of_each() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_etcd_that_sleeps_longer_than_the_leases_costs_nothing() {
     let Some(etcd) = Etcd::start("with_etcd") else { return };
-    let (one, two) = (open(config_for(&etcd)).await, open(config_for(&etcd)).await);
-    let (a, _b) = (join(&one, "a").await, join(&two, "b").await);
+    let one = open(config_for(&etcd)).await;
+    let two = open(config_for(&etcd)).await;
+    let a = join(&one, "a").await;
+    let _b = join(&two, "b").await;
     let before = until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
     etcd.pause();
     // This sleep is the fault: etcd receives no renewal for longer than the TTL.
@@ -122,8 +124,10 @@ async fn one_of_three_that_sleeps_is_passed_by() {
     let Some(etcds) = Etcd::start_several("with_etcd", 3) else { return };
     let mut config = config(&etcds.iter().map(Etcd::endpoint).collect::<Vec<_>>());
     config.etcd.timeout = Duration::from_secs(15);
-    let (one, two) = (open(config.clone()).await, open(config).await);
-    let (a, b) = (join(&one, "a").await, join(&two, "b").await);
+    let one = open(config.clone()).await;
+    let two = open(config).await;
+    let a = join(&one, "a").await;
+    let b = join(&two, "b").await;
     for etcd in &etcds {
         etcd.pause();
         // Every call succeeds, even one that hits the paused member or has to wait for an election.
@@ -138,8 +142,10 @@ async fn one_of_three_that_sleeps_is_passed_by() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_killed_etcd_is_found_again() {
     let Some(mut etcd) = Etcd::start("with_etcd") else { return };
-    let (one, two) = (open(config_for(&etcd)).await, open(config_for(&etcd)).await);
-    let (_a, _b) = (join(&one, "a").await, join(&two, "b").await);
+    let one = open(config_for(&etcd)).await;
+    let two = open(config_for(&etcd)).await;
+    let _a = join(&one, "a").await;
+    let _b = join(&two, "b").await;
     let before = until(&one, "both live", |snapshot| healthy(snapshot) == 2).await;
     etcd.kill();
     assert_eq!(one.handle().snapshot().members(), before.members());
@@ -153,8 +159,10 @@ async fn a_killed_etcd_is_found_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_wiped_etcd_is_filled_again() {
     let Some(mut etcd) = Etcd::start("with_etcd") else { return };
-    let (one, two) = (open(config_for(&etcd)).await, open(config_for(&etcd)).await);
-    let (_a, _b) = (join(&one, "a").await, join(&two, "b").await);
+    let one = open(config_for(&etcd)).await;
+    let two = open(config_for(&etcd)).await;
+    let _a = join(&one, "a").await;
+    let _b = join(&two, "b").await;
     let _c = join(&two, "c").await;
     let before = until(&one, "three live", |snapshot| healthy(snapshot) == 3).await;
     etcd.wipe();

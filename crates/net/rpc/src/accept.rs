@@ -32,7 +32,8 @@ impl Capabilities {
         media_type.splitn(2, '/').all(is_token).then_some(())?;
         for parameter in parts.map(str::trim).filter(|parameter| !parameter.is_empty()) {
             let (name, value) = parameter.split_once('=')?;
-            let (name, value) = (name.trim(), unquote(value.trim())?);
+            let name = name.trim();
+            let value = unquote(value.trim())?;
             is_token(name).then_some(())?;
             self.utf8_label_names |= name.eq_ignore_ascii_case("allow-utf8-labelnames") && value == "true";
         }
@@ -48,7 +49,8 @@ fn unquote(value: &str) -> Option<String> {
     let Some(rest) = value.strip_prefix('"') else {
         return is_token(value).then(|| value.to_owned());
     };
-    let (mut text, mut escaped) = (String::new(), false);
+    let mut text = String::new();
+    let mut escaped = false;
     for (at, char) in rest.char_indices() {
         match char {
             _ if escaped => {
@@ -64,7 +66,8 @@ fn unquote(value: &str) -> Option<String> {
 }
 
 fn split_outside_quotes(text: &str, separator: char) -> impl Iterator<Item = &str> {
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     text.split(move |char: char| {
         let splits = char == separator && !quoted;
         quoted ^= char == '"' && !escaped;

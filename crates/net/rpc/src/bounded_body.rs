@@ -32,7 +32,8 @@ impl BodyBudget {
 
     /// Creates the share of one request. Keep it until the request is answered.
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
-        let (permit, fault) = (OnceLock::new(), OnceLock::new());
+        let permit = OnceLock::new();
+        let fault = OnceLock::new();
         Arc::new(BodyShare { budget: Arc::clone(self), memory: self.pool.share(), permit, fault })
     }
 }
@@ -120,7 +121,8 @@ impl<B> BoundedBody<B> {
     pub(crate) fn new(body: B, share: Arc<BodyShare>, version: Version, headers: &HeaderMap) -> Self {
         let content_type = headers.get(header::CONTENT_TYPE);
         let grpc = content_type.is_some_and(|text| text.as_bytes().starts_with(b"application/grpc"));
-        let (start, is_timed) = (ReadState::NotStarted, !grpc || version < Version::HTTP_2);
+        let start = ReadState::NotStarted;
+        let is_timed = !grpc || version < Version::HTTP_2;
         Self { body, share, start, is_timed, idle: None, total: None, refused: None }
     }
 
@@ -275,8 +277,10 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn bodies_share_a_bound_until_they_are_answered() {
         let budget = BodyBudget::new(pool(5), Duration::from_secs(30), Duration::from_secs(300));
-        let (first, second) = (body(&budget, 4, 0), body(&budget, 4, 0));
-        let (held, refused) = (Arc::clone(&first.share), Arc::clone(&second.share));
+        let first = body(&budget, 4, 0);
+        let second = body(&budget, 4, 0);
+        let held = Arc::clone(&first.share);
+        let refused = Arc::clone(&second.share);
         assert_eq!(first.collect().await.unwrap().to_bytes(), "xxxx");
         assert!(second.collect().await.is_err());
         assert!(refused.memory().refusal().is_some() && held.memory().refusal().is_none());

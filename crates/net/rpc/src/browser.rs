@@ -24,7 +24,8 @@ const POLICY: HeaderValue =
 
 /// Returns the error response if the request names a host that is not allowed, or is a cross-site request that could change something.
 pub(crate) fn check_request(hosts: &AllowedHosts, request: &Request<Body>) -> Option<Response<Body>> {
-    let (uri, headers) = (request.uri(), request.headers());
+    let uri = request.uri();
+    let headers = request.headers();
     let refused = if !hosts.allows(host::requested(uri, headers)) {
         "this server is not called by that host name: add it to server.allowed-hosts if it is yours"
     } else if may_change(request.method()) && is_cross_site(uri, headers) {

@@ -63,7 +63,8 @@ impl Caller {
     /// Checks that the request comes directly from a program on this machine. A local proxy also connects from a loopback address, so the
     /// proxy headers, the HTTP version and the requested host are checked too. A proxy that changes none of them cannot be recognised.
     pub(crate) fn check_local<B>(request: &Request<B>) -> Result<(), NotLocal> {
-        let (caller, headers) = (request.extensions().get::<Self>(), request.headers());
+        let caller = request.extensions().get::<Self>();
+        let headers = request.headers();
         if !caller.is_some_and(|caller| caller.address.ip().to_canonical().is_loopback()) {
             return Err(NotLocal::Address);
         }

@@ -188,8 +188,10 @@ impl Dispatcher for Methods {
             Ok(context) => context,
             Err(error) => return failed_call(error, outcome),
         };
-        let (codec, body, path, panics) =
-            (codec(format), request.bytes().clone(), path.to_owned(), self.metrics.panics());
+        let codec = codec(format);
+        let body = request.bytes().clone();
+        let path = path.to_owned();
+        let panics = self.metrics.panics();
         Box::pin(async move {
             // Call the handler inside `catch_unwind`, because decoding and any code before its first await can panic too.
             match AssertUnwindSafe(async move { handler(context, body, codec).await }).catch_unwind().await {

@@ -108,7 +108,8 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
 
 /// Runs the handler, but never continues it after the life of one of its tenants has ended.
 async fn run_during(lives: &AdmittedLives, request: Request<Body>, next: Next) -> Response<Body> {
-    let (method, content_type) = (request.method().clone(), request.headers().get(header::CONTENT_TYPE).cloned());
+    let method = request.method().clone();
+    let content_type = request.headers().get(header::CONTENT_TYPE).cloned();
     let mut handler = pin!(next.run(request));
     let handled = poll_fn(|context| match lives.check() {
         Ok(()) => handler.as_mut().poll(context).map(Ok),

@@ -84,7 +84,8 @@ mod tests {
     async fn bodies_follow_each_other() {
         let bodies = LargeBodies::new(200);
         let permit = |bytes| Arc::clone(&bodies).acquire(bytes);
-        let (first, second) = (permit(60).await, permit(40).await);
+        let first = permit(60).await;
+        let second = permit(40).await;
         assert!(first.is_some() && second.is_some());
         assert!(permit(1).await.is_none(), "nobody leaves");
         let (third, ()) = tokio::join!(permit(60), async { drop(first) });

@@ -215,7 +215,8 @@ pub(crate) mod tests {
     #[test]
     fn what_never_fits_is_told_from_what_fits_later() {
         let pool = pool(100);
-        let (first, second) = (pool.share(), pool.share());
+        let first = pool.share();
+        let second = pool.share();
         first.take(60).unwrap();
         assert_eq!(second.take(60).unwrap_err().code, ErrorCode::Unavailable);
         assert_eq!(second.take(101).unwrap_err().code, ErrorCode::ResourceExhausted);

@@ -63,7 +63,8 @@ fn partition(service: usize, number: u64, profiles: usize) -> PartitionRows {
             (0..depth).map(|level| format!("package.F{}", level * 9 + names.random_range(0..4_u32))).collect();
         frame = frame.stack(&format!("{};leaf{own}_{stack}", frames.join(";")), &[1]);
     }
-    let (mut table, mut stacks) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut stacks = Vec::new();
     table.intern(&frame.build(), &mut stacks);
     let mut random = StdRng::seed_from_u64(number);
     let series = (0..SERIES).map(|pod| series(pod, profiles, number, &stacks, &mut random)).collect();
@@ -98,12 +99,14 @@ fn bucket(folder: &Path) -> Bucket {
 }
 
 fn catalog(bucket: &Bucket) -> Arc<CatalogStore> {
-    let (clock, config) = (SystemClock::shared(), CatalogConfig::default());
+    let clock = SystemClock::shared();
+    let config = CatalogConfig::default();
     Arc::new(CatalogStore::new(bucket.clone(), clock, config, &Registry::new()))
 }
 
 async fn prepare(folder: &Path, services: usize, profiles: usize) {
-    let (bucket, tenant) = (bucket(folder), TenantId::anonymous());
+    let bucket = bucket(folder);
+    let tenant = TenantId::anonymous();
     let catalog = catalog(&bucket);
     for number in 1..=BLOCKS {
         let state = catalog.load(&tenant).await.expect("a catalog");
@@ -148,7 +151,8 @@ async fn merge(folder: &Path) -> (f64, u64) {
     let state = catalog.load(&tenant).await.expect("a catalog");
     let job = Job { level: 1, blocks: state.blocks.keys().copied().collect() };
     assert_eq!(job.blocks.len(), BLOCKS as usize, "the blocks were prepared");
-    let (cpu, memory) = (cpu_seconds(), peak_bytes());
+    let cpu = cpu_seconds();
+    let memory = peak_bytes();
     assert!(compactor.run_job(&tenant, &state, &job).await.expect("a merge"), "nobody else merges");
     (cpu_seconds() - cpu, peak_bytes() - memory)
 }

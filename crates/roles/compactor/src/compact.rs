@@ -49,7 +49,9 @@ impl Compactor {
     /// Merges until the plan is empty, or until a merge ends after `length` has passed.
     async fn take_turn(&self, tenant: &TenantId, length: Duration) -> Result<Turn, MergeError> {
         let started = self.deps.clock.monotonic();
-        let (mut turn, mut lost, mut shares_min) = (Turn::default(), 0, 1);
+        let mut turn = Turn::default();
+        let mut lost = 0;
+        let mut shares_min = 1;
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
         while lost < LOST_RACES_MAX && self.merges_for(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
             let state = self.deps.catalog.load_unlisted(tenant).await?;
@@ -156,7 +158,8 @@ impl Compactor {
     fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
         if is_empty {
             let until_ns = |is_hourly: bool| {
-                let (blocks, limits) = (blocks_of(state, is_hourly), self.plan_limits(tenant, is_hourly));
+                let blocks = blocks_of(state, is_hourly);
+                let limits = self.plan_limits(tenant, is_hourly);
                 match state.is_format_2() {
                     true => next_change_ns(blocks, &limits, now_ns),
                     false => next_completion_ns(blocks, &limits, now_ns),
@@ -194,7 +197,8 @@ impl Compactor {
         task: &Task,
         reason: RemovalReason,
     ) -> Result<bool, MergeError> {
-        let (job, started) = (&task.job, self.deps.clock.monotonic());
+        let job = &task.job;
+        let started = self.deps.clock.monotonic();
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
         let ids = (0..(task.cuts.len() + 1) << task.split_bits)
             .map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
@@ -210,7 +214,9 @@ impl Compactor {
         // Let every upload end, so that those that fail are aborted.
         let add: Vec<Arc<BlockMeta>> =
             join_all(blocks.into_iter().map(MergedBlock::upload)).await.into_iter().collect::<Result<_, _>>()?;
-        let (id, results, bytes) = (ids[0], add.len(), add.iter().map(|meta| meta.bytes).sum::<u64>());
+        let id = ids[0];
+        let results = add.len();
+        let bytes = add.iter().map(|meta| meta.bytes).sum::<u64>();
         match self.deps.catalog.replace(tenant, &job.blocks, add, reason).await? {
             CommitOutcome::Committed(after) if task.hourly_labels.is_some() => {
                 self.end_summing(tenant, job, state, &after).await;

@@ -86,7 +86,8 @@ impl Compactor {
     /// Advances each pending delete of a tenant as far as possible, and returns how many are still pending.
     #[boxed]
     pub async fn work_on_deletes(&self, tenant: &TenantId) -> Result<usize, DeleteError> {
-        let (mut pending, mut failed) = (0, None);
+        let mut pending = 0;
+        let mut failed = None;
         for id in self.pending_deletes(tenant).await? {
             match self.work_on_delete(tenant, id).await {
                 Ok(true) => {}

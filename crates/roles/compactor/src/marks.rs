@@ -16,7 +16,8 @@ impl Compactor {
         state: &CatalogState,
     ) -> Result<bool, CatalogError> {
         let members = self.deps.ingesters.all_for_admin();
-        let (mut close, mut is_unfinished) = (Vec::<OpenMark>::new(), false);
+        let mut close = Vec::<OpenMark>::new();
+        let mut is_unfinished = false;
         for mark in &state.marks {
             match mark.ingester() {
                 Some(name) if members.iter().any(|member| member.name == name) => {}

@@ -163,7 +163,8 @@ fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
 fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
     let partitions_max = limits.partitions_max();
     let mut out: Vec<Vec<Ulid>> = Vec::new();
-    let (mut bytes, mut partitions) = (u64::MAX, 0);
+    let mut bytes = u64::MAX;
+    let mut partitions = 0;
     // Skip blocks that are too large to merge with any other. They would only separate their neighbours.
     for block in candidates.iter().filter(|block| block.bytes < limits.bytes_max) {
         bytes = bytes.saturating_add(block.bytes);

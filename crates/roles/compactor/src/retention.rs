@@ -37,7 +37,8 @@ pub(crate) struct Expiry {
 impl Compactor {
     /// Whether any block is past the current retention. This needs no request, so every round notices a changed retention.
     pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogFacts) -> bool {
-        let (limits, now_ns) = (self.deps.limits.for_tenant(tenant), self.deps.clock.unix_nanos());
+        let limits = self.deps.limits.for_tenant(tenant);
+        let now_ns = self.deps.clock.unix_nanos();
         let ages = [(facts.oldest_ns, limits.whole_retention()), (facts.oldest_single_ns, limits.retention_period)];
         ages.into_iter()
             .any(|(time_ns, retention)| time_ns.is_some_and(|time_ns| overdue(time_ns, retention, now_ns).is_some()))
@@ -121,7 +122,8 @@ fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
     let mut ranges =
         Vec::from_iter(blocks.into_iter().map(|meta| (hour(meta.min_time_ns), hour(meta.max_time_ns) + 1)));
     ranges.sort_unstable();
-    let (mut hours, mut counted) = (0, i64::MIN);
+    let mut hours = 0;
+    let mut counted = i64::MIN;
     for (first, end) in ranges {
         hours += (end - first.max(counted)).max(0).unsigned_abs();
         counted = counted.max(end);
@@ -139,7 +141,8 @@ fn warn_if_sudden(
     grace: Duration,
 ) -> bool {
     let sudden = || blocks.iter().copied().filter(|meta| waits.get(&meta.ulid).is_some_and(|wait| wait.is_sudden));
-    let (lost, history) = (span(sudden()), span(blocks.iter().copied()));
+    let lost = span(sudden());
+    let history = span(blocks.iter().copied());
     if lost <= (history / SUDDEN_SHARE).min(SUDDEN_SPAN) {
         return false;
     }

@@ -48,7 +48,8 @@ impl Compactor {
         let has_shards = |task: &Task| task.split_bits > 0 || !state.blocks[&task.job.blocks[0]].shard.is_whole();
         let blocks: usize = tasks.iter().map(|task| task.job.blocks.len()).sum();
         let is_large = tasks.iter().any(has_shards) || blocks / BACKLOG_JOBS >= self.config.blocks_per_merge_max.max(2);
-        let (key, is_shared) = (format!("{FOLDER}{tenant}"), self.shared.contains(tenant));
+        let key = format!("{FOLDER}{tenant}");
+        let is_shared = self.shared.contains(tenant);
         if is_shared && (tasks.is_empty() || !state.is_format_2()) {
             self.deps.bucket.delete(&key).await?;
             self.shared.0.lock().remove(tenant);
@@ -69,7 +70,8 @@ impl Compactor {
             return Some(tasks.swap_remove(at));
         }
         // Later jobs wait for this one. Its compactor may be stuck, or may have excluded one of its blocks without telling anyone.
-        let (first, now) = (tasks.into_iter().next()?, self.deps.clock.monotonic());
+        let first = tasks.into_iter().next()?;
+        let now = self.deps.clock.monotonic();
         let first_block = first.job.blocks[0];
         let since = wait.filter(|wait| wait.first_block == first_block).map_or(now, |wait| wait.since);
         *wait = Some(Wait { first_block, since });

@@ -66,7 +66,8 @@ impl Compactor {
 #[async_trait::async_trait]
 impl Respondent for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
-        let (only_limited, mut sizes) = (from_json::<bool>(request)?, self.agenda.sizes());
+        let only_limited = from_json::<bool>(request)?;
+        let mut sizes = self.agenda.sizes();
         sizes.retain(|(tenant, _)| {
             (!only_limited || self.deps.limits.for_tenant(tenant).max_stored_bytes.0 > 0)
                 && self.deps.ownership.owns(tenant)

@@ -12,8 +12,9 @@ use crate::retention::overdue;
 impl Compactor {
     /// Looks at the files with each sweep, and in every round while one of them is in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
-        let (limits, condition, grace) =
-            (self.deps.limits.for_tenant(tenant), GraceCondition::ExpiredUpload, self.config.retention_grace);
+        let limits = self.deps.limits.for_tenant(tenant);
+        let condition = GraceCondition::ExpiredUpload;
+        let grace = self.config.retention_grace;
         if !((is_sweeping && limits.retention_includes_uploads) || self.deps.catalog.is_observing(tenant, condition)) {
             return Ok(());
         }

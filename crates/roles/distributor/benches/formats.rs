@@ -114,7 +114,9 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
     let samples: Vec<String> =
         stacks.iter().map(|stack| format!("[{}]", stack.iter().map(index).collect::<Vec<_>>().join(","))).collect();
     let mut text = String::new();
-    let (frames, samples, weights) = (frames.join(","), samples.join(","), vec!["1"; stacks.len()].join(","));
+    let frames = frames.join(",");
+    let samples = samples.join(",");
+    let weights = vec!["1"; stacks.len()].join(",");
     write!(
         text,
         r#"{{"$schema":"https://www.speedscope.app/file-format-schema.json","shared":{{"frames":[{frames}]}},"profiles":[{{"type":"sampled","name":"p","unit":"none","startValue":0,"endValue":{},"samples":[{samples}],"weights":[{weights}]}}]}}"#,
@@ -164,7 +166,8 @@ fn packed(mut series: Vec<PushSeries>) -> Vec<PushSeries> {
 
 fn formats(c: &mut Criterion) {
     let runtime = Runtime::new().expect("a runtime");
-    let (distributor, tenant) = (distributor(), TenantId::anonymous());
+    let distributor = distributor();
+    let tenant = TenantId::anonymous();
     let push = |series: Vec<PushSeries>| {
         runtime.block_on(distributor.push(&tenant, PushBatch { series })).expect("a good push");
     };

@@ -59,7 +59,8 @@ fn push(c: &mut Criterion) {
             labels: labels.map(|(n, v)| (n.to_owned(), v.to_owned())).to_vec(),
             profiles: vec![RawProfile { content: Content::Pprof(pprof.into()), id: String::new() }],
         };
-        let (distributor, tenant) = (distributor(), TenantId::anonymous());
+        let distributor = distributor();
+        let tenant = TenantId::anonymous();
         group.bench_function(file, |b| {
             b.iter(|| {
                 let batch = PushBatch { series: vec![series.clone()] };

@@ -49,7 +49,9 @@ pub(crate) struct ProfileSeries<'a> {
 
 impl<'a> ProfileSeries<'a> {
     pub(crate) fn new(groups: impl Iterator<Item = &'a [(String, String)]>, thread_labels: SampleLabels<'a>) -> Self {
-        let (mut series, mut threads, mut services) = (Vec::new(), Vec::new(), Vec::new());
+        let mut series = Vec::new();
+        let mut threads = Vec::new();
+        let mut services = Vec::new();
         for group in groups {
             series.push((labels::hash_each(group.iter().filter(|(name, _)| !thread_labels.contains(name))), group));
             if group.iter().any(|(name, _)| thread_labels.contains(name)) {

@@ -34,8 +34,8 @@ pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardin
         .for_each(|(name, own)| values.entry(name).or_default().unite(&own));
     let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
     labels.sort_by_key(|label| std::cmp::Reverse(label.values));
-    let (services, series) =
-        (ActiveCount { active: services, limit: limits[0] }, ActiveCount { active: series, limit: limits[1] });
+    let services = ActiveCount { active: services, limit: limits[0] };
+    let series = ActiveCount { active: series, limit: limits[1] };
     Cardinality { services, series, thread_series, empty_series, labels, distributors_missing }
 }
 

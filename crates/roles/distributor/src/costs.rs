@@ -67,7 +67,8 @@ mod tests {
 
     #[test]
     fn the_costliest_come_first_and_services_are_bounded() {
-        let (costs, tenant) = (Costs::new(Lives::default()), TenantId::parse("a").unwrap());
+        let costs = Costs::new(Lives::default());
+        let tenant = TenantId::parse("a").unwrap();
         costs.add(&tenant, "small", 1, 1, Duration::from_millis(500));
         costs.add(&tenant, "large", 5, 2, Duration::ZERO);
         costs.add(&tenant, "small", 2, 3, Duration::from_millis(500));

@@ -114,7 +114,8 @@ impl Distributor {
             _ => HttpError::from(error),
         })?;
         for message in &skipped {
-            let (reason, bytes) = (Reason::PartlyLeftOut, if stored == 0 { bytes } else { 0 });
+            let reason = Reason::PartlyLeftOut;
+            let bytes = if stored == 0 { bytes } else { 0 };
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: &service, message });
         }
@@ -133,20 +134,23 @@ impl Distributor {
         let bytes = body.len() as u64;
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
             let text = "too many bytes of profiles are in work (distributor.inflight-bytes-max); try again";
-            let (reason, service) = (Reason::InflightBytes, source.service());
+            let reason = Reason::InflightBytes;
+            let service = source.service();
             self.metrics.record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service, message: text });
             HttpError::from(StatusError::new(ErrorCode::ResourceExhausted, text))
         })?;
         let service = source.service().to_owned();
-        let (is_stacks_only, content_type, limits) =
-            (is_stacks_only(format, content_type), content_type.to_owned(), decode_limits(limits));
+        let is_stacks_only = is_stacks_only(format, content_type);
+        let content_type = content_type.to_owned();
+        let limits = decode_limits(limits);
         let work = move || read_file(&body, &content_type, format, &source, limits);
         self.workers.decode(tenant, bytes, work).await?.map_err(|refused| {
             let status = match &refused {
                 FormatError::UnknownType(_) | FormatError::Limit { .. } if is_stacks_only => StatusCode::BAD_REQUEST,
                 _ => StatusCode::UNPROCESSABLE_ENTITY,
             };
-            let (reason, message) = (refused.reason().into(), refused.to_string());
+            let reason = refused.reason().into();
+            let message = refused.to_string();
             self.reject(tenant, Rejection { status, reason, message, bytes, service })
         })
     }
@@ -164,7 +168,8 @@ impl Distributor {
         let max = if max == 0 { u64::MAX } else { max };
         let too_large = |bytes: u64| {
             let message = format!("the request body is larger than {max} bytes (ingestion_body_limit_mb)");
-            let (status, reason) = (StatusCode::PAYLOAD_TOO_LARGE, Reason::BodySizeLimitExceeded);
+            let status = StatusCode::PAYLOAD_TOO_LARGE;
+            let reason = Reason::BodySizeLimitExceeded;
             self.reject(tenant, Rejection { status, reason, message, bytes, service: service.to_owned() })
         };
         let declared = headers.get(header::CONTENT_LENGTH).and_then(|text| text.to_str().ok()?.parse::<u64>().ok());
@@ -201,14 +206,17 @@ impl Distributor {
         if !headers.contains_key(header::CONTENT_ENCODING) {
             return Ok(body);
         }
-        let (bytes, max, headers) = (body.len() as u64, decode_limits(limits).body_bytes_max, headers.clone());
+        let bytes = body.len() as u64;
+        let max = decode_limits(limits).body_bytes_max;
+        let headers = headers.clone();
         let work = move || content_encoding::unpack(&headers, body, max);
         self.workers.decode(tenant, bytes, work).await?.map_err(|error| {
             let reason = match &error {
                 EncodingError::TooLarge(_) => Reason::BodySizeLimitExceeded,
                 _ => Reason::MalformedProfile,
             };
-            let (status, message) = (error.status(), error.to_string());
+            let status = error.status();
+            let message = error.to_string();
             self.reject(tenant, Rejection { status, reason, message, bytes, service: service.to_owned() })
         })
     }

@@ -83,7 +83,9 @@ mod tests {
 
     #[test]
     fn reservations_come_back() {
-        let (inflight, a, b) = (InflightBytes::new(10, gauge()), tenant("a"), tenant("b"));
+        let inflight = InflightBytes::new(10, gauge());
+        let a = tenant("a");
+        let b = tenant("b");
         let first = inflight.reserve(&a, 5).unwrap();
         let second = inflight.reserve(&b, 3).unwrap();
         assert_eq!(inflight.reserve(&b, 3).unwrap_err(), 8, "all of it");
@@ -95,7 +97,9 @@ mod tests {
 
     #[test]
     fn a_flood_leaves_half_to_the_others() {
-        let (inflight, flood, other) = (InflightBytes::new(10, gauge()), tenant("flood"), tenant("other"));
+        let inflight = InflightBytes::new(10, gauge());
+        let flood = tenant("flood");
+        let other = tenant("other");
         let of_flood: Vec<_> = (0..100).filter_map(|_| inflight.reserve(&flood, 1).ok()).collect();
         assert_eq!(of_flood.len(), 5);
         assert!(inflight.reserve(&other, 5).is_ok());
@@ -103,7 +107,9 @@ mod tests {
 
     #[test]
     fn something_huge_passes_alone() {
-        let (inflight, a, b) = (InflightBytes::new(10, gauge()), tenant("a"), tenant("b"));
+        let inflight = InflightBytes::new(10, gauge());
+        let a = tenant("a");
+        let b = tenant("b");
         let huge = inflight.reserve(&a, 11).unwrap();
         assert!(inflight.reserve(&b, 1).is_err());
         drop(huge);

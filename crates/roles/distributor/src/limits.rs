@@ -35,8 +35,8 @@ impl PushLimits {
 
     /// Maximum uncompressed size of one profile. If that limit is off, the limit of the whole request applies.
     pub(crate) fn profile_bytes_max(&self) -> usize {
-        let (own, body) =
-            (self.profile.max_profile_size_bytes, usize::try_from(self.body_bytes_max).unwrap_or(usize::MAX));
+        let own = self.profile.max_profile_size_bytes;
+        let body = usize::try_from(self.body_bytes_max).unwrap_or(usize::MAX);
         match (own, body) {
             (0, body) => body,
             (own, _) => own,

@@ -166,8 +166,10 @@ impl Metrics {
     /// The value of the `tenant` label. Without authentication, clients can invent any number of tenants, so those beyond the limit share
     /// one value.
     fn label<'a>(&self, tenant: &'a TenantId) -> &'a str {
-        let (life, known) = (self.refusals.lives.number(tenant), self.tenants.read());
-        let (counted, is_full) = (known.get(tenant).copied(), known.len() >= self.tenants_max);
+        let life = self.refusals.lives.number(tenant);
+        let known = self.tenants.read();
+        let counted = known.get(tenant).copied();
+        let is_full = known.len() >= self.tenants_max;
         drop(known);
         match counted {
             Some(counted) if counted == life => return tenant.as_str(),

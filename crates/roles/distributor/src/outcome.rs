@@ -67,7 +67,9 @@ impl Tally {
         outcome: Result<u64, &NotStored>,
         took: Duration,
     ) {
-        let (tenant, service, bytes) = (&request.tenant, refusals::service(labels), self.bytes);
+        let tenant = &request.tenant;
+        let service = refusals::service(labels);
+        let bytes = self.bytes;
         if self.is_received {
             metrics.record_received(tenant, bytes);
         }
@@ -120,7 +122,8 @@ mod tests {
     /// Counts a profile of ten bytes for a tenant with one usage group. Checks the non-zero counters, and that only a stored profile has a
     /// cost.
     fn check(is_received: bool, dropped_parts: Vec<DroppedData>, outcome: Result<u64, NotStored>, expected: &[&str]) {
-        let (registry, tenant) = (Registry::new(), TenantId::anonymous());
+        let registry = Registry::new();
+        let tenant = TenantId::anonymous();
         let metrics = Metrics::register(
             &registry,
             Refusals::new(FakeClock::default().shared(), flamelake_model::Lives::default()),

@@ -35,7 +35,8 @@ impl<T> PerTenant<T> {
     /// Returns the state of a tenant, which `create` makes on first use.
     pub(crate) fn get_or_create(&self, tenant: &TenantId, create: impl FnOnce() -> T) -> Arc<Mutex<T>> {
         self.get(tenant).unwrap_or_else(|| {
-            let (life, mut shard) = (self.lives.number(tenant), self.shard(tenant).write());
+            let life = self.lives.number(tenant);
+            let mut shard = self.shard(tenant).write();
             if shard.get(tenant).is_some_and(|(own, _)| *own != life) {
                 shard.remove(tenant);
             }

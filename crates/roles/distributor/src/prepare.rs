@@ -70,7 +70,8 @@ impl Preparer {
         let mut decoder = self.decoders.lock().pop().unwrap_or_default();
         let content = std::mem::take(&mut job.content);
         let mut passage = Passage { tools: self, request, job: &job, decoder: &mut decoder, tally: Tally::default() };
-        let (admitted, tally) = (passage.admit(content), passage.tally);
+        let admitted = passage.admit(content);
+        let tally = passage.tally;
         let frames = match &admitted {
             Ok(admitted) if may_pause => decoder.list_script_frames(admitted.language),
             _ => Vec::new(),
@@ -85,7 +86,8 @@ impl Preparer {
 
     /// Runs the remaining steps. Returns `None` if the profile is dropped, which is not an error.
     pub(crate) fn finish(&self, request: &Request, half: HalfPrepared) -> Result<Option<PreparedProfile>, PushError> {
-        let (HalfPrepared { job, mut decoder, tally, admitted, took }, started) = (half, self.clock.monotonic());
+        let HalfPrepared { job, mut decoder, tally, admitted, took } = half;
+        let started = self.clock.monotonic();
         let mut passage = Passage { tools: self, request, job: &job, decoder: &mut decoder, tally };
         let outcome = admitted.and_then(|admitted| passage.convert(&admitted));
         let tally = passage.tally;
@@ -208,7 +210,9 @@ impl Passage<'_> {
     /// Admits or refuses the whole request. `estimate` is this profile's part of the request's estimated size.
     fn limit_rate(&self, estimate: u64) -> Result<(), NotStored> {
         let Request { tenant, limits, rate_bytes, rate_decision, .. } = self.request;
-        let (limiter, rate, bytes) = (&self.tools.limiter, limits.rate, rate_bytes.unwrap_or(self.tally.bytes));
+        let limiter = &self.tools.limiter;
+        let rate = limits.rate;
+        let bytes = rate_bytes.unwrap_or(self.tally.bytes);
         if rate_decision.get_or_init(|| limiter.take(tenant, rate, bytes)).is_ok() {
             // Nested gzip, or gzip with several members, is larger than its trailer says.
             if rate_bytes.is_some() && self.tally.bytes > estimate {
@@ -216,7 +220,8 @@ impl Passage<'_> {
             }
             return Ok(());
         }
-        let (limit, size) = (binary_units(rate.bytes_per_second), binary_units(bytes as f64));
+        let limit = binary_units(rate.bytes_per_second);
+        let size = binary_units(bytes as f64);
         let message =
             format!("push rate limit ({limit}) exceeded while adding {size}: send less, or raise ingestion_rate_mb");
         Err(PushError::Rejected { reason: Reason::RateLimited, message }.into())
@@ -224,7 +229,8 @@ impl Passage<'_> {
 
     /// Applies the tenant's sampling rules. `hash` is the hash of the content as it was sent.
     fn sample(&mut self, hash: u128) -> Result<SamplingDecision, NotStored> {
-        let (usage, labels) = (&self.request.usage, &self.job.labels);
+        let usage = &self.request.usage;
+        let labels = &self.job.labels;
         let Some(groups) = usage.groups(labels) else { return Ok(SamplingDecision::Kept) };
         let decision = usage.decide(&groups, labels, hash);
         self.tally.groups = Some(groups);
@@ -264,7 +270,8 @@ impl Passage<'_> {
 
     /// Removes the sample types that relabelling rules drop.
     fn drop_types(&mut self) -> Result<(), NotStored> {
-        let (rules, labels) = (&self.request.rules, &self.job.labels);
+        let rules = &self.request.rules;
+        let labels = &self.job.labels;
         if rules.keeps_all_types() {
             return Ok(());
         }
@@ -314,7 +321,8 @@ impl Passage<'_> {
 
     /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server sets those.
     fn check_labels(&mut self, split: &mut Split, decision: &SamplingDecision) -> Result<(), NotStored> {
-        let (limits, mut shed) = (self.request.limits.labels, 0);
+        let limits = self.request.limits.labels;
+        let mut shed = 0;
         let states = self.states();
         for group in &mut split.groups {
             // The declaration is hidden, so it does not count against the limits of labels.
@@ -363,7 +371,8 @@ impl Passage<'_> {
 
     /// Checks the numbers of active series and services. Groups that become equal without their thread labels are merged in the frame.
     fn limit_series(&mut self, split: &mut Split, samples: usize) -> Result<(), NotStored> {
-        let (tenant, limits) = (&self.request.tenant, self.request.limits.series);
+        let tenant = &self.request.tenant;
+        let limits = self.request.limits.series;
         let thread_labels = SampleLabels::dispensable(&self.job.labels);
         let series = ProfileSeries::new(split.groups.iter().map(|group| group.labels.as_slice()), thread_labels);
         if samples == 0 {
@@ -385,7 +394,8 @@ impl Passage<'_> {
     fn identify(&self, time_ns: i64) -> ProfileId {
         let Job { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
-        let (tenant, content) = (&self.request.tenant, self.decoder.content());
+        let tenant = &self.request.tenant;
+        let content = self.decoder.content();
         ProfileIdentity { tenant, labels, client_id: id, time_ns, content, repeat: *repeat }.id()
     }
 

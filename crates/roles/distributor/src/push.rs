@@ -66,7 +66,8 @@ impl Distributor {
         idle: Vec<PushSeries>,
     ) -> Result<PushReport, RpcError> {
         let limits = self.limits.for_tenant(tenant);
-        let (mut jobs, idle) = (jobs(series, &limits), jobs(idle, &limits));
+        let idle = jobs(idle, &limits);
+        let mut jobs = jobs(series, &limits);
         let names: Vec<ProfileRef> = jobs.iter().map(ProfileRef::of).collect();
         let recording_span = recording_span(&jobs);
         jobs.extend(idle);
@@ -85,7 +86,8 @@ impl Distributor {
         let prepared = self.prepare(&request, jobs, limits.push_max_concurrency).instrument(span).await;
         if let Err(error) = request.check_size() {
             let (profiles, bytes) = request.totals();
-            let (reason, message) = (Reason::BodySizeLimitExceeded, error.to_string());
+            let reason = Reason::BodySizeLimitExceeded;
+            let message = error.to_string();
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_coded(&error).into());
@@ -94,7 +96,8 @@ impl Distributor {
         let outcomes = self.store(tenant, prepared).await;
         for ((labels, bytes), outcome) in labels.iter().zip(sizes).zip(&outcomes) {
             if let (Some(bytes), Ok(())) = (bytes, outcome) {
-                let (now_ms, service) = (self.clock.unix_nanos() / 1_000_000, refusals::service(labels));
+                let now_ms = self.clock.unix_nanos() / 1_000_000;
+                let service = refusals::service(labels);
                 self.meter().count(now_ms, tenant, service, |work| {
                     (work.profiles, work.bytes) = (work.profiles + 1, work.bytes + bytes)
                 });
@@ -112,11 +115,13 @@ impl Distributor {
         else {
             return Ok(());
         };
-        let ([stored, max], reason) = ([stored, max].map(|bytes| binary_units(bytes as f64)), Reason::StoredBytesLimit);
+        let [stored, max] = [stored, max].map(|bytes| binary_units(bytes as f64));
+        let reason = Reason::StoredBytesLimit;
         let message = format!(
             "the tenant stores {stored}, more than its limit of {max} (max_stored_bytes): ask the operator to raise it, or delete profiles"
         );
-        let (profiles, bytes) = (jobs.len() as u64, jobs.iter().map(|job| job.content.bytes()).sum());
+        let profiles = jobs.len() as u64;
+        let bytes = jobs.iter().map(|job| job.content.bytes()).sum();
         self.metrics.record_discarded(
             tenant,
             DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message },
@@ -133,7 +138,8 @@ impl Distributor {
                 "{used} bytes of profiles are in work and {bytes} more would pass {} (distributor.inflight-bytes-max); try again",
                 max.0
             );
-            let (reason, profiles) = (Reason::InflightBytes, jobs.len() as u64);
+            let reason = Reason::InflightBytes;
+            let profiles = jobs.len() as u64;
             let refused = DiscardReport { reason, profiles, bytes, service: service_of(jobs), message: &message };
             self.metrics.record_discarded(&request.tenant, refused);
             let status = StatusError::from_coded(&PushError::Rejected { reason, message });
@@ -182,7 +188,8 @@ impl Distributor {
 
     /// Returns one outcome per frame. If the whole call fails, every frame gets its error.
     async fn append(&self, request: AppendRequest) -> Vec<Result<(), StatusError>> {
-        let (tenant, count) = (request.tenant.clone(), request.frames.len());
+        let tenant = request.tenant.clone();
+        let count = request.frames.len();
         // A push that times out may still be stored, so a large file must not time out merely for its size.
         let bytes: usize = request.frames.iter().map(|frame| frame.encoded.len()).sum();
         let periods = u32::try_from(bytes.div_ceil(BYTES_PER_TIMEOUT).max(1)).unwrap_or(u32::MAX);

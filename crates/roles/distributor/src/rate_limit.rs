@@ -107,7 +107,8 @@ impl RateLimiter {
 /// Formats a number of bytes in binary units for messages: `4.0 MiB`, `12 KiB`, `7 B`.
 pub(crate) fn binary_units(bytes: f64) -> String {
     const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let (mut value, mut unit) = (bytes, 0);
+    let mut value = bytes;
+    let mut unit = 0;
     while value >= 1024.0 && unit + 1 < UNITS.len() {
         value /= 1024.0;
         unit += 1;
@@ -178,7 +179,8 @@ mod tests {
     #[test]
     fn tenants_have_buckets_of_their_own_and_zero_is_off() {
         let limiter = RateLimiter::new(FakeClock::default().shared(), Distributors::alone());
-        let (a, b) = (TenantId::parse("a").unwrap(), TenantId::parse("b").unwrap());
+        let a = TenantId::parse("a").unwrap();
+        let b = TenantId::parse("b").unwrap();
         assert!(limiter.allow(&a, RATE, 2) && !limiter.allow(&a, RATE, 2));
         assert!(limiter.allow(&b, RATE, 2));
         assert!(limiter.allow(&a, Rate { bytes_per_second: 0.0, burst_bytes: 0.0 }, u64::MAX));

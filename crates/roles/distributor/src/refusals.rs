@@ -142,7 +142,8 @@ pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<RefusalSummary
             Some(group) => group.profiles += one.profiles,
             None => {
                 let Refusal { time_ms, reason, service_name, profiles, message, .. } = one.clone();
-                let (reason, remedy) = (reason.name().to_owned(), reason.remedy().to_owned());
+                let remedy = reason.remedy().to_owned();
+                let reason = reason.name().to_owned();
                 groups.push(RefusalSummary { time_ms, reason, service_name, outcome, profiles, message, remedy });
             }
         }
@@ -181,7 +182,8 @@ mod tests {
     fn the_newest_come_first_and_others_see_nothing() {
         let clock = FakeClock::at_unix_nanos(5_000_000);
         let refusals = Refusals::new(clock.shared(), Lives::default());
-        let (a, b) = (TenantId::parse("a").unwrap(), TenantId::parse("b").unwrap());
+        let a = TenantId::parse("a").unwrap();
+        let b = TenantId::parse("b").unwrap();
         refusals.add(&a, refused("shop", "first"));
         refusals.add(&a, refused("shop", "second"));
         let json = serde_json::to_string(&refusals.for_tenant(&a)).unwrap();
@@ -197,7 +199,8 @@ mod tests {
     #[test]
     fn the_summary_groups_the_last_hour() {
         let clock = FakeClock::at_unix_nanos(0);
-        let (refusals, tenant) = (Refusals::new(clock.shared(), Lives::default()), TenantId::parse("a").unwrap());
+        let refusals = Refusals::new(clock.shared(), Lives::default());
+        let tenant = TenantId::parse("a").unwrap();
         refusals.add(&tenant, refused("old", "long ago"));
         clock.advance(Duration::from_secs(3601));
         let part = |bytes| DiscardReport { reason: Reason::PartlyLeftOut, bytes, ..refused("shop", "part") };
@@ -261,7 +264,8 @@ mod tests {
         let clock = FakeClock::at_unix_nanos(0);
         let refusals = Refusals::new(clock.shared(), Lives::default());
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
-        let (long, text) = ("s".repeat(1000), "ö".repeat(5000));
+        let long = "s".repeat(1000);
+        let text = "ö".repeat(5000);
         for _ in 0..=KEPT_MAX {
             refusals.add(&tenant(0), refused(&long, &text));
         }

@@ -57,7 +57,8 @@ pub(crate) fn default_rules() -> Result<RelabelRules, RelabelError> {
         replacement: replacement.to_owned(),
         ..RelabelConfig::default()
     };
-    let (name, kind) = (label_name::NAME, label_name::TYPE);
+    let name = label_name::NAME;
+    let kind = label_name::TYPE;
     let godeltaprof = "godeltaprof_(.+)";
     RelabelRules::new([
         replace(&[name], godeltaprof, label_name::DELTA, "false"),

@@ -66,7 +66,8 @@ pub(crate) struct Request {
 
 impl Request {
     pub(crate) fn new(tenant: TenantId, limits: &Limits, rules: PushRules) -> Self {
-        let (profiles, bytes) = (AtomicU64::new(0), AtomicU64::new(0));
+        let profiles = AtomicU64::new(0);
+        let bytes = AtomicU64::new(0);
         Self {
             tenant,
             limits: PushLimits::from(limits),
@@ -110,7 +111,8 @@ impl Request {
 
     /// Fails once the total size of the request's profiles exceeds the limit.
     pub(crate) fn check_size(&self) -> Result<(), PushError> {
-        let (bytes, max) = (self.bytes.load(Ordering::Acquire), self.limits.body_bytes_max);
+        let bytes = self.bytes.load(Ordering::Acquire);
+        let max = self.limits.body_bytes_max;
         if max == 0 || bytes <= max {
             return Ok(());
         }

@@ -69,7 +69,8 @@ async fn export(
         return Err(error.into());
     }
     let batch = batch.inspect_err(|error| {
-        let (reason, message) = (Reason::MalformedProfile, &error.message[..]);
+        let reason = Reason::MalformedProfile;
+        let message = &error.message[..];
         distributor
             .metrics
             .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: "", message });

@@ -80,7 +80,8 @@ mod tests {
         let rules = UsageRules::new(&limits);
         let labels = |service: &str| vec![("service_name".to_owned(), service.to_owned())];
         let kept = |service: &str| {
-            let (labels, profiles) = (labels(service), 0..10_000_u32);
+            let labels = labels(service);
+            let profiles = 0..10_000_u32;
             let groups = rules.groups(&labels).unwrap();
             profiles.filter(|at| rules.decide(&groups, &labels, u128::from(*at)) != SamplingDecision::Dropped).count()
         };

@@ -42,7 +42,9 @@ impl Workers {
         let labels = Arc::clone(&job.labels);
         let mut versions = Meaning::Version.names().iter().map(|name| labels::get(&labels, name));
         let maps = self.source_maps.as_ref().zip(versions.find(|version| !version.is_empty()));
-        let (preparer, own_request, may_pause) = (Arc::clone(&self.preparer), Arc::clone(&request), maps.is_some());
+        let preparer = Arc::clone(&self.preparer);
+        let own_request = Arc::clone(&request);
+        let may_pause = maps.is_some();
         let progress = run(turn, is_small, move || preparer.prepare(&own_request, job, may_pause)).await;
         let (mut half, frames) = match progress.map_err(PushError::Storage)? {
             Progress::Done(outcome) => return outcome,
@@ -53,7 +55,8 @@ impl Workers {
             Some((maps, version)) => maps.find_originals(&request.tenant, service, version, &frames).await,
             None => Originals::default(),
         };
-        let (turn, preparer) = (self.threads.acquire(&request.tenant).await, Arc::clone(&self.preparer));
+        let turn = self.threads.acquire(&request.tenant).await;
+        let preparer = Arc::clone(&self.preparer);
         let finish = move || {
             half.rename(originals);
             preparer.finish(&request, *half)

@@ -19,7 +19,9 @@ use prometheus::Registry;
 const FRAMES: u32 = 2_000;
 
 async fn ingester() -> Ingester {
-    let (bucket, clock, registry) = (Bucket::in_memory(), SystemClock::shared(), Registry::new());
+    let bucket = Bucket::in_memory();
+    let clock = SystemClock::shared();
+    let registry = Registry::new();
     let catalog = CatalogStore::new(bucket.clone(), Arc::clone(&clock), CatalogConfig::default(), &Registry::new());
     let interval = std::time::Duration::from_millis(1);
     let journal = JournalConfig { url: "bucket".to_owned(), flush_interval: interval, ..JournalConfig::default() };

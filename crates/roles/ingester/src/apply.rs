@@ -110,7 +110,8 @@ impl HeadApplier {
             return;
         };
         if !frames.is_empty() {
-            let (memory, held_before) = (&self.head.memory, self.head.memory.held());
+            let memory = &self.head.memory;
+            let held_before = self.head.memory.held();
             let size = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
             // Notify only when a threshold is crossed, because a failed flush is retried with its own backoff.
             let became_large = size.start < self.flush_bytes && size.end >= self.flush_bytes;

@@ -35,7 +35,8 @@ impl BlockBuilder {
 
     /// Adds all of the tenant's frames in a segment. The segments of a log must ascend. A profile that is in two logs is added once.
     pub fn add(&mut self, log: &str, seq: u64, frames: &[Bytes]) -> Result<(), IngesterError> {
-        let (tenant, mut scratch) = (&self.own.tenant, Scratch::default());
+        let tenant = &self.own.tenant;
+        let mut scratch = Scratch::default();
         for bytes in frames {
             let frame =
                 Frame::decode(bytes).map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
@@ -57,7 +58,8 @@ impl BlockBuilder {
         catalog: &CatalogStore,
         state: &CatalogState,
     ) -> Result<Vec<FinishedBlock>, IngesterError> {
-        let (tenant, generations) = (&self.own.tenant, self.own.cut());
+        let tenant = &self.own.tenant;
+        let generations = self.own.cut();
         let blocks = encode_blocks(catalog, tenant, state, &generations);
         self.own.mark_committed(&generations, state.version, Duration::ZERO);
         drop(generations);

@@ -22,7 +22,8 @@ pub(crate) fn encode_blocks(
     generations: &[Arc<Generation>],
 ) -> Result<Vec<FinishedBlock>, WriteError> {
     let write_one = |parts: &[Vec<UncoveredRows<'_>>]| {
-        let (ulid, log_ranges) = (catalog.next_block_id(state), log_ranges(generations, state));
+        let ulid = catalog.next_block_id(state);
+        let log_ranges = log_ranges(generations, state);
         let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources: Vec::new() };
         write_block(identity, parts.iter().map(|heads| partition_rows(heads)))
     };
@@ -73,9 +74,11 @@ fn group_by_symbols<'a>(heads: &[UncoveredRows<'a>]) -> Vec<Vec<UncoveredRows<'a
 /// Streams a partition to the block writer. Series are copied one at a time, because a copy of all of them would be as large as the head.
 fn partition_rows<'a>(heads: &[UncoveredRows<'a>]) -> PartitionStream<'a> {
     let symbols: Arc<dyn SymbolSource> = Arc::new(heads[0].head.symbols.snapshot());
-    let (mut used_stacks, mut samples) = (unmarked_stacks(&*symbols), 0);
+    let mut used_stacks = unmarked_stacks(&*symbols);
+    let mut samples = 0;
     let mut by_labels: BTreeMap<&Labels, Vec<(&Chunk, usize)>> = BTreeMap::new();
-    let (mut stacks, mut values) = (Vec::new(), Vec::new());
+    let mut stacks = Vec::new();
+    let mut values = Vec::new();
     for UncoveredRows { head, above } in heads {
         for (series, chunk) in
             head.series.iter().flat_map(|series| series.chunks.iter().map(move |chunk| (series, chunk)))

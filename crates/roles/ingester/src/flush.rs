@@ -120,7 +120,9 @@ async fn encode(
     state: &Arc<CatalogState>,
     generations: &[Arc<Generation>],
 ) -> Result<Vec<FinishedBlock>, IngesterError> {
-    let (shared, state, generations) = (Arc::clone(shared), Arc::clone(state), generations.to_vec());
+    let shared = Arc::clone(shared);
+    let state = Arc::clone(state);
+    let generations = generations.to_vec();
     let owner = tenant.clone();
     let write = move || encode_blocks(&shared.catalog, &owner, &state, &generations);
     flamelake_runtime::spawn_blocking(write)
@@ -136,7 +138,9 @@ async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]
         let folder = block_folder(tenant, block.meta.ulid);
         let Some((description, tables)) = block.files.split_last() else { continue };
         let put = |(file, bytes): &(String, Bytes)| {
-            let (key, bucket, bytes) = (format!("{folder}{file}"), shared.bucket.clone(), bytes.clone());
+            let key = format!("{folder}{file}");
+            let bucket = shared.bucket.clone();
+            let bytes = bytes.clone();
             async move { bucket.put(&key, bytes).await }
         };
         if let Err(error) = try_join_all(tables.iter().map(put)).await {

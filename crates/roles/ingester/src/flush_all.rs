@@ -34,7 +34,8 @@ pub(crate) fn flush_each(
     let shared = Arc::clone(shared);
     let budget = Arc::new(Semaphore::new(PERMITS as usize));
     let flushes = tenants.into_iter().map(move |tenant| {
-        let (shared, budget) = (Arc::clone(&shared), Arc::clone(&budget));
+        let shared = Arc::clone(&shared);
+        let budget = Arc::clone(&budget);
         async move {
             let units = tenant.uncommitted().0 / BYTES_PER_PERMIT;
             // The semaphore is never closed.

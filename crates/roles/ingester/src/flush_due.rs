@@ -33,7 +33,8 @@ struct Backlog {
 
 /// Runs one round of flushes, and requests the next one at once if more are needed. Returns whether any flush succeeded.
 pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
-    let (now, memory) = (shared.clock.monotonic(), &shared.head.memory);
+    let now = shared.clock.monotonic();
+    let memory = &shared.head.memory;
     let mut excess = 0;
     if memory.is_near_full() {
         // Dropping committed rows costs no requests, so it comes first.

@@ -138,7 +138,9 @@ impl LogKeeper {
     /// Adds the profiles of an unconfirmed segment to the dedup window if blocks cover them. The peer that sealed the log may have deleted
     /// the segment since, so the replay does not find it.
     async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateSegment) -> Result<(), IngesterError> {
-        let (log, now, mut in_blocks) = (epoch.log_name(), self.shared.clock.monotonic(), false);
+        let log = epoch.log_name();
+        let now = self.shared.clock.monotonic();
+        let mut in_blocks = false;
         for JournalEntry { tenant, frames } in &late.entries {
             if load_catalog(&self.shared, tenant).await?.watermark(&log) < late.seq {
                 continue;

@@ -89,7 +89,8 @@ pub(crate) async fn open_for_replayed(shared: &Shared, head: &TenantHead) -> Res
 /// Records a move of the tenant if another ingester has opened a mark. Both ingesters may then hold a copy of a repeated push.
 fn note_move(shared: &Shared, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let of_others = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
-    let (of_others, mut own): (BTreeSet<OpenMark>, _) = (of_others.cloned().collect(), head.mark.state.lock());
+    let of_others: BTreeSet<OpenMark> = of_others.cloned().collect();
+    let mut own: _ = head.mark.state.lock();
     if has_moved || !of_others.is_subset(&own.of_others) {
         own.moved_at = Some(shared.clock.monotonic());
     }

@@ -97,7 +97,9 @@ pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -
     let log = epoch.log_name();
     epoch.seal().await?;
     shared.hold_log(&log);
-    let (mut applied, mut first, mut flusher) = (0, after == 0, ReplayFlusher::default());
+    let mut applied = 0;
+    let mut first = after == 0;
+    let mut flusher = ReplayFlusher::default();
     let mut segments = epoch.segments(after).await?;
     while let Some(segment) = segments.next().await {
         match segment {

@@ -65,8 +65,8 @@ impl Ingester {
             shared.tasks.spawn("marks", &shared.stopping, keep_marks::keep(Arc::clone(&shared)));
         }
         let side_heads = Arc::new(SideHeads::default());
-        let (maintenance, cleaning) =
-            (maintain(Arc::clone(&shared), Arc::clone(&side_heads)), clean(Arc::clone(&shared)));
+        let maintenance = maintain(Arc::clone(&shared), Arc::clone(&side_heads));
+        let cleaning = clean(Arc::clone(&shared));
         shared.tasks.spawn("flush", &shared.stopping, maintenance);
         shared.tasks.spawn("log cleaner", &shared.stopping, cleaning);
         shared.tasks.spawn("log keeper", &shared.stopping, keeper);
@@ -134,7 +134,8 @@ impl Ingester {
     /// may come back meanwhile, because the catalog lets only one process commit each row.
     #[boxed]
     pub async fn recover_peer(&self, id: &str) -> Result<(), IngesterError> {
-        let (own, peer_state) = (&self.shared, self.peer_state());
+        let own = &self.shared;
+        let peer_state = self.peer_state();
         let logs = recovery::recover(&peer_state, &self.deps.logs, id, LogOwner::Peer).await?;
         flush_all(&peer_state).await?;
         keep_marks::close_all(&peer_state).await;
@@ -147,7 +148,8 @@ impl Ingester {
     /// Creates an empty head for the rows of another ingester, with a quarter of this ingester's memory limit.
     fn peer_state(&self) -> Arc<Shared> {
         let own = &self.shared;
-        let (bytes_max, metrics) = (own.head.memory.max() / 4, Arc::clone(&own.metrics));
+        let bytes_max = own.head.memory.max() / 4;
+        let metrics = Arc::clone(&own.metrics);
         let config = IngesterConfig { dedup_ids_max: own.config.dedup_ids_max / 4, ..own.config.clone() };
         Arc::new(Shared::new(config, bytes_max, own.log_bytes_max, &self.deps, metrics))
     }

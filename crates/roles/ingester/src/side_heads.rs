@@ -92,7 +92,9 @@ impl SideHeads {
         let mut heads = self.0.lock();
         let side = heads.entry(missing.to_owned()).or_insert_with(|| {
             info!(ingester = missing, "answers for another ingester from its log");
-            let (shared, passes_started, progress) = (open(), AtomicU64::new(0), tokio::sync::Mutex::default());
+            let shared = open();
+            let passes_started = AtomicU64::new(0);
+            let progress = tokio::sync::Mutex::default();
             SideHeadState::Head(Arc::new(SideHead { shared, passes_started, progress, queried_at: Mutex::default() }))
         });
         match side {
@@ -118,7 +120,8 @@ impl SideHeads {
         if !self.catch_up(&side, logs, missing).await.map_err(to_status)? {
             // Discard the head. The query is planned again and then builds a new one.
             self.0.lock().remove(missing);
-            let (tenant, version) = (request.tenant, request.catalog_version);
+            let tenant = request.tenant;
+            let version = request.catalog_version;
             return Err(to_status(IngesterError::StaleCatalog { tenant, version }));
         }
         // Check after reading the log, so that the catalog covers every segment that was deleted before or during the read.

@@ -154,7 +154,8 @@ async fn rows_of_an_earlier_release_are_marked_at_the_start() {
 async fn marks_of_a_dead_process_are_closed_by_its_successor_or_its_heir() {
     for has_successor in [true, false] {
         let cluster = Cluster::new();
-        let (dead, heir) = (cluster.start("one", true).await, cluster.start("two", true).await);
+        let dead = cluster.start("one", true).await;
+        let heir = cluster.start("two", true).await;
         push(&dead, 1).await.unwrap();
         dead.stop().await;
         assert_eq!(cluster.marks().await, ["one"]);

@@ -26,7 +26,9 @@ use prometheus::Registry;
 use tokio_util::sync::CancellationToken;
 
 async fn ingester(folder: &tempfile::TempDir) -> Arc<Ingester> {
-    let (clock, registry, bucket) = (SystemClock::shared(), Registry::new(), Bucket::in_memory());
+    let clock = SystemClock::shared();
+    let registry = Registry::new();
+    let bucket = Bucket::in_memory();
     let journal = JournalConfig { url: format!("file://{}", folder.path().display()), ..JournalConfig::default() };
     let deps = IngesterDeps {
         symboliser: None,
@@ -88,7 +90,8 @@ async fn a_remote_ingester_is_as_good_as_a_local_one() {
     assert_eq!(outcomes[0], Ok(()));
     assert_eq!(outcomes[1].as_ref().unwrap_err().code, ErrorCode::InvalidArgument);
 
-    let (near, far) = (local.query(query_request()).await.unwrap(), remote.query(query_request()).await.unwrap());
+    let near = local.query(query_request()).await.unwrap();
+    let far = remote.query(query_request()).await.unwrap();
     assert_eq!((tree(&near), &near.stats), (tree(&far), &far.stats));
     assert_eq!(far.stats.samples, 1);
 
@@ -170,7 +173,8 @@ async fn until(count: &AtomicUsize, wanted: usize) {
 #[tokio::test]
 async fn a_call_that_nobody_waits_for_stops() {
     let slow = HangingIngester::default();
-    let (asked, given_up) = (Arc::clone(&slow.asked), Arc::clone(&slow.given_up));
+    let asked = Arc::clone(&slow.asked);
+    let given_up = Arc::clone(&slow.given_up);
     let address = serve(Arc::new(slow)).await;
     let patient = remote(address, PeerConfig::default());
     let call = tokio::spawn(async move { patient.query(query_request()).await });

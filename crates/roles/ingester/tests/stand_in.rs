@@ -31,7 +31,8 @@ fn tenant() -> TenantId {
 
 impl Process {
     async fn start(name: &str, bucket: &Bucket, log_url: &str, head_bytes_max: u64) -> Self {
-        let (clock, registry) = (SystemClock::shared(), Registry::new());
+        let clock = SystemClock::shared();
+        let registry = Registry::new();
         let flush_interval = Duration::from_millis(1);
         let journal = JournalConfig { url: log_url.to_owned(), flush_interval, ..JournalConfig::default() };
         let config = CatalogConfig::default();
@@ -84,7 +85,8 @@ impl Process {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn answers_for_the_living_and_the_dead() {
     let bucket = Bucket::in_memory();
-    let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
+    let one = Process::in_bucket("one", &bucket).await;
+    let two = Process::in_bucket("two", &bucket).await;
     two.push("own").await;
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     for service in ["a", "b"] {
@@ -118,7 +120,8 @@ async fn answers_for_the_living_and_the_dead() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn many_questions_at_once_read_the_log_together() {
     let bucket = Bucket::in_memory();
-    let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
+    let one = Process::in_bucket("one", &bucket).await;
+    let two = Process::in_bucket("two", &bucket).await;
     let mut expected = Vec::new();
     for round in 0..20 {
         let service = format!("s{round:02}");
@@ -153,7 +156,8 @@ async fn who_cannot_answer_says_so() {
 #[tokio::test]
 async fn rows_of_a_log_that_is_gone_are_not_answered_twice() {
     let bucket = Bucket::in_memory();
-    let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
+    let one = Process::in_bucket("one", &bucket).await;
+    let two = Process::in_bucket("two", &bucket).await;
     one.push("a").await;
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "a");
     one.ingester.finish().await.unwrap();
@@ -172,7 +176,8 @@ async fn rows_of_a_log_that_is_gone_are_not_answered_twice() {
 async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
     for has_late_put in [false, true] {
         let bucket = Bucket::in_memory();
-        let (one, two) = (Process::in_bucket("one", &bucket).await, Process::in_bucket("two", &bucket).await);
+        let one = Process::in_bucket("one", &bucket).await;
+        let two = Process::in_bucket("two", &bucket).await;
         one.push("a").await;
         one.ingester.flush(None).await.unwrap();
         let before = two.plan().await;

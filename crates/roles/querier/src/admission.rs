@@ -175,7 +175,8 @@ mod tests {
     #[tokio::test]
     async fn a_tenant_runs_no_more_than_his_own_limit() {
         let queue = Admission::new(10, 10);
-        let (a, b) = (tenant("a"), tenant("b"));
+        let a = tenant("a");
+        let b = tenant("b");
         let running = queue.enter(&a, 1).await.unwrap();
         let mut second = Box::pin(queue.enter(&a, 1));
         assert!(second.as_mut().now_or_never().is_none());
@@ -187,7 +188,8 @@ mod tests {
     #[tokio::test]
     async fn a_flood_leaves_room_in_the_line_and_every_other_turn() {
         let queue = Admission::new(1, 10);
-        let (flood, other) = (tenant("flood"), tenant("other"));
+        let flood = tenant("flood");
+        let other = tenant("other");
         let running = queue.enter(&flood, 0).await.unwrap();
         let mut of_flood: Vec<_> = (0..5).map(|_| Box::pin(queue.enter(&flood, 0))).collect();
         for waiting in &mut of_flood {

@@ -52,7 +52,8 @@ impl Querier {
         let start = sides.iter().filter_map(|ranges| Some(ranges.first()?.start)).min().unwrap_or_default();
         let sums = self.hourly_sums(caller, start).await?;
         let [mut before, mut after] = sides.map(|ranges| {
-            let (mut ranges, mut next) = (ranges.to_vec(), i64::MIN);
+            let mut ranges = ranges.to_vec();
+            let mut next = i64::MIN;
             ranges.retain_mut(|range| {
                 let is_new = range.end >= next;
                 range.start = range.start.max(next);
@@ -86,7 +87,8 @@ impl Querier {
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
         let cost = after.profile_types.first().and_then(|id| Subject::of(id)).filter(|it| Subject::COSTS.contains(it));
         let mut setup = ComparisonSetup { unit, has_two_selections, cost, ..ComparisonSetup::default() };
-        let (sides, usual_sample) = ([baseline, candidate], setup.usual_sample());
+        let sides = [baseline, candidate];
+        let usual_sample = setup.usual_sample();
         let mut table = off_reactor(move || Table::new(&[old, new], usual_sample)).await?;
         let _table_memory = Charge::of(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
@@ -211,7 +213,8 @@ mod tests {
 
     #[test]
     fn notes_name_their_side() {
-        let (both, cut) = (Note::new("no_duration", "Both."), Note::new("range_cut", "Cut."));
+        let both = Note::new("no_duration", "Both.");
+        let cut = Note::new("range_cut", "Cut.");
         let notes = notes_of_sides(&[cut, both.clone()], &[both]);
         assert_eq!(notes.iter().map(|note| note.text.as_str()).collect::<Vec<_>>(), ["Baseline: Cut.", "Both."]);
     }

@@ -50,7 +50,8 @@ impl Querier {
         if step_ms != steps.step_ms() && reads_sums(&input.selections[0].selector) {
             steps = Steps::new(range, Some(step_ms));
         }
-        let (mut cell_ms, mut sample_labels) = (steps.cell_ms(), SampleLabels::default());
+        let mut cell_ms = steps.cell_ms();
+        let mut sample_labels = SampleLabels::default();
         let (parts, knows_processes) = loop {
             if !self.members_know_coverage() {
                 break (self.fetch_sums(caller, input, steps).await?, false);
@@ -83,7 +84,8 @@ impl Querier {
         sample_labels: &mut SampleLabels,
     ) -> Result<Vec<Coverage>, StatusError> {
         for _ in 0..ROUNDS_MAX {
-            let (mut all, mut new_labels) = (Vec::new(), SampleLabels::default());
+            let mut all = Vec::new();
+            let mut new_labels = SampleLabels::default();
             for selection in &input.selections {
                 let query = CoverageQuery {
                     selection: selection.clone(),
@@ -113,9 +115,11 @@ impl Querier {
         input: &CoverageInput,
         steps: Steps,
     ) -> Result<Vec<Coverage>, StatusError> {
-        let (start, end) = (steps.range().start().0, steps.range().end().0);
+        let start = steps.range().start().0;
+        let end = steps.range().end().0;
         // A point holds the step before it. Whole steps reach at most a few milliseconds beyond the range.
-        let (length, count) = (end.saturating_sub(start).max(1), steps.count().min(1000) as i64);
+        let length = end.saturating_sub(start).max(1);
+        let count = steps.count().min(1000) as i64;
         let step_ms = (length - 1) / count + 1;
         let points = TimeRange::new(
             TimestampMs(start.saturating_add(step_ms)),

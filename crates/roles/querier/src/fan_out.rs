@@ -116,7 +116,8 @@ impl FanOut {
         loop {
             // Read the ring before the catalog. An ingester that leaves in between has committed its rows, so the catalog includes them.
             let IngesterSet { epoch, members, marking } = self.ingesters.all();
-            let (ring, clock) = (Arc::clone(&self.ingesters), Arc::clone(&self.clock));
+            let ring = Arc::clone(&self.ingesters);
+            let clock = Arc::clone(&self.clock);
             // With partial results, the query does not wait for an unreachable ingester, but a stand-in may still answer.
             let until = if self.partial { Duration::ZERO } else { until };
             let failover = Some(FailoverDeadline { ring, epoch, clock, until });

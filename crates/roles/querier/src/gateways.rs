@@ -105,7 +105,8 @@ impl ShardedGateways {
     /// Groups blocks by the store-gateway to try next. Also returns the blocks that have no store-gateway left.
     fn groups(&self, blocks: &[String], attempts: &Attempts) -> (Vec<Group>, Vec<String>) {
         let mut groups: BTreeMap<String, Group> = BTreeMap::new();
-        let (mut left, now) = (Vec::new(), self.clock.monotonic());
+        let mut left = Vec::new();
+        let now = self.clock.monotonic();
         for block in blocks {
             let candidates = self.candidates(block, attempts);
             let Some((member, work)) = self.traffic.lock().assign(block, candidates, now) else {

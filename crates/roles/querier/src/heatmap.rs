@@ -61,7 +61,8 @@ impl Rows {
     /// Spreads the rows between the smallest and the largest dot. Returns `None` if there are no dots.
     fn over(groups: &[HeatmapDots]) -> Option<Self> {
         let values = || groups.iter().flat_map(|group| &group.dots).map(|dot| dot.value);
-        let (min, max) = (i128::from(values().min()?), i128::from(values().max()?));
+        let min = i128::from(values().min()?);
+        let max = i128::from(values().max()?);
         let height = (max - min).max(1);
         // Each bound lies between two `i64` values, so the conversion cannot fail.
         let floor = |row: usize| i64::try_from(min + row as i128 * height / ROWS as i128).unwrap_or(i64::MAX);
@@ -86,7 +87,8 @@ fn slots(group: &HeatmapDots, checked: &CheckedHeatmap, rows: &Rows) -> Vec<v1::
     let query = &checked.query;
     let mut slots: BTreeMap<i64, Slot<'_>> = BTreeMap::new();
     for dot in &group.dots {
-        let (slot, row) = (slots.entry(right_edge(dot, query).0).or_default(), rows.of(dot.value));
+        let slot = slots.entry(right_edge(dot, query).0).or_default();
+        let row = rows.of(dot.value);
         slot.counts[row] = slot.counts[row].saturating_add(1);
         let best = &mut slot.best[row];
         // Dots are sorted by key and the first one wins a tie, so the exemplar does not depend on how the data is stored.

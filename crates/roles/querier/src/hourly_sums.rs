@@ -65,7 +65,8 @@ impl HourlySums {
     /// Moves the points of a time series to whole hours if its range has sums. A point includes the end of its step, but a sum can begin
     /// exactly there. So the points are read 1 ms early, and the caller must add the returned number to their times.
     pub(crate) fn align(&self, range: &mut TimeRange, step_ms: &mut i64) -> i64 {
-        let (start, end) = (range.start().0, range.end().0);
+        let start = range.start().0;
+        let end = range.end().0;
         if !self.overlap(start, end) {
             return 0;
         }
@@ -86,7 +87,8 @@ impl HourlySums {
     pub(crate) fn separate(&self, mut sides: [(&mut i64, &mut i64); 2]) -> Result<(), StatusError> {
         sides.sort();
         let [(first_start, first_end), (second_start, second_end)] = sides;
-        let (first, second) = (self.widen(*first_start, *first_end), self.widen(*second_start, *second_end));
+        let first = self.widen(*first_start, *first_end);
+        let second = self.widen(*second_start, *second_end);
         let shares_hour = *first_end <= *second_start && first.1 >= second.0 && self.overlap(second.0, second.0);
         let is_left = first.0 < second.0 && first.1 < second.1;
         if (*first_start, *first_end) != (*second_start, *second_end) && (first == second || shares_hour && !is_left) {

@@ -180,7 +180,9 @@ async fn render(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
     let query = TypedSelector::parse("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
     let stacktraces = stacktraces(&query, (from, until), &params);
@@ -238,7 +240,9 @@ async fn render_diff(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
     params.format(&["json"])?;
     let left = TypedSelector::parse("leftQuery", params.get("leftQuery"))?;
     let right = TypedSelector::parse("rightQuery", params.get("rightQuery"))?;
@@ -258,7 +262,9 @@ async fn label_values(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
     let name = match params.get("label") {
         "" => return Err(StatusError::invalid_argument("label parameter is required").into()),
         label_name::NAME => label_name::PROFILE_TYPE.to_owned(),
@@ -276,7 +282,9 @@ async fn label_names(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
     let (start, end, matchers) = label_query_params(&params, querier)?;
     let request = types::LabelNamesRequest { start, end, matchers };
     let names = querier.run(&caller, "label-names", querier.label_names(&caller, request)).await?;

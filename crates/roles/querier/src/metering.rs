@@ -25,7 +25,8 @@ pub(crate) async fn run_metered<T>(
     if OWN_METHODS.contains(&method) {
         return call.await;
     }
-    let (now_ms, started) = (clock.unix_nanos() / 1_000_000, clock.monotonic());
+    let now_ms = clock.unix_nanos() / 1_000_000;
+    let started = clock.monotonic();
     let answer = CURRENT.scope((Arc::clone(meter), now_ms), call).await;
     let part_ms =
         (clock.monotonic().saturating_sub(started).as_secs_f64() * 1000.0 / tenants.len() as f64).round() as u64;
@@ -45,7 +46,8 @@ pub(crate) fn count_rows(tenant: &TenantId, query: &PartialQuery, stats: &QueryS
         .matchers()
         .iter()
         .find(|it| (it.name(), it.op()) == (label_name::SERVICE_NAME, MatchOp::Equal));
-    let (service, rows) = (named.map_or("", |matcher| matcher.value()), stats.samples + stats.profiles);
+    let service = named.map_or("", |matcher| matcher.value());
+    let rows = stats.samples + stats.profiles;
     if rows > 0 {
         let _ =
             CURRENT.try_with(|(meter, now_ms)| meter.count(*now_ms, tenant, service, |work| work.query_rows += rows));

@@ -79,7 +79,9 @@ impl Plan {
         let filter = BlockFilter::new(query);
         let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
         let mut summarised = Vec::new();
-        let (mut blocks, mut known, mut narrowed) = (Vec::new(), None, None);
+        let mut blocks = Vec::new();
+        let mut known = None;
+        let mut narrowed = None;
         if matches!(query, PartialQuery::TimeSpan(_)) {
             // A block that has only empty profiles lists no type, and does not count as data.
             let with_data = may_match.filter(|(_, block)| match &block.summary {
@@ -205,10 +207,12 @@ struct BlockFilter<'a> {
 
 impl<'a> BlockFilter<'a> {
     fn new(query: &'a PartialQuery) -> Self {
-        let ((from, to), selection) = (query.rows(), query.selection());
+        let (from, to) = query.rows();
+        let selection = query.selection();
         // Coverage also reads empty profiles, whose types a partition does not list.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
-        let (services, work) = (NamedServices::of(&selection.selector), Work::of(query));
+        let services = NamedServices::of(&selection.selector);
+        let work = Work::of(query);
         Self { from, to, type_id: profile_type.map(ToString::to_string), selection, services, work }
     }
 
@@ -291,7 +295,8 @@ mod tests {
     }
 
     fn totals(selection: Selection) -> PartialQuery {
-        let (filter, exemplars) = (SampleFilter::default(), ExemplarKind::None);
+        let filter = SampleFilter::default();
+        let exemplars = ExemplarKind::None;
         PartialQuery::TimeSeries(TimeSeriesQuery { selection, filter, group_by: Vec::new(), step_ms: 1000, exemplars })
     }
 

@@ -63,7 +63,8 @@ impl RangeCut {
 
 impl fmt::Display for RangeCut {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (limit, oldest) = (format_duration(self.lookback), subtract(self.now, self.lookback));
+        let limit = format_duration(self.lookback);
+        let oldest = subtract(self.now, self.lookback);
         let result = if self.end < oldest { "the whole range is older" } else { "the range was cut there" };
         let oldest = show_time(oldest);
         match self.retention_key {

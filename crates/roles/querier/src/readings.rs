@@ -113,7 +113,8 @@ impl Querier {
         let StoredSelections { selections, is_stored, notes } =
             self.resolve_types(caller, &input.query.profile_type, &query.selection).await?;
         let types: Vec<ProfileType> = selections.iter().filter_map(|one| one.profile_type.clone()).collect();
-        let (ids, unit) = (types.iter().map(ToString::to_string).collect::<Vec<_>>(), types[0].sample_unit.clone());
+        let ids = types.iter().map(ToString::to_string).collect::<Vec<_>>();
+        let unit = types[0].sample_unit.clone();
         let reads_samples =
             query.filter.drops_stacks() || input.parts.iter().any(|part| !matches!(part, Part::Series | Part::Sums));
         let detail = if reads_samples { Detail::Samples } else { Detail::Totals };
@@ -133,7 +134,8 @@ impl Querier {
         report.notes = totals.notes();
         report.notes.extend(totals.filter_note().filter(|_| query.filter.call_site.is_empty()));
         report.notes.extend(notes.into_iter().filter(|_| is_stored || report.total.profiles == 0));
-        let (own_input, group_by) = ((*input).clone(), query.group_by.clone());
+        let own_input = (*input).clone();
+        let group_by = query.group_by.clone();
         let add_groups =
             move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_round());
         let (report, steps_per_round) = off_reactor(add_groups).await?;
@@ -184,7 +186,8 @@ fn with_groups(
 fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
     let FunctionSeriesInput { profile_type, end, .. } = &input.query;
     let profile_type = presumed_type(profile_type)?;
-    let (unit, steps) = (profile_type.sample_unit.clone(), Steps::new(TimeRange::since(TimestampMs(i64::MAX)), None));
+    let unit = profile_type.sample_unit.clone();
+    let steps = Steps::new(TimeRange::since(TimestampMs(i64::MAX)), None);
     let nothing = Readings::new(
         Vec::new(),
         Scope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() },

@@ -78,7 +78,8 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStackt
         "/querier.v1.QuerierService/SelectMergeStacktraces",
         Idempotent::Yes,
         move |context, request: v1::SelectMergeStacktracesRequest| {
-            let (querier, answers) = (querier.clone(), Arc::clone(&answers));
+            let querier = querier.clone();
+            let answers = Arc::clone(&answers);
             reply(async move {
                 // An asynchronous query checks its range in another task, where no response is waiting for the cut.
                 querier.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);

@@ -61,7 +61,8 @@ impl<'a> ResolvedSelection<'a> {
         step_ms: Option<i64>,
         detail: Detail,
     ) -> Result<(Self, Readings), StatusError> {
-        let (profile_ids, group_by) = (query.filter.profile_ids.clone(), query.group_by.clone());
+        let profile_ids = query.filter.profile_ids.clone();
+        let group_by = query.group_by.clone();
         let may_pool = detail != Detail::Processes;
         let mut input = CoverageInput { selections: selections.to_vec(), profile_ids, group_by, step_ms, may_pool };
         loop {
@@ -73,13 +74,15 @@ impl<'a> ResolvedSelection<'a> {
                 input.may_pool = false;
                 continue;
             }
-            let (id, labels) = (selections[0].profile_type.as_ref(), readings.sample_labels());
+            let id = selections[0].profile_type.as_ref();
+            let labels = readings.sample_labels();
             let skips = id.map(|id| leaf_skips(&id.to_string())).unwrap_or_default();
             let groups = weights.into_iter().map(|group| {
                 let processes =
                     group.ranges.map(|ranges| Arc::new(ProcessFilter { sample_labels: labels.clone(), ranges }));
                 let filter = SampleFilter { processes, leaf_skips: skips.clone(), ..query.filter.clone() };
-                let (selection, sample_labels) = (selections[group.part].clone(), labels.clone());
+                let selection = selections[group.part].clone();
+                let sample_labels = labels.clone();
                 WeightGroup { selection, filter, factor: group.factor, sample_labels }
             });
             return Ok((Self { querier, caller, groups: groups.collect() }, readings));
@@ -123,7 +126,8 @@ impl<'a> ResolvedSelection<'a> {
         let has_any =
             |filter: &ProcessFilter| filter.ranges.values().flatten().any(|it| it.0 <= to_ms && it.1 >= from_ms);
         self.narrow(|group| {
-            let (start, end) = (group.selection.range.start(), group.selection.range.end());
+            let start = group.selection.range.start();
+            let end = group.selection.range.end();
             group.selection.range =
                 TimeRange::new(start.max(TimestampMs(from_ms)), end.min(TimestampMs(to_ms))).ok()?;
             group.filter.processes.as_deref().is_none_or(has_any).then_some(())
@@ -137,7 +141,8 @@ impl<'a> ResolvedSelection<'a> {
                 Some(filter) => filter.ranges.get(&fingerprint)?.clone(),
                 None => vec![(i64::MIN, i64::MAX)],
             };
-            let (sample_labels, ranges) = (group.sample_labels.clone(), [(fingerprint, ranges)].into());
+            let sample_labels = group.sample_labels.clone();
+            let ranges = [(fingerprint, ranges)].into();
             group.filter.processes = Some(Arc::new(ProcessFilter { sample_labels, ranges }));
             Some(())
         })
@@ -177,7 +182,8 @@ impl<'a> ResolvedSelection<'a> {
     ) -> Result<(T, Charge), StatusError> {
         let mut charge = Charge::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
-            let (functions, group_by) = (functions.clone(), group_by.to_vec());
+            let functions = functions.clone();
+            let group_by = group_by.to_vec();
             let query = FunctionSeriesQuery { selection, filter, functions, group_by, step_ms: 1 };
             let query = steps.map_or_else(|| query.over_whole_range(), |steps| query.in_steps(steps.step_ms()));
             let part = self.querier.execute(self.caller, PartialQuery::FunctionSeries(query)).await?;
@@ -202,7 +208,8 @@ impl<'a> ResolvedSelection<'a> {
 
     /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.
     pub(crate) async fn table(&self, functions: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
-        let (mut table, mut charge) = (FunctionTable::default(), Charge::empty());
+        let mut table = FunctionTable::default();
+        let mut charge = Charge::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let query = PartialQuery::FunctionSums { selection, filter, functions: functions.clone() };
             let part: FunctionSums = self.querier.execute(self.caller, query).await?;
@@ -231,7 +238,8 @@ impl<'a> ResolvedSelection<'a> {
 
     /// Reads the exact tree.
     pub(crate) async fn tree(&self) -> Result<(WeightedTree, Charge), StatusError> {
-        let (mut tree, mut charge) = (WeightedTree::default(), Charge::empty());
+        let mut tree = WeightedTree::default();
+        let mut charge = Charge::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let trees = self.querier.tree_set(self.caller, selection, filter, Demand::default()).await?;
             charge.set(tree.memory_bytes() + trees.memory_bytes()).await;
@@ -253,7 +261,8 @@ impl<'a> ResolvedSelection<'a> {
 
     /// Reads the exact trees of all weight groups, without their weights.
     pub(crate) async fn tree_sets(&self) -> Result<(Vec<TreeSet>, Charge), StatusError> {
-        let (mut parts, mut charge) = (Vec::new(), Charge::empty());
+        let mut parts = Vec::new();
+        let mut charge = Charge::empty();
         for WeightGroup { selection, filter, .. } in self.groups.clone() {
             parts.push(self.querier.tree_set(self.caller, selection, filter, Demand::default()).await?);
             charge.set(parts.iter().map(TreeSet::held_bytes).sum::<usize>()).await;

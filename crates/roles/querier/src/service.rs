@@ -144,7 +144,8 @@ impl Querier {
         let metrics = Metrics::register(registry);
         let admission = Admission::new(config.max_concurrent, config.max_queued);
         let partial = config.partial_results;
-        let (failover_timeout, own_clock) = (failover_timeout(config.timeout), Arc::clone(&clock));
+        let failover_timeout = failover_timeout(config.timeout);
+        let own_clock = Arc::clone(&clock);
         let fan_out = FanOut {
             catalog,
             ingesters,

@@ -27,7 +27,8 @@ pub(crate) struct TenantQuery<'a> {
 impl<'a> TenantQuery<'a> {
     /// Returns `None` if the selector excludes the tenant.
     pub(crate) fn new(tenant: &'a TenantId, asked: &'a PartialQuery, has_neighbours: bool) -> Option<Self> {
-        let (selector, mut query) = (&asked.selection().selector, Cow::Borrowed(asked));
+        let selector = &asked.selection().selector;
+        let mut query = Cow::Borrowed(asked);
         if selector.matchers().iter().any(|matcher| matcher.name() == TENANT_ID) {
             let others = selector.matchers().iter().filter(|matcher| matcher.name() != TENANT_ID);
             query.to_mut().selection_mut().selector = Selector::from_matchers(others.cloned().collect());

@@ -220,7 +220,8 @@ pub(crate) async fn choose_subqueries(
     query: &PartialQuery,
 ) -> Result<Vec<Subquery>, StatusError> {
     let (from, to) = query.rows();
-    let (from, to) = (from.to_ms(), to.to_ms());
+    let from = from.to_ms();
+    let to = to.to_ms();
     let outlines = blocks.iter().filter_map(|block| cache.get::<BlockOutline>(CacheKey::of(block)));
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);

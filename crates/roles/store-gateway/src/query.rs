@@ -117,7 +117,8 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Total, S
         Ok((sum, is_whole && total.is_complete()))
     };
     let sum = shared.answers.sum(&read.results, subquery, &builder, Box::pin(build)).await?;
-    let (_charge, mut parts) = (Charge::of(sum.memory_bytes()).await, Parts::default());
+    let _charge = Charge::of(sum.memory_bytes()).await;
+    let mut parts = Parts::default();
     match shared.cores.share(tenant.clone(), sum.answer(query, &read.results)).await {
         Ok(answer) => parts.push(answer).await,
         Err(SourceError::Status(status)) => return Err(status),
@@ -130,7 +131,8 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Total, S
 async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
     let mut total = Total::new(&read.query);
     // Dropping the set aborts its tasks, so a cancelled query stops reading.
-    let (mut tasks, mut sum_charge) = (JoinSet::new(), Charge::empty());
+    let mut tasks = JoinSet::new();
+    let mut sum_charge = Charge::empty();
     let mut waiting = blocks.iter().copied().peekable();
     loop {
         while let Some(&block) = waiting.peek()
@@ -156,7 +158,8 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, S
 /// damaged, the services that were read before the damage are still counted.
 async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
-    let (mut total, _reservation) = (Total::new(query), shared.budget.reserve());
+    let mut total = Total::new(query);
+    let _reservation = shared.budget.reserve();
     for &block in blocks {
         let _turn = shared.turns.acquire(tenant).await;
         let mut next = Some(0);
@@ -193,7 +196,8 @@ fn reserve(shared: &Shared, reading: usize) -> Option<Reservation> {
 }
 
 fn parse(shared: &Shared, request: &StoreGatewayQuery) -> Result<Vec<Ulid>, StoreGatewayError> {
-    let (blocks, max) = (request.blocks.len(), shared.config.blocks_per_query_max);
+    let blocks = request.blocks.len();
+    let max = shared.config.blocks_per_query_max;
     if blocks > max {
         return Err(StoreGatewayError::TooManyBlocks { blocks, max });
     }
@@ -250,7 +254,8 @@ async fn execute_block(
     let BlockRead { shared, tenant, query, sum, .. } = read;
     let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
     note_block(&read.results, reader.meta());
-    let (before, selected) = (reader.memory_bytes(), select(reader.meta()));
+    let before = reader.memory_bytes();
+    let selected = select(reader.meta());
     let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.query()));
     let mut unread = list_selected_services(&reader.meta().partitions[selected.clone()], &query);
     let mut parts = Parts::default();
@@ -318,8 +323,10 @@ fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<Parti
     ) {
         return query;
     }
-    let (first, last) = (TimestampNs(meta.min_time_ns).to_ms().0, TimestampNs(meta.max_time_ns).to_ms().0);
-    let (start, end) = (query.selection().range.start(), query.selection().range.end());
+    let first = TimestampNs(meta.min_time_ns).to_ms().0;
+    let last = TimestampNs(meta.max_time_ns).to_ms().0;
+    let start = query.selection().range.start();
+    let end = query.selection().range.end();
     let start = if start.0 <= first { TimestampMs(start.0.min(first.saturating_sub(DAY_MS))) } else { start };
     let end = if end.0 >= last { TimestampMs(end.0.max(last.saturating_add(DAY_MS))) } else { end };
     if let Ok(range) = TimeRange::new(start, end) {
@@ -334,14 +341,17 @@ async fn execute_plan(
     query: &Arc<PartialQuery>,
     plan: BlockPlan,
 ) -> Result<Parts, SourceError> {
-    let (BlockRead { shared, tenant, .. }, plan) = (read, Arc::new(plan));
+    let BlockRead { shared, tenant, .. } = read;
+    let plan = Arc::new(plan);
     let mut answers = Parts::default();
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
         let shares = split_into_shares(run, |part| plan.work(reader, part), flamelake_runtime::cores());
         let ahead_bytes_max = AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
-            let (reader, query, plan) = (Arc::clone(reader), Arc::clone(query), Arc::clone(&plan));
+            let reader = Arc::clone(reader);
+            let query = Arc::clone(query);
+            let plan = Arc::clone(&plan);
             execute_partitions(read.clone(), reader, query, plan, parts.to_vec(), ahead_bytes_max)
         });
         // Run the first share in this task, so that a small query does not spawn any.
@@ -370,7 +380,8 @@ async fn execute_partitions(
     let BlockRead { shared, tenant, .. } = &read;
     let answers = async {
         let samples = plan.samples(&reader, &query, &parts).await?;
-        let (mut answers, mut rest) = (Parts::default(), &*parts);
+        let mut answers = Parts::default();
+        let mut rest = &*parts;
         while !rest.is_empty() {
             let step = samples.prefix_that_fits(&reader, rest, ahead_bytes_max).boxed().await?;
             let _ahead = samples.fetch(&reader, step).boxed().await?;

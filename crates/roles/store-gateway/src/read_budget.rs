@@ -91,7 +91,8 @@ mod tests {
 
     #[test]
     fn a_measurement_is_reused_for_a_short_time() {
-        let (clock, used) = (FakeClock::default(), Arc::new(AtomicU64::new(0)));
+        let clock = FakeClock::default();
+        let used = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&used);
         let memory = MemoryPressure::of(BLOCK_READ_BYTES, move || Some(seen.load(Ordering::Relaxed)));
         let budget = ReadBudget::new(memory, clock.shared());

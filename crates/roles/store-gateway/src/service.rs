@@ -56,9 +56,11 @@ impl StoreGateway {
         let result_bytes = config.cache_bytes_max.0 / 8 * RESULTS_EIGHTHS;
         let answers = AnswerCache::new(result_bytes);
         let cache = BlockCache::new(deps.bucket, config.cache_bytes_max.0 - result_bytes, metrics.clone());
-        let (turns, cores) = (FairTurns::new(config.blocks_concurrent_max), FairTurns::one_per_core());
+        let turns = FairTurns::new(config.blocks_concurrent_max);
+        let cores = FairTurns::one_per_core();
         let logged_damage = Mutex::default();
-        let (clock, symboliser) = (deps.clock, deps.symboliser);
+        let clock = deps.clock;
+        let symboliser = deps.symboliser;
         let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));
         Self {
             shared: Arc::new(Shared {

@@ -8,7 +8,8 @@ pub(crate) fn split_into_shares(parts: &[u16], work: impl Fn(u16) -> u64, cores:
     let all = parts.iter().copied().map(&work).fold(0, u64::saturating_add);
     let each = (all / cores.max(1) as u64).max(SHARE_WORK_MIN);
     let mut shares = Vec::new();
-    let (mut start, mut sum) = (0, 0_u64);
+    let mut start = 0;
+    let mut sum = 0_u64;
     for (at, part) in parts.iter().enumerate() {
         let more = work(*part);
         // End the share if it is full, or if the next partition is so large that it belongs in a share of its own.

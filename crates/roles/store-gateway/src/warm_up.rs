@@ -28,7 +28,8 @@ pub(crate) async fn warm_up(shared: &Arc<Shared>, blocks: Vec<(TenantId, Ulid)>)
         })
     };
     let mut loads = stream::iter(blocks).map(load).buffered(BLOCKS_CONCURRENT);
-    let (mut count, mut bytes) = (0, 0);
+    let mut count = 0;
+    let mut bytes = 0;
     while let Some(Some(more)) = loads.next().await {
         count += usize::from(more > 0);
         bytes += more;

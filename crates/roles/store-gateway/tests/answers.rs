@@ -40,7 +40,8 @@ struct World {
 
 impl World {
     fn new(config: StoreGatewayConfig) -> Self {
-        let (faults, registry) = (Faults::default(), Registry::new());
+        let faults = Faults::default();
+        let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
         let clock = FakeClock::at_unix_nanos(0).shared();
@@ -116,7 +117,8 @@ fn block(owner: &TenantId, number: u64, folded: &str) -> FinishedBlock {
 }
 
 fn block_of_frame(owner: &TenantId, number: u64, frame: &Frame, (level, time_ms): (u32, i64)) -> FinishedBlock {
-    let (mut table, mut stacks) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut stacks = Vec::new();
     table.intern(frame, &mut stacks);
     let mut samples: Vec<(u32, i64)> = frame
         .sample_stacks
@@ -143,7 +145,8 @@ fn block_of_frame(owner: &TenantId, number: u64, frame: &Frame, (level, time_ms)
     };
     let rows =
         PartitionRows { service_name: "shop".to_owned(), symbols: Arc::new(table.snapshot()), series: vec![series] };
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     let identity = BlockIdentity { ulid: ulid(number), tenant: owner.clone(), level, log_ranges, sources };
     write_block(identity, std::iter::once(rows)).unwrap()
 }
@@ -350,7 +353,8 @@ fn readings(stacks: &str) -> [PartialQuery; 3] {
     let selection = Selection { selector, ..request("a", &[]).query.selection().clone() };
     let stacks = (!stacks.is_empty()).then(|| Arc::new(StackFilter::parse(stacks).unwrap()));
     let filter = SampleFilter { stacks, ..SampleFilter::default() };
-    let (functions, group_by) = (FunctionMatch::Names(Default::default()), Vec::new());
+    let functions = FunctionMatch::Names(Default::default());
+    let group_by = Vec::new();
     let total =
         FunctionSeriesQuery { selection: selection.clone(), filter: filter.clone(), functions, group_by, step_ms: 1 };
     [
@@ -392,7 +396,8 @@ async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
         for query in
             ["", "hide=lib", "focus=work", "granularity=line", "ignore=v1 granularity=line"].map(readings).concat()
         {
-            let (mut expected, mut found) = (BTreeMap::new(), BTreeMap::new());
+            let mut expected = BTreeMap::new();
+            let mut found = BTreeMap::new();
             for day in &days {
                 add_answer(&world, &query, &[*day], &mut expected).await;
             }
@@ -409,14 +414,17 @@ async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
 
 #[tokio::test]
 async fn a_sum_that_lacks_a_damaged_block_is_not_kept() {
-    let (world, days) = (World::new(StoreGatewayConfig::default()), Vec::from_iter(1..=DAYS));
-    let (blocks, [tree, ..]) = (store_daily_builds(&world, 5).await, readings("granularity=line"));
+    let world = World::new(StoreGatewayConfig::default());
+    let days = Vec::from_iter(1..=DAYS);
+    let blocks = store_daily_builds(&world, 5).await;
+    let [tree, ..] = readings("granularity=line");
     // A query of labels opens the blocks, and reads no samples.
     let labels = PartialQuery::LabelNames(tree.selection().clone());
     world.gateway.query(StoreGatewayQuery { query: labels, ..request("a", &days) }).await.unwrap();
     let (name, bytes) = blocks[4].files.iter().find(|(name, _)| name == "samples.parquet").unwrap();
     world.put(&tenant("a"), ulid(5), name, flipped(bytes)).await;
-    let (mut damaged, mut repaired) = (BTreeMap::new(), BTreeMap::new());
+    let mut damaged = BTreeMap::new();
+    let mut repaired = BTreeMap::new();
     assert_eq!(add_answer(&world, &tree, &days, &mut damaged).await, 1);
     world.put(&tenant("a"), ulid(5), name, bytes.clone()).await;
     assert_eq!(add_answer(&world, &tree, &days, &mut repaired).await, 0);

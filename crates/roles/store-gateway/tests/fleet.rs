@@ -220,7 +220,8 @@ async fn a_whole_block_is_summed_once_for_flame_graphs_tables_and_totals() {
     assert_eq!(world.refresh("{}", 16).await, SMALL.services, "only the block that the range cuts is summed again");
     assert_eq!(world.refresh(r#"{service_name=~"s1|s2"}"#, 16).await, 0, "other selections have the same rows");
     let before = world.computed_sums();
-    let (selection, filter) = (select("{}", 16, 999), SampleFilter::default());
+    let selection = select("{}", 16, 999);
+    let filter = SampleFilter::default();
     let totals = by_service(selection.clone(), filter.clone(), FunctionMatch::All).over_whole_range();
     let table = PartialQuery::FunctionSums { selection, filter, functions: FunctionMatch::All };
     for query in [table, PartialQuery::FunctionSeries(totals)] {

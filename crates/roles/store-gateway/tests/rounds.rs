@@ -60,7 +60,8 @@ fn partition(service: usize, shape: Shape) -> PartitionRows {
     let service_name = format!("service-{service:03}");
     let mut random = seeded_rng(&service_name);
     let stacks: String = (0..48).map(|leaf| format!("main;{service_name}.step{};leaf{leaf} 1\n", leaf % 5)).collect();
-    let (mut table, mut stacks_of) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut stacks_of = Vec::new();
     table.intern(&FrameBuilder::cpu(&service_name).folded(&stacks).build(), &mut stacks_of);
     let labels = [("service_name", &*service_name), ("__profile_type__", CPU), ("pod", &format!("pod-{service}"))];
     let mut series = SeriesRows { labels: Labels::from_pairs(labels), ..SeriesRows::default() };
@@ -95,7 +96,8 @@ fn block(number: u64, shape: Shape, has_rollups: bool) -> FinishedBlock {
         writer = writer.with_rollups().unwrap();
     }
     (0..shape.services).for_each(|service| writer.write_partition(partition(service, shape)).unwrap());
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     writer.finish(BlockIdentity { ulid, tenant: TenantId::anonymous(), level: 1, log_ranges, sources }).unwrap()
 }
 
@@ -114,7 +116,8 @@ struct World {
 
 impl World {
     async fn new(blocks: &[FinishedBlock]) -> Self {
-        let (faults, registry) = (Faults::default(), Registry::new());
+        let faults = Faults::default();
+        let registry = Registry::new();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let deps = BucketDeps::new(SystemClock::shared(), &registry);
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), deps);
@@ -146,7 +149,8 @@ impl World {
 
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
     async fn run_query(&self, gateway: &StoreGateway, query: &PartialQuery) -> (PartialAnswer, Cost) {
-        let (before, started) = (self.gets(), tokio::time::Instant::now());
+        let before = self.gets();
+        let started = tokio::time::Instant::now();
         let request = StoreGatewayQuery {
             tenant: TenantId::anonymous(),
             blocks: self.blocks.clone(),
@@ -318,7 +322,8 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
         let PartialResult::Pprof(bytes) = answer.result else { panic!("{:?}", answer.result) };
         (bytes, cost)
     };
-    let ((all, of_all), (cut, of_cut)) = (export(HOURS * HOUR_MS).await, export(HOURS * HOUR_MS - 5_000).await);
+    let (all, of_all) = export(HOURS * HOUR_MS).await;
+    let (cut, of_cut) = export(HOURS * HOUR_MS - 5_000).await;
     assert_eq!(of_cut, of_all);
     assert!(cut == all, "nothing is cut");
 }
@@ -340,9 +345,11 @@ async fn queries_without_samples_are_divided_by_profiles_and_add_up() {
     let blocks = [block(1, LARGE, true)];
     let world = World::new(&blocks).await;
     let reader = BlockReader::open(world.bucket.clone(), &TenantId::anonymous(), blocks[0].meta.ulid).await.unwrap();
-    let (all, step_ms) = (|| selection("{}", (0, 360)), 60_000);
+    let all = || selection("{}", (0, 360));
+    let step_ms = 60_000;
     let totals = |group_by: &[&str]| {
-        let (group_by, filter) = (group_by.iter().map(|name| (*name).to_owned()).collect(), SampleFilter::default());
+        let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
+        let filter = SampleFilter::default();
         let exemplars = ExemplarKind::None;
         PartialQuery::TimeSeries(TimeSeriesQuery { selection: all(), filter, group_by, step_ms, exemplars })
     };
@@ -397,9 +404,11 @@ async fn a_full_cache_makes_room_for_the_latest_range() {
 /// The query needs few profiles of each service, but with the gaps between them that is the whole file.
 #[tokio::test(start_paused = true)]
 async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
-    let (shape, minutes) = (Shape { services: 100, profiles: 400, samples: 200 }, (7, 181));
+    let shape = Shape { services: 100, profiles: 400, samples: 200 };
+    let minutes = (7, 181);
     let world = World::new(&[block(1, shape, true)]).await;
-    let (gateway, query) = (world.gateway(StoreGatewayConfig::default()), flame_graph(minutes));
+    let gateway = world.gateway(StoreGatewayConfig::default());
+    let query = flame_graph(minutes);
     let mut running = std::pin::pin!(world.run_query(&gateway, &query));
     let mut read = vec![0];
     let answer = loop {

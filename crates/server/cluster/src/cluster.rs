@@ -148,8 +148,11 @@ impl Cluster {
 
     /// Returns the task that publishes this process's announcements. Those of the others are read at once, before any push is routed.
     pub(crate) fn announcer(&self) -> impl Future<Output = ()> + use<> {
-        let (members, ring, registration) = (self.members(), self.handle(), Arc::clone(&self.registration));
-        let (routes, clock) = (self.instance.roles.contains(&Role::Distributor), SharedClock::clone(&self.clock));
+        let members = self.members();
+        let ring = self.handle();
+        let registration = Arc::clone(&self.registration);
+        let routes = self.instance.roles.contains(&Role::Distributor);
+        let clock = SharedClock::clone(&self.clock);
         members.announcements.exchange(&ring.snapshot(), routes, clock.unix_nanos());
         async move { members.announcements.keep(&ring, &registration, routes, &clock).await }
     }

@@ -82,15 +82,18 @@ impl Lifecycle {
 
     /// Supervises the ring and ends this process's liveness at shutdown. Call it as soon as the ring has been read.
     pub fn ring(&mut self, cluster: &Arc<Cluster>) {
-        let (member, ring) = (Arc::clone(cluster), cluster.handle());
+        let member = Arc::clone(cluster);
+        let ring = cluster.handle();
         self.0.stage(RING).on_stop("place in the ring", BACKGROUND_TIMEOUT, async move { member.end_liveness().await });
         self.0.stage(RING).task("ring", MARGIN, |stop| until_failed(stop, async move { ring.failed().await }));
     }
 
     /// Supervises this process's ingester, and starts the task that recovers the logs of lost ingesters.
     pub fn ingester(&mut self, ingester: &Arc<Ingester>, cluster: &Arc<Cluster>) {
-        let (stopping, failing) = (Arc::clone(ingester), Arc::clone(ingester));
-        let (within, member) = (LOG_TIMEOUT + cluster.commit_within(), Arc::clone(cluster));
+        let stopping = Arc::clone(ingester);
+        let failing = Arc::clone(ingester);
+        let within = LOG_TIMEOUT + cluster.commit_within();
+        let member = Arc::clone(cluster);
         self.0.stage(INGESTER).on_stop("log", within, async move { member.stop_ingester(&stopping).await });
         let failed = async move { failing.failed().await };
         self.0.stage(INGESTER).task("ingester", MARGIN, |stop| until_failed(stop, failed));
@@ -189,12 +192,14 @@ mod tests {
     async fn run_events(leaves_at_stop: bool) -> (Vec<(&'static str, bool)>, bool) {
         let cluster = cluster(leaves_at_stop).await;
         let is_member = {
-            let (ring, id) = (cluster.handle(), cluster.own_id().clone());
+            let ring = cluster.handle();
+            let id = cluster.own_id().clone();
             move || ring.snapshot().get(&id).is_some()
         };
         let events = Arc::new(Mutex::new(Vec::new()));
         let note = {
-            let (events, is_member) = (Arc::clone(&events), is_member.clone());
+            let events = Arc::clone(&events);
+            let is_member = is_member.clone();
             move |what: &'static str| events.lock().push((what, is_member()))
         };
         let until_stopped = |what: &'static str| {
@@ -210,7 +215,8 @@ mod tests {
         life.background("work", until_stopped("work"));
         let told = note.clone();
         life.on_stop_notify("news", async move { told("news") });
-        let (ready, shutdown) = (note.clone(), note.clone());
+        let ready = note.clone();
+        let shutdown = note.clone();
         life.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();
         let run_events = events.lock().clone();
         (run_events, is_member())

@@ -119,7 +119,8 @@ impl RingMembers {
 
     /// Closes the connections to processes that are no longer members.
     pub(crate) fn close_old_connections(&self) {
-        let (snapshot, view) = (self.ring.snapshot(), self.view());
+        let snapshot = self.ring.snapshot();
+        let view = self.view();
         self.remote.keep_only(&|address| {
             snapshot.members().iter().any(|seen| seen.member.address == address)
                 || view.ingesters.iter().any(|known| known.address == address)

@@ -44,7 +44,8 @@ impl Registration {
         clock: SharedClock,
         lease_ttl: Duration,
     ) -> Self {
-        let (membership, superseded) = (Mutex::default(), OnceCell::new());
+        let membership = Mutex::default();
+        let superseded = OnceCell::new();
         Self { ring, instance, admission, remote, clock, lease_ttl, membership, superseded }
     }
 
@@ -196,7 +197,9 @@ mod tests {
     /// A write to etcd that has failed or is still unconfirmed may nevertheless have reached the distributors.
     #[tokio::test(start_paused = true)]
     async fn pushes_pass_before_the_store_confirms_the_active_state() {
-        let (store, clock, admission) = (MemoryStore::new(), SystemClock::shared(), Admission::default());
+        let store = MemoryStore::new();
+        let clock = SystemClock::shared();
+        let admission = Admission::default();
         let deps = RingDeps { clock: Arc::clone(&clock), registry: Registry::new() };
         let ring = Ring::with_store(Arc::new(store.clone()), RingConfig::default(), deps).await.unwrap();
         let instance = Instance {

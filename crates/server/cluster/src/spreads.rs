@@ -54,7 +54,8 @@ impl Spreads {
         for spreads in [&mut self.known, &mut self.own] {
             spreads.retain(|spread| spread.until_s + OWN_TIME_WITHIN_S > now_s);
         }
-        let (from_s, until_s) = (now_s + LEAD_S, (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S);
+        let from_s = now_s + LEAD_S;
+        let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
         let new =
             std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| Spread { key, shards, from_s, until_s });
         // The statements of a distributor that has left are taken over, so that those which start later know them too.
@@ -82,7 +83,9 @@ mod tests {
 
     #[test]
     fn a_repetition_is_routed_like_its_first_copy_while_the_number_rises_and_falls() {
-        let (mut both, mut first_copies, mut statements) = ([Spreads::default(), Spreads::default()], Vec::new(), 0);
+        let mut both = [Spreads::default(), Spreads::default()];
+        let mut first_copies = Vec::new();
+        let mut statements = 0;
         for now_s in (0..6 * PERIOD_S).step_by(10) {
             let needed = [1, 2, 8, 2, 8, 2].get(now_s as usize / 2000).copied().unwrap_or(1);
             statements += u32::from(both[0].require(7, needed, now_s));

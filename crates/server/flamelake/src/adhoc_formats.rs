@@ -77,8 +77,8 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         _ => take_the_rest().and_then(|()| read(LIMITS.bytes_max).map_err(|refused| refused.to_string()))?,
     };
     let series_pprofs = |series: PushSeries| {
-        let (name, is_estimated) =
-            (series.label("__name__").to_owned(), series.label(flamelake_model::label_name::ESTIMATED) == "true");
+        let name = series.label("__name__").to_owned();
+        let is_estimated = series.label(flamelake_model::label_name::ESTIMATED) == "true";
         series.profiles.into_iter().map(move |one| AdHocPprof {
             name: name.clone(),
             pprof: one.content.into_pprof(),

@@ -49,7 +49,8 @@ pub(crate) fn register(settings: &ServerSettings, tls: &Tls, registry: &Registry
 /// Reads the certificates for etcd, the bucket and the sign-on provider. Errors are ignored here, because the client that uses a file
 /// reports them.
 fn read_startup_files(settings: &ServerSettings) -> Vec<(&'static str, Validities)> {
-    let (etcd, bucket) = (&settings.ring.etcd, &settings.storage.s3.tls_ca_path);
+    let etcd = &settings.ring.etcd;
+    let bucket = &settings.storage.s3.tls_ca_path;
     let of = |path: &str, used_as: CertificateUse| -> Validities {
         let validity = Validity::from_file(Path::new(path), used_as).ok().flatten();
         validity.map(|validity| (used_as, validity)).into_iter().collect()

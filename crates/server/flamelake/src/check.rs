@@ -129,7 +129,8 @@ fn check_clients(settings: &ServerSettings) -> anyhow::Result<()> {
 fn check_values(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
     let mut warnings = Vec::new();
     for (spec, text) in ServerSettings::keys().iter().zip(settings.texts()) {
-        let (key, origin) = (spec.key, values.origin(spec.key));
+        let key = spec.key;
+        let origin = values.origin(spec.key);
         if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
             bail!("{key} is 0 in {origin}, and cannot work so: set a value above 0, or leave the key out");
         }

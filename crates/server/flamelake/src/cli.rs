@@ -77,7 +77,8 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
     if flags.take("config.docs").is_some() {
         return print(&markdown(&ServerSettings::keys()));
     }
-    let (show_only, check_only) = (flags.take("config.show").is_some(), flags.take("config.check"));
+    let show_only = flags.take("config.show").is_some();
+    let check_only = flags.take("config.check");
     if let Some(file) = check_only.as_ref().filter(|value| value.contains(['.', '/'])) {
         anyhow::bail!("--config.check takes no file: write --config.file={file} --config.check");
     }

@@ -249,8 +249,8 @@ mod tests {
     /// With enough memory, every key with a maximum has its documented default.
     #[test]
     fn large_machines_have_the_defaults() {
-        let (large, defaults) =
-            (derived(&["memory.limit=64GiB", "auth.multitenancy-enabled=true"]), ServerSettings::default());
+        let large = derived(&["memory.limit=64GiB", "auth.multitenancy-enabled=true"]);
+        let defaults = ServerSettings::default();
         assert_eq!(large.distributor, defaults.distributor);
         assert_eq!(large.compactor, defaults.compactor);
         assert_eq!(large.catalog, defaults.catalog);
@@ -280,7 +280,8 @@ mod tests {
     fn the_page_on_memory_has_the_table() {
         let path = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../docs/operations/memory.md");
         let page = std::fs::read_to_string(&path).unwrap();
-        let (start, end) = ("<!-- table of bounds -->\n", "<!-- end of the table -->");
+        let start = "<!-- table of bounds -->\n";
+        let end = "<!-- end of the table -->";
         let (before, rest) = page.split_once(start).expect("the page marks its table");
         let (shown, after) = rest.split_once(end).expect("the page marks its end");
         if std::env::var_os("UPDATE_GOLDEN").is_some() {

@@ -109,7 +109,8 @@ struct Offline {
 
 /// Runs the admin command that the words name.
 pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Result<()> {
-    let (clock, registry) = (SystemClock::shared(), Registry::new());
+    let clock = SystemClock::shared();
+    let registry = Registry::new();
     let bucket = open_existing_bucket(settings, &clock, &registry)?;
     let catalog = CatalogStore::new(bucket.clone(), clock, settings.catalog.clone(), &registry);
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
@@ -263,7 +264,9 @@ impl Offline {
         for (block, reason) in &kept {
             writeln!(text, "{block}: not live, and kept: {reason}")?;
         }
-        let (live, missing, uncommitted) = (state.blocks.len(), incomplete.len(), adoptable.len());
+        let live = state.blocks.len();
+        let missing = incomplete.len();
+        let uncommitted = adoptable.len();
         let summary =
             format!("{live} live blocks, {missing} missing, {uncommitted} without a commit, {} kept", kept.len());
         print(&format!("{text}version {}, {summary}\n", state.version))?;
@@ -343,7 +346,8 @@ impl Offline {
             *frames += entry.frames.len();
             *bytes += entry.bytes();
         }
-        let (epoch_id, seq) = (epoch.id().epoch, segment.seq);
+        let epoch_id = epoch.id().epoch;
+        let seq = segment.seq;
         if tenants.is_empty() {
             let what = if segment.tombstone { "tombstone: the log is sealed" } else { "empty" };
             return Ok(format!("{epoch_id}  {seq:>10}  {what}\n"));

@@ -70,7 +70,8 @@ impl Ports {
             ..base.clone()
         };
         let early = starting_routes(admin.clone());
-        let (host, port) = (&settings.http_listen_address, settings.http_listen_port);
+        let host = &settings.http_listen_address;
+        let port = settings.http_listen_port;
         let public = Server::bind_host(host, port, config(), metrics.clone()).await?.with_tls(tls.http.clone());
         let internal_port = if settings.has_peers() { settings.grpc_listen_port } else { 0 };
         let internal = bind(&settings.grpc_listen_address, internal_port, config(), &metrics).await?;
@@ -82,8 +83,8 @@ impl Ports {
         let ports = ports.into_iter().filter_map(|(name, port)| Some(format!("{name} {}", port?.local_addr())));
         let ports = ports.collect::<Vec<_>>().join(", ");
         let listening = Listening { public: public.local_addr(), has_tls: tls.http.is_some(), ports };
-        let (public_routes, admin_routes) =
-            (DeferredRoutes::new(Arc::clone(clock)), DeferredRoutes::new(Arc::clone(clock)));
+        let public_routes = DeferredRoutes::new(Arc::clone(clock));
+        let admin_routes = DeferredRoutes::new(Arc::clone(clock));
         run(life, "public port", &base, public, public_routes.router(early.clone()));
         if let Some(admin) = admin {
             run(life, "admin port", &base, admin, admin_routes.router(early));
@@ -113,7 +114,8 @@ impl Ports {
         let public = for_clients().rpc(known_methods()).merge(public).health(health).reflection(FILE_DESCRIPTOR_SET);
         let public = match queries {
             Some(queries) => {
-                let (has_tls, path_prefix) = (self.listening.has_tls, &settings.http_tls.path_prefix);
+                let has_tls = self.listening.has_tls;
+                let path_prefix = &settings.http_tls.path_prefix;
                 public.plain(flamelake_mcp::routes(build(queries.plain(refusals))?, has_tls, path_prefix, self.clock))
             }
             None => public,

@@ -51,7 +51,8 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     for warning in check::settings(&given, values)? {
         warn!("{warning}");
     }
-    let (clock, registry) = (SystemClock::shared(), flamelake_telemetry::new_registry());
+    let clock = SystemClock::shared();
+    let registry = flamelake_telemetry::new_registry();
     let started = clock.monotonic();
     let process = Process { tls: Tls::open(&settings)?, settings, roles, clock, registry };
     let Process { settings, clock, registry, .. } = &process;
@@ -79,7 +80,8 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     // 3. Build the roles. An ingester replays its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
     let system = life.unless_failed(built).await?.context("start")?;
-    let (ingester, ownership) = (system.ingester.clone(), system.ownership.clone());
+    let ingester = system.ingester.clone();
+    let ownership = system.ownership.clone();
     state.readiness.set(REPLAY, true);
 
     // 4. Serve the routes of all parts, and start their tasks.
@@ -175,7 +177,9 @@ impl State {
 
     /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.
     fn watch_ownership(&self, ownership: &Arc<Ownership>, life: &mut Lifecycle) {
-        let (ownership, readiness, health) = (Arc::clone(ownership), Arc::clone(&self.readiness), self.health.clone());
+        let ownership = Arc::clone(ownership);
+        let readiness = Arc::clone(&self.readiness);
+        let health = self.health.clone();
         life.background("ownership", |stop| async move {
             if stop.run_until_cancelled(ownership.until_replaced()).await.is_some() {
                 readiness.set(BUCKET, false);

@@ -46,7 +46,8 @@ impl Sql {
                 "flamelake: the most recent profiles are missing here, because {url} did not write them to blocks: {error:#}"
             ));
         }
-        let (clock, registry) = (SystemClock::shared(), Registry::new());
+        let clock = SystemClock::shared();
+        let registry = Registry::new();
         let bucket = open_existing_bucket(settings, &clock, &registry)?;
         let catalog = CatalogStore::new(bucket, clock, settings.catalog.clone(), &registry);
         let state = catalog.load(&tenant).await?;

@@ -37,7 +37,8 @@ impl DeferredRoutes {
 
     /// Returns the router for the port. Until the routes are set, it serves the paths of `early` at once and makes other requests wait.
     pub(crate) fn router(&self, early: Router) -> Router {
-        let (now, later) = (self.clone(), self.clone());
+        let now = self.clone();
+        let later = self.clone();
         let waiting = early.fallback(move |request| later.clone().wait(request));
         Router::new().fallback_service(tower::service_fn(move |request: Request<Body>| {
             let routes = now.routes.borrow().clone().unwrap_or_else(|| waiting.clone());

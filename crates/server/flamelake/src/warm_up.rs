@@ -21,7 +21,8 @@ pub(crate) struct WarmUp {
 
 impl WarmUp {
     pub(crate) async fn run(self) {
-        let (mut ring, mut before) = (self.ring.snapshot(), None);
+        let mut ring = self.ring.snapshot();
+        let mut before = None;
         loop {
             let owners = Owners::of(&ring);
             if owners.give_more_to(&self.own, before.as_ref()) {

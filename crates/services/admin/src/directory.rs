@@ -237,7 +237,8 @@ impl Directory {
     }
 
     pub(crate) async fn append(&self, by: &str, action: &str, change: Change) -> Result<bool, StatusError> {
-        let (id, at_ms) = (format!("{:032x}", self.clock.random()), self.now_ms());
+        let id = format!("{:032x}", self.clock.random());
+        let at_ms = self.now_ms();
         let mut change = Change { id, at_ms, by: by.to_owned(), action: action.to_owned(), ..change };
         let is_in_burst = (at_ms - self.state.read().changed_at_ms).abs() < MARKER_PAUSE_MS;
         let is_stored = changes::append(&self.bucket, &mut change).await?;
@@ -268,7 +269,8 @@ impl Directory {
         let News { damage: Some(damage), last_version, .. } = changes::read_after(&self.bucket, None).await? else {
             return Ok(None);
         };
-        let (news, mut all) = (changes::read_after(&self.bucket, self.version()).await?, self.snapshot());
+        let news = changes::read_after(&self.bucket, self.version()).await?;
+        let mut all = self.snapshot();
         for Change { is_snapshot, records, .. } in news.changes {
             all.records = overlay(if is_snapshot { Records::default() } else { all.records }, records);
         }
@@ -288,7 +290,8 @@ fn draft(
     state: &State,
     decide: &dyn Fn(&State) -> Result<Records, StatusError>,
 ) -> Result<Option<Change>, StatusError> {
-    let (mut records, Records { tenants, tokens }) = (decide(state)?, &state.records);
+    let mut records = decide(state)?;
+    let Records { tenants, tokens } = &state.records;
     records.tenants.retain(|name, record| tenants.get(name) != Some(record));
     records.tokens.retain(|name, record| tokens.get(name).unwrap_or(&None) != record);
     if records.tenants.is_empty() && records.tokens.is_empty() {

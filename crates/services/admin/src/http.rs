@@ -197,8 +197,8 @@ async fn report(
     if !by.split(',').all(|word| ["", "tenant", "day", "service"].contains(&word.trim())) {
         return Err(StatusError::invalid_argument("usage can be listed by day, by service, or by both").into());
     }
-    let (grouping, mut rows) =
-        (Grouping { by_day: by.contains("day"), by_service: by.contains("service") }, Vec::new());
+    let grouping = Grouping { by_day: by.contains("day"), by_service: by.contains("service") };
+    let mut rows = Vec::new();
     for tenant in &tenants {
         rows.extend(admin.report_usage(month, *tenant, reader, grouping).await?);
     }
@@ -208,7 +208,8 @@ async fn report(
 
 async fn list_changes(State(admin): Service, Query(params): Query<AdminParameters>) -> Answer<ChangeList> {
     let end = (admin.deps.directory.version().unwrap_or(0) + 1).min(params.before.unwrap_or(u64::MAX));
-    let (versions, mut listed) = ((end.saturating_sub(CHANGES_PER_PAGE).max(1)..end).rev(), Vec::new());
+    let versions = (end.saturating_sub(CHANGES_PER_PAGE).max(1)..end).rev();
+    let mut listed = Vec::new();
     for (version, read) in
         versions.clone().zip(join_all(versions.map(|version| changes::read(&admin.bucket, version))).await)
     {

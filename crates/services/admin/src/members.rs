@@ -49,7 +49,8 @@ impl Respondent for Admin {
             MemberRequest::RefusedSenders => to_json(&directory.visits.lock().list_refused(self.now_ms())),
             MemberRequest::Health => {
                 let problem = directory.state.read().check().err().map(|error| error.message).unwrap_or_default();
-                let (version, runbook) = (BuildInfo::current().to_string(), DIRECTORY_RUNBOOK.to_owned());
+                let version = BuildInfo::current().to_string();
+                let runbook = DIRECTORY_RUNBOOK.to_owned();
                 to_json(&Health {
                     version,
                     directory_version: directory.version(),
@@ -128,7 +129,8 @@ impl Admin {
         }
         let outdated = answers.iter().find(|(_, health)| health.as_ref().is_ok_and(|health| !health.knows_lives));
         let decide_for_all = |state: &State| {
-            let (records, known) = (decide(state)?, &state.records.tenants);
+            let records = decide(state)?;
+            let known = &state.records.tenants;
             let begins_life =
                 records.tenants.iter().any(|(name, new)| known.get(name).is_some_and(|old| old.life < new.life));
             match outdated.filter(|_| begins_life) {

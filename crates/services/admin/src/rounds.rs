@@ -149,7 +149,8 @@ impl Admin {
     }
 
     async fn keep_counting(&self) {
-        let (mut day, mut counted) = (None, BTreeSet::new());
+        let mut day = None;
+        let mut counted = BTreeSet::new();
         while self.deps.owns.is_some() {
             self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
             // After a long stop of all compactors, the others get a day to count the old meters too.
@@ -170,7 +171,8 @@ impl Admin {
 
     /// Counts the owned tenants that have not been `counted` today.
     pub(crate) async fn count_tenants(&self, counted: &mut BTreeSet<TenantId>) -> Result<(), StatusError> {
-        let (directory, end_day) = (&self.deps.directory, self.first_open_day());
+        let directory = &self.deps.directory;
+        let end_day = self.first_open_day();
         let mut due = BTreeSet::from_iter(
             self.deps.catalog.tenants().await.map_err(to_status)?.into_iter().filter(|tenant| self.owns(tenant)),
         );

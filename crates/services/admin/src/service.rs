@@ -66,7 +66,8 @@ pub struct Admin {
 impl Admin {
     /// Does nothing until it is started.
     pub fn new(deps: AdminDeps) -> Arc<Self> {
-        let (bucket, run_id) = (deps.directory.bucket.clone(), format!("{:032x}", deps.directory.clock.random()));
+        let bucket = deps.directory.bucket.clone();
+        let run_id = format!("{:032x}", deps.directory.clock.random());
         Arc::new(Self {
             metrics: Metrics::register(&deps.registry),
             deps,

@@ -38,7 +38,8 @@ fn refuse<T>(why: String) -> Result<T, StatusError> {
 impl Admin {
     /// Lists all tenants, or one. The number of requests to the bucket does not depend on theirs, apart from the pages of one listing.
     pub(crate) async fn list_tenants(&self, only: Option<&TenantId>) -> Result<Vec<TenantRow>, StatusError> {
-        let (directory, today) = (&self.deps.directory, self.today());
+        let directory = &self.deps.directory;
+        let today = self.today();
         let stored = async {
             let Some(tenant) = only else { return self.deps.catalog.tenants().await.map_err(to_status) };
             let folders = self.bucket.list_folders(&format!("tenants/{tenant}/")).await.map_err(to_status)?;
@@ -78,7 +79,8 @@ impl Admin {
         );
         let row = |tenant: TenantId| {
             let TenantRecord { life, state, title, removal, .. } = directory.find_tenant(&tenant).unwrap_or_default();
-            let (limits, mut work) = (directory.limits.for_tenant(&tenant), Work::default());
+            let limits = directory.limits.for_tenant(&tenant);
+            let mut work = Work::default();
             meters
                 .remove(&TenantLife { tenant: tenant.clone(), number: life }.to_string())
                 .unwrap_or_default()
@@ -249,7 +251,8 @@ impl Admin {
             let is_repeated =
                 record.removal.as_ref().is_some_and(|it| grace.is_none() || it.grace_ms == Some(grace_ms));
             if record.state < TenantState::Erasing && !is_repeated {
-                let (now_ms, was_suspended) = (self.now_ms(), record.state == TenantState::Suspended);
+                let now_ms = self.now_ms();
+                let was_suspended = record.state == TenantState::Suspended;
                 let first = Removal {
                     requested_by: by.to_owned(),
                     requested_at_ms: now_ms,

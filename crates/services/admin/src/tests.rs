@@ -55,7 +55,8 @@ async fn racing_operators_lose_no_change() {
 
 #[tokio::test]
 async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
-    let (bucket, tenant) = (Bucket::in_memory(), TenantId::anonymous());
+    let bucket = Bucket::in_memory();
+    let tenant = TenantId::anonymous();
     let running = open(&bucket);
     for _ in 0..70 {
         add_a_day(&running).await;
@@ -89,7 +90,8 @@ async fn a_lost_change_lets_no_request_in_and_stops_the_retention() {
 
 #[tokio::test]
 async fn a_burst_of_changes_overwrites_the_version_marker_once() {
-    let (bucket, clock) = (Bucket::in_memory(), flamelake_testkit::FakeClock::at_unix_nanos(1 << 60));
+    let bucket = Bucket::in_memory();
+    let clock = flamelake_testkit::FakeClock::at_unix_nanos(1 << 60);
     let directory = Directory::new(
         bucket.clone(),
         clock.shared(),
@@ -106,7 +108,8 @@ async fn a_burst_of_changes_overwrites_the_version_marker_once() {
 
 #[tokio::test]
 async fn a_life_outlasts_a_release_that_drops_the_field() {
-    let (bucket, tenant) = (Bucket::in_memory(), TenantId::anonymous());
+    let bucket = Bucket::in_memory();
+    let tenant = TenantId::anonymous();
     let running = open(&bucket);
     let edit = async |edit: fn(&mut TenantRecord)| {
         let decide = |state: &State| {

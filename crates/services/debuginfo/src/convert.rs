@@ -219,7 +219,8 @@ impl Boundaries<'_> {
 
     fn add_lines(&mut self, unit: &gimli::Unit<Reader<'_>>) -> Result<(), ConvertError> {
         let Some(program) = unit.line_program.clone() else { return Ok(()) };
-        let (mut rows, mut last) = (program.rows(), None);
+        let mut rows = program.rows();
+        let mut last = None;
         while let Ok(Some((_, row))) = rows.next_row() {
             if let Some(last) = last.replace(row.address()) {
                 self.range(last, row.address())?;
@@ -393,7 +394,8 @@ impl TableBuilder<'_> {
         let Some(open) = self.open.take() else { return Ok(()) };
         self.writer.interval(open.start, open.end, open.frames.iter().map(Frame::view))?;
         if self.writer.bytes() > TABLE_BYTES_MAX {
-            let (what, found) = ("bytes of the table", self.writer.bytes() as u64);
+            let what = "bytes of the table";
+            let found = self.writer.bytes() as u64;
             return Err(ConvertError::TooLarge { what, found, max: TABLE_BYTES_MAX as u64 });
         }
         Ok(())

@@ -191,7 +191,9 @@ impl Debuginfod {
 
     async fn store_table(&self, tenant: &TenantId, id: &BuildId, file: Bytes) -> Result<(), FetchError> {
         let started_at_ms = self.clock.unix_nanos() / 1_000_000;
-        let (max, claimed, file_bytes) = (self.config.unpacked_bytes_max(), id.clone(), file.len() as u64);
+        let max = self.config.unpacked_bytes_max();
+        let claimed = id.clone();
+        let file_bytes = file.len() as u64;
         let work = move || convert(&file, claimed.as_str(), max);
         let converted = flamelake_runtime::spawn_blocking(work).await;
         let converted = converted.map_err(|error| FetchError::Thread(error.to_string()))??;

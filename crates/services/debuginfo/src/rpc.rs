@@ -16,7 +16,10 @@ macro_rules! method {
 impl Uploads {
     /// The methods on the public port.
     pub fn rpc(&self) -> RpcRouter {
-        let (should, finished, list, delete) = (self.clone(), self.clone(), self.clone(), self.clone());
+        let should = self.clone();
+        let finished = self.clone();
+        let list = self.clone();
+        let delete = self.clone();
         let router = RpcRouter::new()
             .unary(method!("ShouldInitiateUpload"), Idempotent::No, move |context, request| {
                 let uploads = should.clone();

@@ -117,8 +117,11 @@ impl SourceMaps for Symboliser {
         frames: &[ScriptFrame],
     ) -> Originals {
         // A table that is still loading stays in the cache only if its loading goes on without this push.
-        let (this, tenant, frames) = (self.clone(), tenant.clone(), frames.to_vec());
-        let (service, version) = (service.to_owned(), version.to_owned());
+        let this = self.clone();
+        let tenant = tenant.clone();
+        let frames = frames.to_vec();
+        let service = service.to_owned();
+        let version = version.to_owned();
         let looking = tokio::spawn(async move { this.look_up(&tenant, &service, &version, &frames).await });
         let why = match tokio::time::timeout(WAIT_MAX, looking).await {
             Ok(Ok(Ok(originals))) => return originals,
@@ -191,7 +194,8 @@ fn to_path(file: &str) -> String {
 
 /// Lists the start of the function, its sampled line, and the places where its name can be.
 fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
-    let (line, column) = (frame.start_line.saturating_sub(1), frame.start_column.saturating_sub(1));
+    let line = frame.start_line.saturating_sub(1);
+    let column = frame.start_column.saturating_sub(1);
     let start = to_address(line, column);
     let sampled =
         if frame.line == frame.start_line { start } else { to_address(frame.line.saturating_sub(1), u32::MAX - 1) };

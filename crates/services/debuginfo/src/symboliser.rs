@@ -93,7 +93,9 @@ impl Symboliser {
             .max_capacity(bytes_max)
             .weigher(move |_, loaded_table: &Arc<LoadedTable>| weight(loaded_table.memory_bytes()))
             .build();
-        let (store, clock, metrics) = (Store::new(deps.bucket), deps.clock, Metrics::register(&deps.registry));
+        let store = Store::new(deps.bucket);
+        let clock = deps.clock;
+        let metrics = Metrics::register(&deps.registry);
         start_at_zero(&metrics.addresses, &["named", "unknown"]);
         start_at_zero(&metrics.debuginfod, &["found", "absent", "failed"]);
         let known = KnownIds::new(store.clone(), Arc::clone(&clock), deps.lives.clone(), config.refresh_interval);

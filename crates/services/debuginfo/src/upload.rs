@@ -121,7 +121,8 @@ impl Uploads {
             let why = format!("the upload goes on at {}, not at {offset}: ask with HEAD", listed.bytes());
             return Err(StatusError::new(ErrorCode::OutOfRange, why));
         }
-        let (mut at, mut part) = (offset, BytesMut::new());
+        let mut at = offset;
+        let mut part = BytesMut::new();
         let mut body = std::pin::pin!(body);
         while let Some(bytes) = body.next().await {
             let mut bytes = bytes.map_err(|error| StatusError::new(ErrorCode::Canceled, error.to_string()))?;
@@ -194,7 +195,8 @@ impl Uploads {
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
         let file_bytes = file.len() as u64;
-        let (unpacked_bytes_max, claimed) = (self.config.unpacked_bytes_max(), id.clone());
+        let unpacked_bytes_max = self.config.unpacked_bytes_max();
+        let claimed = id.clone();
         let to_table = move || match source_map::is_source_map(&file) {
             true => source_map::convert(&file),
             false => convert(&file, claimed.as_str(), unpacked_bytes_max),

@@ -23,7 +23,10 @@ fn gcc(folder: &Path, arguments: &[&str]) {
 /// Makes inlined calls refer to an entry in the separate file (`DW_FORM_GNU_ref_alt`) instead of one in this file (`DW_FORM_ref4`). Both
 /// forms are four bytes long, so only the abbreviation changes.
 fn with_names_elsewhere(assembly: &str) -> String {
-    let (mut out, mut is_inlined, mut is_origin, mut moved) = (String::new(), false, false, 0);
+    let mut out = String::new();
+    let mut is_inlined = false;
+    let mut is_origin = false;
+    let mut moved = 0;
     for line in assembly.lines() {
         if line.contains("(TAG: DW_TAG_") {
             is_inlined = line.contains("DW_TAG_inlined_subroutine");

@@ -52,7 +52,8 @@ pub(crate) fn sort_by_cost(findings: &mut [Finding]) {
 impl Findings {
     /// Loads what may be shown.
     async fn load_shown(&self, tenant: &TenantId) -> Result<Document, StatusError> {
-        let (limits, prices) = (self.deps.limits.for_tenant(tenant), self.prices(tenant));
+        let limits = self.deps.limits.for_tenant(tenant);
+        let prices = self.prices(tenant);
         let mut document = self.store.load(tenant).await?;
         document.trim(oldest_ms(self.now_ms(), limits.retention_period));
         document.findings.retain(|stored| is_watched(&limits, &stored.finding.service));
@@ -67,7 +68,8 @@ impl Findings {
         tenant: &TenantId,
         filter: FindingFilter<'_>,
     ) -> Result<FindingList, StatusError> {
-        let (document, prices) = (self.load_shown(tenant).await?, self.prices(tenant));
+        let document = self.load_shown(tenant).await?;
+        let prices = self.prices(tenant);
         let checked = self.describe_checks(tenant, &document);
         let matches = |finding: &Finding| {
             filter.state.is_none_or(|state| state == finding.state)
@@ -83,7 +85,8 @@ impl Findings {
     }
 
     fn describe_checks(&self, tenant: &TenantId, document: &Document) -> Checked {
-        let (census, since_ms) = (document.census.unwrap_or_default(), self.now_ms() - WEEK_MS);
+        let census = document.census.unwrap_or_default();
+        let since_ms = self.now_ms() - WEEK_MS;
         // The first version that the watch sees of a service is not a release.
         let is_first = |release: &Release| {
             let mut others = document.releases.iter().map(|stored| &stored.release);

@@ -25,7 +25,9 @@ impl Findings {
     }
 
     fn list_post(&self, tenant: &TenantId, document: &Document, format: Format) -> Vec<Finding> {
-        let (limits, prices, now_ms) = (self.deps.limits.for_tenant(tenant), self.prices(tenant), self.now_ms());
+        let limits = self.deps.limits.for_tenant(tenant);
+        let prices = self.prices(tenant);
+        let now_ms = self.now_ms();
         let mut post = Vec::new();
         for stored @ StoredFinding { finding, alerted, .. } in &document.findings {
             let is_open = finding.state == FindingState::Open && is_watched(&limits, &finding.service);
@@ -48,7 +50,8 @@ impl Findings {
     /// Posts what is due. Returns the new document.
     pub(crate) async fn tell(&self, tenant: &TenantId, mut document: Document) -> Result<Document, StatusError> {
         let Some(destination) = self.find_destination(tenant) else { return Ok(document) };
-        let (format, mut post) = (destination.format, self.list_post(tenant, &document, destination.format));
+        let format = destination.format;
+        let mut post = self.list_post(tenant, &document, destination.format);
         // Messages are marked first, so a kill can lose one, but never repeat one.
         if format == Format::Slack && !post.is_empty() {
             let claim = |document: &mut Document| {

@@ -116,8 +116,10 @@ async fn refresh(
     headers: HeaderMap,
     query: RawQuery,
 ) -> Result<Json<FindingList>, HttpError> {
-    let (request, now_ms) = (Request::new(tenancy, &headers, query)?, findings.now_ms());
-    let (filter, until_ms) = (request.filter()?, parse_time("until", &request.params.until, now_ms, now_ms)?);
+    let request = Request::new(tenancy, &headers, query)?;
+    let now_ms = findings.now_ms();
+    let filter = request.filter()?;
+    let until_ms = parse_time("until", &request.params.until, now_ms, now_ms)?;
     let span = Span::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
     if span.length_ms() == 0 {
         return Err(StatusError::invalid_argument("from must be in the past, and before until").into());

@@ -38,7 +38,8 @@ impl Findings {
         if new.is_empty() {
             return Ok(());
         }
-        let (known, mut changes) = (&self.store.load(tenant).await?, Vec::new());
+        let known = &self.store.load(tenant).await?;
+        let mut changes = Vec::new();
         known.findings.iter().for_each(|stored| _ = new.remove(&stored.finding.service));
         for name in new.iter().take(SERVICES_MAX) {
             for (service, inventory) in &reader.list_services(&select_service(name), span).await? {

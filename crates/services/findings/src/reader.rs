@@ -169,11 +169,13 @@ impl Reader {
         version_labels: &[String],
         span: Span,
     ) -> Result<Fleet, StatusError> {
-        let (selector, version_labels) = (selector.clone(), version_labels.to_vec());
+        let selector = selector.clone();
+        let version_labels = version_labels.to_vec();
         let Some(selection) = self.select(Some(profile_type), &selector, span) else {
             return Ok(Fleet::new(selector, Vec::new(), &[]));
         };
-        let (steps, profile_type) = (Steps::new(selection.range, Some(CELL_MS)), profile_type.clone());
+        let steps = Steps::new(selection.range, Some(CELL_MS));
+        let profile_type = profile_type.clone();
         let (coverage, sample_labels) =
             self.querier.read_pushes(&self.tenant, selection, CELL_MS, self.urgency).await?;
         compute(move || {
@@ -228,7 +230,8 @@ impl Reader {
         profile_type: &ProfileType,
         rule: impl FnOnce(Stacks<'_>) -> T + Send + 'static,
     ) -> Result<T, StatusError> {
-        let ((ask, mut requests), (finish, result)) = (mpsc::channel(1), oneshot::channel());
+        let (ask, mut requests) = mpsc::channel(1);
+        let (finish, result) = oneshot::channel();
         let factor = to_nanoseconds(profile_type);
         let stacks = move |part: &Part| {
             let (reply, tree) = oneshot::channel();

@@ -35,8 +35,8 @@ impl Prometheus {
     /// Returns `None` if no URL is set.
     pub(crate) fn new(config: &FindingsConfig) -> Result<Option<Self>, FindingsConfigError> {
         let parse = |key, text: &str| HeaderValue::from_str(text).map_err(|_| FindingsConfigError::Header { key });
-        let (token, tenant) =
-            (config.prometheus_bearer_token.expose().trim(), config.prometheus_tenant.trim().to_owned());
+        let token = config.prometheus_bearer_token.expose().trim();
+        let tenant = config.prometheus_tenant.trim().to_owned();
         let mut bearer = parse("findings.prometheus-bearer-token", &format!("Bearer {token}"))?;
         bearer.set_sensitive(true);
         parse("findings.prometheus-tenant", &tenant)?;
@@ -145,7 +145,8 @@ mod tests {
     #[test]
     fn the_token_and_the_tenant_are_those_of_the_configuration() {
         let headers = |token: &str, tenant: &str| {
-            let (prometheus_url, prometheus_bearer_token) = (Secret::new("http://127.0.0.1:9090"), Secret::new(token));
+            let prometheus_url = Secret::new("http://127.0.0.1:9090");
+            let prometheus_bearer_token = Secret::new(token);
             let config = FindingsConfig {
                 prometheus_url,
                 prometheus_bearer_token,

@@ -36,7 +36,8 @@ impl Drop for RefreshGuard<'_> {
 impl Findings {
     /// Checks what has happened since the last round. Returns the new document.
     pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<Document, StatusError> {
-        let (reader, known) = (self.reader(tenant, Urgency::Background), self.store.load(tenant).await?);
+        let reader = self.reader(tenant, Urgency::Background);
+        let known = self.store.load(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
         let (from_ms, occasion) = known.watched_ms.map_or((until_ms, Occasion::FirstRound), |it| (it, Occasion::Round));
         let span = Span::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
@@ -107,8 +108,11 @@ impl Findings {
         span: Span,
         occasion: Occasion,
     ) -> Result<(Vec<Change>, Option<StatusError>), StatusError> {
-        let (tenant, clock) = (&reader.tenant, &self.deps.clock);
-        let (mut changes, mut failure, mut stored_at) = (Vec::new(), None, clock.monotonic());
+        let tenant = &reader.tenant;
+        let clock = &self.deps.clock;
+        let mut changes = Vec::new();
+        let mut failure = None;
+        let mut stored_at = clock.monotonic();
         for (service, inventory) in services.iter().filter(|(service, _)| is_watched(&reader.limits, service)) {
             if occasion != Occasion::Refresh && !(self.deps.owns)(tenant) {
                 return Err(StatusError::unavailable("another querier has taken over the tenant"));

@@ -87,8 +87,10 @@ impl Findings {
     }
 
     pub(crate) fn reader(&self, tenant: &TenantId, urgency: Urgency) -> Reader {
-        let (querier, limits) = (Arc::clone(&self.deps.querier), self.deps.limits.for_tenant(tenant));
-        let (prometheus, webhook) = (self.prometheus.clone(), Arc::clone(&self.webhook));
+        let querier = Arc::clone(&self.deps.querier);
+        let limits = self.deps.limits.for_tenant(tenant);
+        let prometheus = self.prometheus.clone();
+        let webhook = Arc::clone(&self.webhook);
         Reader { prometheus, webhook, querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
     }
 
@@ -99,7 +101,8 @@ impl Findings {
 
     /// Sets the gauge of open findings. Only the owner has it, so that a sum over all queriers counts each finding once.
     pub(crate) fn publish(&self, tenant: &TenantId, document: &Document) {
-        let (limits, is_owner) = (self.deps.limits.for_tenant(tenant), (self.deps.owns)(tenant));
+        let limits = self.deps.limits.for_tenant(tenant);
+        let is_owner = (self.deps.owns)(tenant);
         self.metrics.set_open(tenant, document.count_open(|service| is_owner && is_watched(&limits, service)));
     }
 }

@@ -76,7 +76,8 @@ struct World {
 
 impl World {
     fn new() -> Self {
-        let (clock, tenant) = (FakeClock::at_unix_nanos(NOW_MS * 1_000_000), TenantId::parse("shop").unwrap());
+        let clock = FakeClock::at_unix_nanos(NOW_MS * 1_000_000);
+        let tenant = TenantId::parse("shop").unwrap();
         Self { bucket: Bucket::in_memory(), clock, querier: Arc::default(), tenant }
     }
 
@@ -125,7 +126,8 @@ fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> Chan
 
 /// Starts a receiver that refuses its first request. Returns its URL and the bodies that it has accepted.
 async fn start_receiver() -> (String, Arc<Mutex<Vec<Value>>>) {
-    let (bodies, is_up) = (Arc::<Mutex<Vec<Value>>>::default(), Arc::new(AtomicBool::new(false)));
+    let bodies = Arc::<Mutex<Vec<Value>>>::default();
+    let is_up = Arc::new(AtomicBool::new(false));
     let own = Arc::clone(&bodies);
     let receive = move |Json(body): Json<Value>| {
         let is_accepted = is_up.swap(true, Ordering::Relaxed);
@@ -140,8 +142,10 @@ async fn start_receiver() -> (String, Arc<Mutex<Vec<Value>>>) {
 
 #[tokio::test]
 async fn two_owners_tell_a_finding_once_and_names_stay_text() {
-    let (world, (url, bodies)) = (World::new(), start_receiver().await);
-    let (one, other) = (world.start(&url, true), world.start(&url, true));
+    let world = World::new();
+    let (url, bodies) = start_receiver().await;
+    let one = world.start(&url, true);
+    let other = world.start(&url, true);
     let changes = [
         found(FindingKind::Leak, "cart", "<!channel>\n&", NOW_MS),
         found(FindingKind::Advice, "cart", "advised", NOW_MS),
@@ -158,12 +162,14 @@ async fn two_owners_tell_a_finding_once_and_names_stay_text() {
 
 #[tokio::test]
 async fn every_alertmanager_gets_an_alert_until_it_ends() {
-    let (world, (url, bodies)) = (World::new(), start_receiver().await);
+    let world = World::new();
+    let (url, bodies) = start_receiver().await;
     let (replica, of_replica) = start_receiver().await;
     let findings = world.start(&format!("{url}/api/v2/alerts, {replica}/api/v2/alerts"), true);
     world.store(&findings, &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
     // The tenant is silent, but the watch goes on until the receiver has the end of the alert.
-    let (mut agenda, id) = (Agenda::default(), finding_id(FindingKind::Outlier, "cart", "f"));
+    let mut agenda = Agenda::default();
+    let id = finding_id(FindingKind::Outlier, "cart", "f");
     findings.visit_all(&mut agenda).await.unwrap();
     for round in 0..6 {
         findings.set_dismissed(&world.tenant, &id, round >= 3).await.unwrap();
@@ -184,7 +190,8 @@ async fn every_alertmanager_gets_an_alert_until_it_ends() {
 #[tokio::test]
 async fn a_finding_keeps_what_people_did_and_is_news_again_only_after_a_day() {
     let world = World::new();
-    let (findings, id) = (world.start("", true), finding_id(FindingKind::Leak, "cart", "f"));
+    let findings = world.start("", true);
+    let id = finding_id(FindingKind::Leak, "cart", "f");
     let seen = |hours: i64| found(FindingKind::Leak, "cart", "f", NOW_MS + hours * HOUR_MS);
     let state = |document: Document| {
         (document.findings[0].finding.state, (document.findings[0].finding.found_ms - NOW_MS) / HOUR_MS)
@@ -211,8 +218,8 @@ async fn a_delete_removes_names_and_voids_a_check_that_is_under_way() {
     let changes =
         [found(FindingKind::Leak, "cart", "secret", NOW_MS), found(FindingKind::Leak, "search", "other", NOW_MS)];
     let before = world.store(&findings, &changes).await;
-    let (cart, always) =
-        (Selector::parse(r#"{service_name="cart",pod="a"}"#).unwrap(), TimeRange::since(TimestampMs(i64::MIN)));
+    let cart = Selector::parse(r#"{service_name="cart",pod="a"}"#).unwrap();
+    let always = TimeRange::since(TimestampMs(i64::MIN));
     findings.store.erase(&world.tenant, "later", &cart, TimeRange::since(TimestampMs(NOW_MS + 1))).await.unwrap();
     assert!(world.has_stored("secret").await);
     findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
@@ -231,7 +238,9 @@ async fn a_delete_removes_names_and_voids_a_check_that_is_under_way() {
 #[tokio::test]
 async fn an_idle_tenant_gets_no_queries_but_its_findings_expire() {
     let world = World::new();
-    let (findings, stranger, mut agenda) = (world.start("", true), world.start("", false), Agenda::default());
+    let findings = world.start("", true);
+    let stranger = world.start("", false);
+    let mut agenda = Agenda::default();
     world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", NOW_MS)]).await;
     for _ in 0..31 {
         assert!(world.has_stored("secret").await);

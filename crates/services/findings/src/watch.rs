@@ -53,7 +53,8 @@ impl Findings {
     #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let rounds = async {
-            let (mut agenda, mut pause) = (Agenda::default(), self.interval);
+            let mut agenda = Agenda::default();
+            let mut pause = self.interval;
             loop {
                 self.deps.clock.sleep(pause).await;
                 let started = self.deps.clock.monotonic();
@@ -72,7 +73,8 @@ impl Findings {
 
     /// Visits each tenant that this process owns.
     pub(crate) async fn visit_all(&self, agenda: &mut Agenda) -> Result<(), StatusError> {
-        let (limits, now_ms) = (&self.deps.limits, self.now_ms());
+        let limits = &self.deps.limits;
+        let now_ms = self.now_ms();
         if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
             (agenda.marked, agenda.marked_ms) = (self.store.list_marked().await?.into_iter().collect(), Some(now_ms));
         }
@@ -88,8 +90,8 @@ impl Findings {
         }
         for tenant in owned {
             let new = || Notes { life: lives.number(&tenant), unwatched_ms: now_ms - DELAY_MS, ..Notes::default() };
-            let (is_marked, notes) =
-                (agenda.marked.contains(&tenant), agenda.tenants.entry(tenant.clone()).or_insert_with(new));
+            let is_marked = agenda.marked.contains(&tenant);
+            let notes = agenda.tenants.entry(tenant.clone()).or_insert_with(new);
             if let Err(error) = Box::pin(self.visit(&tenant, notes, is_marked)).await {
                 warn!(%tenant, %error, "a tenant could not be checked for findings; it is tried again in the next round");
             }
@@ -98,7 +100,8 @@ impl Findings {
     }
 
     async fn visit(&self, tenant: &TenantId, notes: &mut Notes, is_marked: bool) -> Result<(), StatusError> {
-        let (limits, now_ms) = (self.deps.limits.for_tenant(tenant), self.now_ms());
+        let limits = self.deps.limits.for_tenant(tenant);
+        let now_ms = self.now_ms();
         if limits.findings_enabled && (notes.has_work || self.has_news(tenant, notes).await) {
             let document = self.watch_tenant(tenant).await?;
             notes.unwatched_ms = now_ms - DELAY_MS;

@@ -153,7 +153,8 @@ impl Webhook {
 
     /// The address of a finding's evidence in the web UI.
     pub(crate) fn link_to(&self, tenant: &TenantId, finding: &Finding) -> Option<Url> {
-        let (mut link, tenant) = (self.link.clone()?, tenant.to_string());
+        let mut link = self.link.clone()?;
+        let tenant = tenant.to_string();
         let pairs = [("view", "finding"), ("service", &finding.service), ("finding", &finding.id), ("tenant", &tenant)];
         link.query_pairs_mut().extend_pairs(pairs);
         Some(link)

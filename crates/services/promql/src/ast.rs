@@ -429,7 +429,8 @@ pub struct Span(pub i64);
 
 impl fmt::Display for Span {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (mut rest, mut text) = (self.0, String::new());
+        let mut rest = self.0;
+        let mut text = String::new();
         for (unit, ms) in UNITS {
             if rest / ms > 0 {
                 write!(text, "{}{unit}", rest / ms)?;

@@ -44,7 +44,8 @@ struct Time(i64);
 
 impl fmt::Display for Time {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (seconds, ms) = (self.0.unsigned_abs() / 1000, self.0.unsigned_abs() % 1000);
+        let seconds = self.0.unsigned_abs() / 1000;
+        let ms = self.0.unsigned_abs() % 1000;
         let sign = if self.0 < 0 { "-" } else { "" };
         if ms == 0 { write!(f, "{sign}{seconds}") } else { write!(f, "{sign}{seconds}.{ms:03}") }
     }

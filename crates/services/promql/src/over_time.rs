@@ -199,7 +199,8 @@ pub(crate) fn mean(values: impl Iterator<Item = f64> + Clone, count: usize) -> f
 /// The population variance, by Welford's algorithm.
 pub(crate) fn variance(values: impl Iterator<Item = f64>, count: usize) -> f64 {
     let (_, _, squares) = values.fold((0.0, 0.0, 0.0), |(seen, mean, squares), value| {
-        let (seen, delta) = (seen + 1.0, value - mean);
+        let seen = seen + 1.0;
+        let delta = value - mean;
         let mean = mean + delta / seen;
         (seen, mean, squares + delta * (value - mean))
     });
@@ -226,7 +227,8 @@ pub(crate) fn quantile(quantile: f64, values: &mut [f64]) -> f64 {
     }
     values.sort_by(|one, other| other.is_nan().cmp(&one.is_nan()).then_with(|| one.total_cmp(other)));
     let rank = quantile * (values.len() - 1) as f64;
-    let (below, part) = (rank.floor() as usize, rank.fract());
+    let below = rank.floor() as usize;
+    let part = rank.fract();
     let above = (below + 1).min(values.len() - 1);
     values[below] * (1.0 - part) + values[above] * part
 }

@@ -179,7 +179,8 @@ impl<'a> Parser<'a> {
 
     fn signed(&mut self) -> Result<Node, StatusError> {
         let at = self.position();
-        let (minus, plus) = (self.take("-"), self.take("+"));
+        let minus = self.take("-");
+        let plus = self.take("+");
         if !minus && !plus {
             let primary = self.primary()?;
             return self.postfix(primary);
@@ -205,7 +206,8 @@ impl<'a> Parser<'a> {
         let matching = self.matching()?;
         let weakest = op.precedence() + u8::from(op != BinaryOp::Power);
         let right = self.expression(weakest)?;
-        let (Node { expr: left, depth: left_depth, .. }, Node { expr: right, depth: right_depth, .. }) = (left, right);
+        let Node { expr: left, depth: left_depth, .. } = left;
+        let Node { expr: right, depth: right_depth, .. } = right;
         let given = matching.is_some();
         let binary = Binary { op, left, right, bool, matching: matching.unwrap_or_default() };
         check_binary(&binary, given).map_err(|what| self.error(at, &what))?;
@@ -339,7 +341,8 @@ impl<'a> Parser<'a> {
     fn call(&mut self, name: &str, at: usize) -> Result<Node, StatusError> {
         let function = functions::find(name).map_err(|what| self.error(at, &what))?;
         let (arguments, depth) = self.arguments(&format!("call of {name}()"))?;
-        let (least, most) = (function.parameters.len() - function.optional, function.parameters.len());
+        let least = function.parameters.len() - function.optional;
+        let most = function.parameters.len();
         let most = if function.repeats_last { usize::MAX } else { most };
         if !(least..=most).contains(&arguments.len()) {
             let what = format!(
@@ -361,7 +364,8 @@ impl<'a> Parser<'a> {
     /// Parses an argument list such as `(a, b)`. Also returns the depth of the deepest argument.
     fn arguments(&mut self, context: &str) -> Result<(Vec<Node>, usize), StatusError> {
         self.expect("(", context)?;
-        let (mut arguments, mut depth) = (Vec::new(), 0);
+        let mut arguments = Vec::new();
+        let mut depth = 0;
         while !self.take(")") {
             let argument = self.expression(0)?;
             depth = depth.max(argument.depth);
@@ -385,7 +389,8 @@ impl<'a> Parser<'a> {
 
 /// Checks that the operand types and modifiers are valid for the operator.
 fn check_binary(binary: &Binary, has_matching: bool) -> Result<(), String> {
-    let (left, right) = (binary.left.kind(), binary.right.kind());
+    let left = binary.left.kind();
+    let right = binary.right.kind();
     if [left, right].iter().any(|kind| !matches!(kind, Kind::Scalar | Kind::Vector)) {
         return Err("binary expression must contain only scalar and instant vector types".to_owned());
     }

@@ -49,7 +49,8 @@ pub(crate) async fn load_all(
     samples_max: usize,
 ) -> Result<(Data, usize), StatusError> {
     let mut known: Vec<(LoadRequest, Vec<RangeSeries>)> = Vec::new();
-    let (mut data, mut samples) = (Data::default(), 0_usize);
+    let mut data = Data::default();
+    let mut samples = 0_usize;
     for plan in &plan.selectors {
         let load = load(plan);
         let index = match known.iter().position(|(asked, _)| *asked == load) {

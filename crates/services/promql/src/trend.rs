@@ -53,7 +53,8 @@ fn seconds(ms: i64) -> f64 {
 
 /// A series that begins or ends far inside the window is extrapolated by half an interval only.
 fn delta(points: &[Point], end: i64, range_ms: i64) -> f64 {
-    let (first, last) = (points[0], points[points.len() - 1]);
+    let first = points[0];
+    let last = points[points.len() - 1];
     let sampled = seconds(last.0 - first.0);
     let interval = sampled / (points.len() - 1) as f64;
     let reach = |gap_ms: i64| if seconds(gap_ms) < interval * NEAR_EDGE { seconds(gap_ms) } else { interval / 2.0 };
@@ -77,7 +78,8 @@ impl Line {
         }
         let count = points.len() as f64;
         let pairs = || points.iter().map(|(at, value)| (seconds(at - origin_ms), *value));
-        let (time, value) = (sum(pairs().map(|pair| pair.0)) / count, sum(pairs().map(|pair| pair.1)) / count);
+        let time = sum(pairs().map(|pair| pair.0)) / count;
+        let value = sum(pairs().map(|pair| pair.1)) / count;
         let covariance = sum(pairs().map(|pair| (pair.0 - time) * (pair.1 - value)));
         let slope = covariance / sum(pairs().map(|pair| (pair.0 - time).powi(2)));
         Self { slope, intercept: value - slope * time }

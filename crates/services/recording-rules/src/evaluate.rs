@@ -79,7 +79,8 @@ impl Evaluator {
             }
         }
         *retries = RetryState { attempts: 0, given_up };
-        let (Span { start_ms, end_ms }, rules) = (span, fail_duplicates(outcomes));
+        let Span { start_ms, end_ms } = span;
+        let rules = fail_duplicates(outcomes);
         Ok(Window { start_ms, end_ms, rules, ended: Vec::new() })
     }
 

@@ -145,7 +145,8 @@ impl RecordingRules {
         check_series(&config)?;
         let metrics = Metrics::register(&deps.registry);
         let store = RuleStore::new(deps.bucket.clone(), SharedClock::clone(&deps.clock));
-        let (limits, clock) = (Arc::clone(&deps.limits), SharedClock::clone(&deps.clock));
+        let limits = Arc::clone(&deps.limits);
+        let clock = SharedClock::clone(&deps.clock);
         let ruler = Arc::new(Ruler::new(config, deps, store.clone(), receiver, metrics));
         Ok(Self { store, limits, clock, ruler })
     }
@@ -164,7 +165,10 @@ impl RecordingRules {
         const LIST: &str = "/settings.v1.RecordingRulesService/ListRecordingRules";
         const UPSERT: &str = "/settings.v1.RecordingRulesService/UpsertRecordingRule";
         const DELETE: &str = "/settings.v1.RecordingRulesService/DeleteRecordingRule";
-        let (get, list, upsert, delete) = (self.clone(), self.clone(), self.clone(), self.clone());
+        let get = self.clone();
+        let list = self.clone();
+        let upsert = self.clone();
+        let delete = self.clone();
         RpcRouter::new()
             .unary(GET, Idempotent::Yes, move |context, request: v1::GetRecordingRuleRequest| {
                 let rules = get.clone();

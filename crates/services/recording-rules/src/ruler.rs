@@ -187,7 +187,8 @@ impl Ruler {
     }
 
     async fn tenant(self: Arc<Self>, tenant: TenantId) {
-        let (mut progress, lives) = (Progress::default(), self.limits.lives());
+        let mut progress = Progress::default();
+        let lives = self.limits.lives();
         let life = lives.number(&tenant);
         while self.ownership.owns(&tenant) && lives.number(&tenant) == life {
             let pause = match self.step(&tenant, &mut progress).await {

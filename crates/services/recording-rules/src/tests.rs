@@ -220,7 +220,8 @@ fn times(samples: &[(i64, f64)]) -> Vec<i64> {
 async fn each_window_is_sent_once_after_its_delay() {
     let world =
         World::new(RecordingRulesConfig { tenant_label: "tenant".to_owned(), ..RecordingRulesConfig::default() });
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     let request = v1::UpsertRecordingRuleRequest {
         external_labels: vec![LabelPair { name: "team".to_owned(), value: "x".to_owned() }],
         ..rule("m", "some")
@@ -248,7 +249,8 @@ async fn each_window_is_sent_once_after_its_delay() {
 #[tokio::test]
 async fn a_receiver_that_is_away_gets_every_window_and_one_that_refuses_the_next() {
     let world = World::new(RecordingRulesConfig::default());
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let _task = run(&rules);
     world.receiver.answers.lock().extend(vec![Answer::Fail; 12]);
@@ -288,7 +290,8 @@ async fn a_stored_window_is_sent_as_it_is_by_whoever_comes_next() {
 #[tokio::test]
 async fn a_downtime_is_made_up_for_within_bounds() {
     let world = World::new(RecordingRulesConfig { catch_up: MINUTE * 10, ..RecordingRulesConfig::default() });
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let (task, stop) = run(&rules);
     world.pass(MINUTE * 2).await;
@@ -314,7 +317,8 @@ async fn a_downtime_is_made_up_for_within_bounds() {
 #[tokio::test]
 async fn a_rule_that_does_not_work_holds_up_no_other() {
     let world = World::new(RecordingRulesConfig { series_max: 4, ..RecordingRulesConfig::default() });
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     for (metric, word) in [("m", "some"), ("n", "broken"), ("o", "many")] {
         rules.upsert(&tenant("a"), rule(metric, word)).await.unwrap();
     }
@@ -331,7 +335,8 @@ async fn a_rule_that_does_not_work_holds_up_no_other() {
 #[tokio::test]
 async fn what_cannot_be_answered_whole_is_tried_again_for_a_while() {
     let world = World::new(RecordingRulesConfig::default());
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     rules.upsert(&tenant("a"), rule("m", "gaps")).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 2 + Duration::from_secs(13)).await;
@@ -343,7 +348,8 @@ async fn what_cannot_be_answered_whole_is_tried_again_for_a_while() {
 #[tokio::test]
 async fn a_function_has_its_total() {
     let world = World::new(RecordingRulesConfig::default());
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     let filter = v1::StacktraceFilter {
         function_name: Some(v1::StacktraceFilterFunctionName { function_name: "work".to_owned(), metric_type: 0 }),
     };
@@ -387,7 +393,8 @@ async fn without_rules_nothing_is_sent_and_new_ones_begin_where_they_are() {
 #[tokio::test]
 async fn a_series_that_ends_is_marked_once() {
     let world = World::new(RecordingRulesConfig::default());
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let (task, stop) = run(&rules);
     world.pass(MINUTE * 3).await;
@@ -412,7 +419,9 @@ async fn a_series_that_ends_is_marked_once() {
 #[tokio::test]
 async fn series_of_a_deleted_rule_end_and_those_of_a_failed_one_wait() {
     let world = World::new(RecordingRulesConfig::default());
-    let (rules, start, a) = (world.rules(), world.now_ms(), tenant("a"));
+    let rules = world.rules();
+    let start = world.now_ms();
+    let a = tenant("a");
     let mut ids = Vec::new();
     for (metric, word) in [("m", "some"), ("n", "unsure")] {
         ids.push(rules.upsert(&a, rule(metric, word)).await.unwrap().rule.unwrap().id);
@@ -448,7 +457,8 @@ async fn rules_of_the_configuration_are_rules_too() {
     world.limits.recording_rules = StaticRules::new([spec("m")]).unwrap();
     // Default rules apply to every tenant that has data.
     world.bucket.put("tenants/a/catalog/x", Bytes::new()).await.unwrap();
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     let (task, stop) = run(&rules);
     world.pass(MINUTE * 3).await;
     assert_eq!(times(&world.receiver.of("m")), ends(start, 2));
@@ -457,7 +467,8 @@ async fn rules_of_the_configuration_are_rules_too() {
     // Add a second rule after a downtime. The first rule catches up on missed windows, and the second starts now.
     world.clock.advance(MINUTE * 5);
     world.limits.recording_rules = StaticRules::new([spec("m"), spec("n")]).unwrap();
-    let (rules, again) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let again = world.now_ms();
     let _task = run(&rules);
     world.receiver.samples.lock().clear();
     world.pass(MINUTE * 3).await;

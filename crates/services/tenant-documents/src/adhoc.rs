@@ -74,7 +74,10 @@ impl AdHocProfiles {
     /// The methods on the public port.
     pub fn rpc(&self) -> RpcRouter {
         const UPLOAD: &str = "/adhocprofiles.v1.AdHocProfileService/Upload";
-        let (upload, get, list, diff) = (self.clone(), self.clone(), self.clone(), self.clone());
+        let upload = self.clone();
+        let get = self.clone();
+        let list = self.clone();
+        let diff = self.clone();
         RpcRouter::new()
             .unary(UPLOAD, Idempotent::No, move |context, request| {
                 let profiles = upload.clone();
@@ -114,7 +117,8 @@ impl AdHocProfiles {
             let why = format!("the file has {} bytes; {FILE_BYTES_MAX} are allowed", file.len());
             return Err(StatusError::invalid_argument(why));
         }
-        let (file, text_bytes) = (Bytes::from(file), request.profile.len());
+        let file = Bytes::from(file);
+        let text_bytes = request.profile.len();
         drop(request.profile);
         RequestMemory::current().release(text_bytes);
         let types = self.read(file.clone(), "").await?;
@@ -152,7 +156,8 @@ impl AdHocProfiles {
         let nodes = self.nodes(tenant, request.max_nodes)?;
         let (_, left) = self.store.get(tenant, &request.left_id).await?;
         let (_, right) = self.store.get(tenant, &request.right_id).await?;
-        let (left, right) = (self.read(left, &request.stacks).await?, self.read(right, &request.stacks).await?);
+        let left = self.read(left, &request.stacks).await?;
+        let right = self.read(right, &request.stacks).await?;
         let work = move || {
             let shared: Vec<String> = left
                 .iter()
@@ -167,7 +172,8 @@ impl AdHocProfiles {
                 let api_name = wanted.as_ref().unwrap_or(&shared[0]);
                 trees::choose(types, Some(api_name)).cloned()
             };
-            let (left, right) = (of(&left)?, of(&right)?);
+            let left = of(&left)?;
+            let right = of(&right)?;
             let graph = FlameGraphDiff::new(&left.tree, &right.tree, nodes.0)?;
             let document = json(&Document::double(graph.into(), &left.profile_type))?;
             Ok(v1::AdHocProfilesDiffResponse {
@@ -189,14 +195,16 @@ impl AdHocProfiles {
         file: Bytes,
         stacks: &str,
     ) -> Result<impl FnOnce() -> Result<Vec<TypeTree>, StatusError> + Send + use<>, StatusError> {
-        let (formats, filter, clock) =
-            (Arc::clone(&self.formats), StackFilter::parse(stacks)?, Arc::clone(&self.clock));
+        let formats = Arc::clone(&self.formats);
+        let filter = StackFilter::parse(stacks)?;
+        let clock = Arc::clone(&self.clock);
         Ok(move || trees::build(formats(&file).map_err(StatusError::invalid_argument)?, &filter, &clock))
     }
 
     fn nodes(&self, tenant: &TenantId, requested: Option<i64>) -> Result<MaxNodes, StatusError> {
         let limits = self.limits.for_tenant(tenant);
-        let (default, max) = (limits.max_flamegraph_nodes_default, limits.max_flamegraph_nodes_max);
+        let default = limits.max_flamegraph_nodes_default;
+        let max = limits.max_flamegraph_nodes_max;
         MaxNodes::check(requested.unwrap_or_default(), default, max)
     }
 }

@@ -60,7 +60,9 @@ impl Settings {
 
     /// The methods on the public port.
     pub fn rpc(&self) -> RpcRouter {
-        let (get, set, delete) = (self.clone(), self.clone(), self.clone());
+        let get = self.clone();
+        let set = self.clone();
+        let delete = self.clone();
         RpcRouter::new()
             .unary("/settings.v1.SettingsService/Get", Idempotent::Yes, move |context, _: v1::GetSettingsRequest| {
                 let settings = get.clone();

@@ -108,7 +108,8 @@ struct ErrorResponse {
 impl Github {
     pub(crate) fn new(config: &VcsConfig, clock: SharedClock, requests: IntCounterVec) -> Result<Self, VcsError> {
         // GitHub responds with a redirect for a renamed repository.
-        let (redirects, needs_tls) = (Redirects::SameOrigin, config.api_url.starts_with("https:"));
+        let redirects = Redirects::SameOrigin;
+        let needs_tls = config.api_url.starts_with("https:");
         let options = HttpOptions { redirects, needs_tls, ..HttpOptions::new(config.timeout) };
         Ok(Self {
             http: options.build().map_err(VcsError::Client)?,
@@ -263,7 +264,8 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
         StatusError::unavailable(format!("GitHub cannot be reached: {}", with_causes(&error.without_url())))
     };
     let mut response = request.send().await.map_err(unreachable)?;
-    let (status, headers) = (response.status(), response.headers().clone());
+    let status = response.status();
+    let headers = response.headers().clone();
     let body = read_at_most(&mut response, bytes_max).await.map_err(unreachable)?;
     if !status.is_success() {
         return Err(to_client_error(status, &headers, &body.unwrap_or_default()));

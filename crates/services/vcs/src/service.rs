@@ -70,8 +70,12 @@ impl Vcs {
 
     /// Returns the RPC methods for the public port.
     pub fn rpc(&self) -> RpcRouter {
-        let (app, log_in, renew) = (self.clone(), self.clone(), self.clone());
-        let (file, commit, commits) = (self.clone(), self.clone(), self.clone());
+        let app = self.clone();
+        let log_in = self.clone();
+        let renew = self.clone();
+        let file = self.clone();
+        let commit = self.clone();
+        let commits = self.clone();
         RpcRouter::new()
             .unary("/vcs.v1.VCSService/GithubApp", Idempotent::Yes, move |_, _: v1::GithubAppRequest| {
                 let vcs = app.clone();
@@ -203,7 +207,9 @@ impl EnabledVcs {
         let references = request.refs.iter().map(|text| reference(text)).collect::<Result<Vec<_>, _>>()?;
         let found: Vec<Option<Commit>> = stream::iter(references)
             .map(|reference| {
-                let (github, session, repository) = (self.github.clone(), session.clone(), repository.clone());
+                let github = self.github.clone();
+                let session = session.clone();
+                let repository = repository.clone();
                 async move {
                     match github.commit(&session, &repository, &reference).await {
                         Ok(commit) => Ok(Some(commit)),

@@ -69,7 +69,8 @@ pub(crate) fn candidate_locations(requested: &FileRequest) -> Result<Vec<FileLoc
 /// whose folder names contain the version.
 fn standard_library(local: &[String]) -> Option<FileLocation> {
     let at = local.iter().position(|part| part == "src").filter(|at| *at > 0)?;
-    let (root, rest) = (&local[at - 1], &local[at + 1..]);
+    let root = &local[at - 1];
+    let rest = &local[at + 1..];
     let before = local.get(at.checked_sub(2).unwrap_or(usize::MAX)).map(String::as_str);
     let version = match root.as_str() {
         "$GOROOT" => None,

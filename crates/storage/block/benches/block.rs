@@ -81,7 +81,8 @@ async fn sum(reader: &BlockReader) -> i64 {
             sums[*stack as usize % symbols.function_node_count() as usize] += value;
         }
     };
-    let (from, to) = (TimestampNs(0), TimestampNs(i64::MAX));
+    let from = TimestampNs(0);
+    let to = TimestampNs(i64::MAX);
     reader.samples(0, &all, from, to, SampleColumns::default(), &mut sink).await.expect("the block is whole");
     sums.iter().sum()
 }

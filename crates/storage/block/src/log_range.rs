@@ -38,7 +38,8 @@ impl Period {
 
     /// Returns the times that both periods have, if there are any.
     pub fn intersect(self, other: Self) -> Option<Self> {
-        let (first_ns, last_ns) = (self.first_ns.max(other.first_ns), self.last_ns.min(other.last_ns));
+        let first_ns = self.first_ns.max(other.first_ns);
+        let last_ns = self.last_ns.min(other.last_ns);
         (first_ns <= last_ns).then_some(Self { first_ns, last_ns })
     }
 }

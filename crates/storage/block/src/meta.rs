@@ -320,7 +320,9 @@ impl BlockMeta {
             true => (Vec::new(), Some(self.summarise())),
             false => (self.partitions.clone(), self.summary.clone()),
         };
-        let (tenant, log_ranges, sources) = (self.tenant.clone(), self.log_ranges.clone(), self.sources.clone());
+        let tenant = self.tenant.clone();
+        let log_ranges = self.log_ranges.clone();
+        let sources = self.sources.clone();
         let hourly_labels = self.hourly_labels.clone();
         Self { tenant, log_ranges, sources, partitions, summary, hourly_labels, files: Vec::new(), ..*self }
     }
@@ -330,7 +332,8 @@ impl BlockMeta {
             .partitions
             .iter()
             .flat_map(|part| part.profile_types.iter().map(move |id| (part.service_name.as_str(), id.as_str())));
-        let (mut digest, mut types) = (Xxh3::new(), BTreeSet::new());
+        let mut digest = Xxh3::new();
+        let mut types = BTreeSet::new();
         for (service, id) in pairs.collect::<BTreeSet<_>>() {
             // No text in UTF-8 contains the separator.
             for bytes in [service.as_bytes(), &[0xff], id.as_bytes(), &[0xff]] {
@@ -338,7 +341,8 @@ impl BlockMeta {
             }
             types.insert(id);
         }
-        let (services, types) = (Vec::from_iter(self.service_names()), Vec::from_iter(types));
+        let services = Vec::from_iter(self.service_names());
+        let types = Vec::from_iter(types);
         Summary {
             partitions: self.partitions.len(),
             services: services.len(),

@@ -159,7 +159,8 @@ impl BlockReader {
         tables.extend(optional.map(|(table, meta)| open(table, meta)));
         let partitions = meta.partitions.iter().map(|_| PartitionCache::default()).collect();
         let kept_bytes = AtomicUsize::new(bytes.len() * 2);
-        let (kept_sample_bytes, kept_sample_bytes_max) = (AtomicUsize::new(0), KEPT_SAMPLE_BYTES_MAX);
+        let kept_sample_bytes = AtomicUsize::new(0);
+        let kept_sample_bytes_max = KEPT_SAMPLE_BYTES_MAX;
         let pieces = PieceCache::default();
         Ok(Self {
             meta,

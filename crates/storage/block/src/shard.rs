@@ -106,7 +106,8 @@ mod tests {
 
     #[test]
     fn parts_hold_each_service_once() {
-        let (shard, part) = (Shard::new(1, 1).unwrap(), Shard::new(4, 0b1010).unwrap());
+        let shard = Shard::new(1, 1).unwrap();
+        let part = Shard::new(4, 0b1010).unwrap();
         for service in (0..500).map(|number| Shard::of_service(&number.to_string())) {
             let count = |parts: Vec<Shard>| parts.iter().filter(|part| part.contains(service)).count();
             let expected = usize::from(shard.contains(service));

@@ -72,7 +72,8 @@ impl NameFilter {
 /// The bits of a name in a filter of `bytes` bytes, which must not be 0.
 fn probes(name: &str, seed: u64, bytes: usize) -> impl Iterator<Item = usize> + use<> {
     let hash = xxh3_64_with_seed(name.as_bytes(), seed);
-    let (first, step) = (hash >> 32, hash & 0xffff_ffff | 1);
+    let first = hash >> 32;
+    let step = hash & 0xffff_ffff | 1;
     (0..PROBES).map(move |probe| ((first + probe * step) % (bytes as u64 * 8)) as usize)
 }
 

@@ -104,7 +104,8 @@ impl Cells {
 
     /// Lists the cells in which a partition may have profiles, each as a range of its own.
     pub fn each(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
-        let ((first_ms, last_ms), length) = (span_of(partition), self.cell_ms);
+        let (first_ms, last_ms) = span_of(partition);
+        let length = self.cell_ms;
         (first_ms.max(self.from_ms).div_euclid(length)..=last_ms.min(self.to_ms).div_euclid(length)).map(move |cell| {
             Self {
                 from_ms: (cell * length).max(self.from_ms),

@@ -42,7 +42,8 @@ async fn verify_file(bucket: &Bucket, tenant: &TenantId, meta: &BlockMeta, file:
 
 /// Returns the fault in a piece of a file, if it has one. The piece must consist of whole chunks of the file's checksums.
 pub fn verify_piece(file: &FileMeta, offset: u64, bytes: &[u8]) -> Option<String> {
-    let (name, chunk) = (&file.name, file.checksum_chunk_bytes);
+    let name = &file.name;
+    let chunk = file.checksum_chunk_bytes;
     match checksum::verify(bytes, offset, chunk, &file.crc32c) {
         Ok(()) => None,
         Err(at) => Some(format!("{name}: checksum differs in bytes {} to {}", at * chunk, (at + 1) * chunk)),

@@ -251,7 +251,8 @@ impl BlockWriter {
             .then(|| RollupWriter::new(self.table(Table::RollupSamples).rows(), self.with_long_rollups));
         let mut rows = SeriesWriter::new(part, service_name, first_sample, samples, rollups);
         rows.service_rollups = self.with_long_rollups.then(|| ServiceRollups::new(samples));
-        let (native_build_ids, types) = (used.native_build_ids(), BTreeSet::new());
+        let native_build_ids = used.native_build_ids();
+        let types = BTreeSet::new();
         Ok(OpenPartition { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
     }
 

@@ -73,9 +73,11 @@ fn main() {
 
 /// Writes 395 days of 10,000 services in format 2, with 64 shards a day, and measures how a new process loads them.
 async fn measure_shards(ingesters: u64) {
-    let (bucket, tenant) = (Bucket::in_memory(), TenantId::anonymous());
+    let bucket = Bucket::in_memory();
+    let tenant = TenantId::anonymous();
     let open = || CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
-    let (writer, all) = (open(), block(0, 10_000));
+    let writer = open();
+    let all = block(0, 10_000);
     let of_shard = |shard: Shard| {
         let own = all.partitions.iter().filter(|part| shard.contains(Shard::of_service(&part.service_name)));
         BlockMeta { version: 2, shard, partitions: own.cloned().collect(), ..block(0, 0) }.abridged(0)
@@ -85,8 +87,8 @@ async fn measure_shards(ingesters: u64) {
         let id = |number: u64| Ulid::from_parts(1_800_000_000_000 + day, number.into());
         let range = |at| LogRange::new(format!("ingester-{at}/{}", all.ulid), day * 345_600, (day + 1) * 345_600);
         let entry = |(number, shard): (u64, &BlockMeta)| {
-            let (log_ranges, sources) =
-                (Vec::from_iter((0..ingesters).map(range)).into(), (100..112).map(id).collect());
+            let log_ranges = Vec::from_iter((0..ingesters).map(range)).into();
+            let sources = (100..112).map(id).collect();
             Arc::new(BlockMeta { ulid: id(number), log_ranges, sources, ..shard.clone() })
         };
         let commit = Commit { add: (0..).zip(&shards).map(entry).collect(), ..Commit::default() };
@@ -96,10 +98,13 @@ async fn measure_shards(ingesters: u64) {
     // The writer stays, so that the reader cannot use memory that the writer has freed.
     let objects = bucket.list("tenants/").await.expect("memory");
     let checkpoint = objects.iter().map(|object| object.bytes).max().unwrap_or(0);
-    let (started, before) = (Instant::now(), resident_bytes());
+    let started = Instant::now();
+    let before = resident_bytes();
     let state = open().load(&tenant).await.expect("whole");
-    let (load, memory) = (started.elapsed(), resident_bytes().saturating_sub(before));
-    let (blocks, [checkpoint, memory]) = (state.blocks.len(), [checkpoint, memory].map(|bytes| bytes / 1_000_000));
+    let load = started.elapsed();
+    let memory = resident_bytes().saturating_sub(before);
+    let blocks = state.blocks.len();
+    let [checkpoint, memory] = [checkpoint, memory].map(|bytes| bytes / 1_000_000);
     println!("| {ingesters} | {blocks} | {checkpoint} MB | {load:.0?} | {memory} MB |");
 }
 
@@ -111,7 +116,8 @@ fn resident_bytes() -> u64 {
 }
 
 async fn measure(services: usize, blocks: u64) {
-    let (bucket, tenant) = (Bucket::in_memory(), TenantId::anonymous());
+    let bucket = Bucket::in_memory();
+    let tenant = TenantId::anonymous();
     let open = || CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
     let writer = open();
     let started = Instant::now();

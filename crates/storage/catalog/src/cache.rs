@@ -151,7 +151,8 @@ impl Cache {
             return;
         }
         self.tick += 1;
-        let (state, used) = (&confirmed.state, self.tick);
+        let state = &confirmed.state;
+        let used = self.tick;
         let entry = match self.remove(tenant) {
             Some(old) if Arc::ptr_eq(&old.confirmed.state, state) => Entry { confirmed, used, ..old },
             Some(old) => {

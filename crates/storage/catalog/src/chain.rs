@@ -158,7 +158,8 @@ impl Chain {
     /// Advances the chain to `version`, and records damage if the object is not a valid commit. `last` is the highest version in the
     /// listing.
     fn follow(&mut self, tenant: &TenantId, version: u64, link: Link, last: u64, commit_ids: &mut CommitIds) {
-        let (key, next) = (keys::commit(tenant, version), self.state.version + 1);
+        let key = keys::commit(tenant, version);
+        let next = self.state.version + 1;
         if version > next {
             let reason =
                 format!("it and all versions up to {} are missing, and no checkpoint covers them", version - 1);
@@ -188,7 +189,8 @@ impl Chain {
 fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
     // Even an unreadable checkpoint shows how far the chain went.
     let ends = listed.commits.iter().map(|(version, _)| *version).chain([listed.last_version()]);
-    let (mut versions, mut previous) = (Vec::new(), base);
+    let mut versions = Vec::new();
+    let mut previous = base;
     for version in ends {
         if version > previous {
             let first = if version - previous <= FETCH_AHEAD && previous > 0 { previous + 1 } else { version };

@@ -39,7 +39,8 @@ impl CatalogStore {
     }
 
     pub(crate) async fn write_checkpoint(&self, tenant: &TenantId, state: &Arc<CatalogState>) {
-        let (key, state) = (keys::checkpoint(tenant, state.version), Arc::clone(state));
+        let key = keys::checkpoint(tenant, state.version);
+        let state = Arc::clone(state);
         let bytes = match self.is_large(state.blocks.len()) {
             true => flamelake_runtime::spawn_blocking(move || state.to_checkpoint()).await.ok(),
             false => Some(state.to_checkpoint()),

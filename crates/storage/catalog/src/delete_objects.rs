@@ -56,13 +56,15 @@ pub struct Request {
 impl Request {
     /// `selector` is the text from which the predicate was parsed.
     pub fn new(id: Ulid, at_ms: i64, selector: String, predicate: &DeletePredicate) -> Self {
-        let (range, profile_type) = (predicate.range, predicate.profile_type.clone());
+        let range = predicate.range;
+        let profile_type = predicate.profile_type.clone();
         Self { format: FORMAT, id, at_ms, selector, profile_type, start_ms: range.start().0, end_ms: range.end().0 }
     }
 
     /// The predicate for the rows to delete.
     pub fn predicate(&self) -> Result<DeletePredicate, StatusError> {
-        let (start, end) = (TimestampMs(self.start_ms), TimestampMs(self.end_ms));
+        let start = TimestampMs(self.start_ms);
+        let end = TimestampMs(self.end_ms);
         DeletePredicate::parse(&self.selector, self.profile_type.as_deref(), start, end)
     }
 }

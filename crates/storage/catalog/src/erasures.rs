@@ -65,7 +65,9 @@ impl CatalogStore {
         let entries = self.inner.bucket.list(&folder).await?;
         let paths = entries.iter().filter_map(|entry| entry.key.strip_prefix(&folder)?.split_once('/'));
         let objects: BTreeSet<(Ulid, &str)> = paths.filter_map(|(id, name)| Some((id.parse().ok()?, name))).collect();
-        let (mut erasures, mut fenced, mut emptied) = (Erasures::default(), Vec::new(), Vec::new());
+        let mut erasures = Erasures::default();
+        let mut fenced = Vec::new();
+        let mut emptied = Vec::new();
         for &(id, name) in &objects {
             let is_final = objects.contains(&(id, REWRITTEN));
             if name == FENCE {

@@ -115,7 +115,8 @@ impl CatalogStore {
         if known.state.version == 0 || known.unstored.is_some() {
             return Ok(None);
         }
-        let (known_version, listed_at) = (known.state.version, Moment::now(&self.inner.clock));
+        let known_version = known.state.version;
+        let listed_at = Moment::now(&self.inner.clock);
         let known_id = known.state.id;
         let (listed, stored, read) = futures::try_join!(
             self.list_catalog(tenant),
@@ -146,7 +147,8 @@ impl CatalogStore {
     ) -> Result<Option<ConfirmedState>, CatalogError> {
         let mut ahead = 1;
         loop {
-            let (requested_at, version) = (Moment::now(&self.inner.clock), known.state.version);
+            let requested_at = Moment::now(&self.inner.clock);
+            let version = known.state.version;
             // Usually the next version does not exist. If it does, more are likely, so the number of parallel requests doubles.
             let links = join_all((1..=ahead).map(|next| self.read_link(tenant, version.saturating_add(next)))).await;
             if self.is_stale(known.at) {

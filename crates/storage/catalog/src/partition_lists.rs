@@ -17,7 +17,8 @@ impl CatalogStore {
             return Ok(Some(partition_list));
         }
         let StoredMeta::Read(meta) = self.read_meta(tenant, block).await? else { return Ok(None) };
-        let (partitions, now) = (Arc::unwrap_or_clone(meta).partitions, self.inner.clock.monotonic());
+        let partitions = Arc::unwrap_or_clone(meta).partitions;
+        let now = self.inner.clock.monotonic();
         Ok(Some(self.inner.partition_lists.lock().add(tenant, block, partitions, now)))
     }
 }

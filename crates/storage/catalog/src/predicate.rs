@@ -44,11 +44,10 @@ impl DeletePredicate {
     }
 
     fn whole_hours(&self) -> Option<TimeRange> {
-        let (range, floor) = (self.range, |ms: i64| ms.saturating_sub(ms.rem_euclid(HOUR_MS)));
-        let (start, end) = (
-            floor(range.start().0.saturating_add(HOUR_MS - 1)),
-            floor(range.end().0.saturating_add(1)).saturating_sub(1),
-        );
+        let range = self.range;
+        let floor = |ms: i64| ms.saturating_sub(ms.rem_euclid(HOUR_MS));
+        let start = floor(range.start().0.saturating_add(HOUR_MS - 1));
+        let end = floor(range.end().0.saturating_add(1)).saturating_sub(1);
         TimeRange::new(TimestampMs(start), TimestampMs(end)).ok()
     }
 
@@ -56,7 +55,8 @@ impl DeletePredicate {
     /// in an hourly sum. If the list is empty, the series matches.
     pub fn lost_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
         // Empty profiles have the labels of their process too, so a delete must find them.
-        let (labels, mut lost) = (empty_profile::unmark(labels), Vec::new());
+        let labels = empty_profile::unmark(labels);
+        let mut lost = Vec::new();
         for matcher in self.selector.matchers() {
             match labels.get(matcher.name()) {
                 None if block.may_lack_label_of(matcher) => lost.push(matcher.name()),
@@ -99,7 +99,8 @@ impl CatalogStore {
         Box::pin(async move {
             let mut reader = BlockReader::open(self.inner.bucket.clone(), tenant, block).await?;
             let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
-            let (needs, mut found) = (Needs { profiles: true, ..Needs::default() }, vec![false; predicates.len()]);
+            let needs = Needs { profiles: true, ..Needs::default() };
+            let mut found = vec![false; predicates.len()];
             for run in reader.runs_to_read_ahead(&parts, needs)? {
                 let _ahead = reader.read_ahead(run, needs).await?;
                 for &part in run {
@@ -114,7 +115,8 @@ impl CatalogStore {
                                 .inspect(|own| range = *own)
                                 .is_some()
                         });
-                        let (from, to) = (range.start_ns(), range.end_ns());
+                        let from = range.start_ns();
+                        let to = range.end_ns();
                         reader.profiles(part, &series, from, to, &mut |_, _| *found = true).await?;
                     }
                     if !found.contains(&false) {

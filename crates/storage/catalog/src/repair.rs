@@ -121,7 +121,8 @@ impl CatalogStore {
         chain: &mut Chain,
         repairing: &RepairContext,
     ) -> Result<(), CatalogError> {
-        let (state, folder) = (&chain.state, keys::catalog_folder(tenant));
+        let state = &chain.state;
+        let folder = keys::catalog_folder(tenant);
         let known = repairing.known.as_ref().map_or(0, |known| known.version);
         if chain.seal.is_some() {
             return Ok(());

@@ -307,7 +307,9 @@ struct ShardGroup {
 
 impl ShardGroup {
     fn of(shards: &[Arc<BlockMeta>]) -> Vec<Self> {
-        let (mut groups, mut by_address, mut by_content) = (Vec::new(), HashMap::new(), HashMap::new());
+        let mut groups = Vec::new();
+        let mut by_address = HashMap::new();
+        let mut by_content = HashMap::new();
         for meta in shards {
             // Most lists are shared, and an address is cheaper to compare.
             let at = *by_address.entry(meta.log_ranges.as_ptr()).or_insert_with(|| {

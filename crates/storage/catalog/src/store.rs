@@ -44,8 +44,9 @@ impl CatalogStore {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
         let store_time = StoreTime::new(Arc::clone(&clock));
-        let (partition_lists, upgrade, countdowns) =
-            (Mutex::new(PartitionListCache::new(&config)), FormatUpgrade::default(), Mutex::default());
+        let partition_lists = Mutex::new(PartitionListCache::new(&config));
+        let upgrade = FormatUpgrade::default();
+        let countdowns = Mutex::default();
         Self {
             inner: Arc::new(Inner {
                 bucket,

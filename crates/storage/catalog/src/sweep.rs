@@ -199,11 +199,13 @@ impl CatalogStore {
         inventory: &Inventory,
         blocks: &[(Ulid, &'static str)],
     ) -> Result<(), CatalogError> {
-        let (bucket, folder) = (&self.inner.bucket, keys::blocks_folder(tenant));
+        let bucket = &self.inner.bucket;
+        let folder = keys::blocks_folder(tenant);
         let stored: Vec<_> =
             blocks.iter().copied().filter(|(block, _)| inventory.files(*block).next().is_some()).collect();
         for batch in stored.chunks(BLOCKS_PER_BATCH) {
-            let (mut metas, mut files) = (Vec::new(), Vec::new());
+            let mut metas = Vec::new();
+            let mut files = Vec::new();
             for (block, _) in batch {
                 metas.push(format!("{folder}{block}/{META_FILE}"));
                 let others = inventory.files(*block).filter(|name| *name != META_FILE);

@@ -68,7 +68,8 @@ async fn a_catalog_without_a_delete_delay_can_be_read() {
 #[tokio::test]
 async fn what_one_commits_another_loads() {
     let bucket = Bucket::in_memory();
-    let (one, two) = (store_on(&bucket, SystemClock::shared()), store_on(&bucket, SystemClock::shared()));
+    let one = store_on(&bucket, SystemClock::shared());
+    let two = store_on(&bucket, SystemClock::shared());
     assert_eq!(*one.load(&tenant()).await.unwrap(), CatalogState::default());
     for step in 0..11 {
         let written = flushed(&one, step * 10, step * 10 + 10).await;
@@ -86,7 +87,8 @@ async fn what_one_commits_another_loads() {
 #[tokio::test]
 async fn a_repeated_flush_changes_nothing() {
     let bucket = Bucket::in_memory();
-    let (one, two) = (store_on(&bucket, SystemClock::shared()), store_on(&bucket, SystemClock::shared()));
+    let one = store_on(&bucket, SystemClock::shared());
+    let two = store_on(&bucket, SystemClock::shared());
     let empty = CatalogState::default();
     let commit = flush(&one, &empty, 0, 10);
     let own = commit.add[0].ulid;
@@ -118,7 +120,8 @@ async fn a_lost_compaction_race_is_told() {
     let state = flushed(&catalog, 10, 20).await;
     let sources: Vec<Ulid> = state.blocks.keys().copied().collect();
     let merge = |id| Commit { add: vec![block(id, 0, 20)], remove: sources.clone(), ..Commit::default() };
-    let (first, second) = (catalog.next_block_id(&state), catalog.next_block_id(&state));
+    let first = catalog.next_block_id(&state);
+    let second = catalog.next_block_id(&state);
     let merged = catalog.commit(&tenant(), merge(first)).await.unwrap();
     assert_eq!(merged.state().blocks.keys().copied().collect::<Vec<_>>(), [first]);
     assert_eq!(merged.state().removed.len(), 2);
@@ -327,7 +330,8 @@ async fn old_commits_go_and_a_sleeper_starts_anew() {
     let bucket = Bucket::in_memory();
     // The in-memory store timestamps objects with the system clock.
     let clock = FakeClock::at_unix_nanos(SystemClock::shared().unix_nanos());
-    let (catalog, sleeper) = (store_on(&bucket, clock.shared()), store_on(&bucket, clock.shared()));
+    let catalog = store_on(&bucket, clock.shared());
+    let sleeper = store_on(&bucket, clock.shared());
     flushed(&catalog, 0, 1).await;
     assert_eq!(sleeper.load(&tenant()).await.unwrap().version, 1);
     for step in 1..13 {
@@ -386,7 +390,8 @@ async fn a_catalog_that_was_never_read_takes_two_rounds() {
     const LATENCY: Duration = Duration::from_millis(30);
     let (bucket, faults) = faulty_bucket();
     let open = || CatalogStore::new(bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
-    let (writer, reader) = (open(), open());
+    let writer = open();
+    let reader = open();
     for at in 0..100 {
         flushed(&writer, at, at + 1).await;
     }

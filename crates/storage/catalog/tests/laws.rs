@@ -106,7 +106,9 @@ async fn run(seed: u64) {
         CatalogStore::new(bucket, SystemClock::shared(), config, &Registry::new())
     };
     let mut fork = || StdRng::seed_from_u64(random.random());
-    let (one, two, three) = (fork(), fork(), fork());
+    let one = fork();
+    let two = fork();
+    let three = fork();
     let all = futures::future::join3(flusher(catalog(), one), flusher(catalog(), two), compactor(catalog(), three));
     Box::pin(all).await;
     faults.clear();
@@ -119,7 +121,8 @@ async fn run(seed: u64) {
 /// The invariant must also hold at every version that a reader could have seen.
 async fn check_every_version(store: &Arc<FaultyStore>) {
     let bucket = Bucket::from_store(Arc::clone(store) as _, RetryPolicy::once(), BucketDeps::default());
-    let (mut covered, mut blocks) = (0, BTreeMap::new());
+    let mut covered = 0;
+    let mut blocks = BTreeMap::new();
     for entry in bucket.list("tenants/t/catalog/").await.unwrap() {
         if entry.key.contains("checkpoints") {
             continue;

@@ -447,7 +447,8 @@ async fn the_sources_of_a_merge_return_if_another_block_repeats_a_part_of_it() {
     let sources = [installation.flush().await, installation.flush().await];
     let merged = installation.merge(&sources).await;
     installation.clock.advance(Duration::from_secs(1));
-    let (add, covered) = (vec![installation.upload(1, 3, &[]).await], BTreeMap::from([(LOG.to_owned(), (2, 3))]));
+    let add = vec![installation.upload(1, 3, &[]).await];
+    let covered = BTreeMap::from([(LOG.to_owned(), (2, 3))]);
     installation.commit(Commit { add, covered, ..Commit::default() }).await;
     installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json") || key.contains("checkpoints")).await;
     let (_, state) = installation.catalog.rebuild(&tenant()).await.unwrap();

@@ -143,7 +143,8 @@ impl LogStore for FileLogStore {
     }
 
     async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError> {
-        let (shared, id) = (Arc::clone(&self.shared), log.clone());
+        let shared = Arc::clone(&self.shared);
+        let id = log.clone();
         let log = blocking(move || FileLog::create(shared, id)).await?;
         Ok(Box::new(log))
     }
@@ -168,7 +169,8 @@ impl FileLog {
         reason = "this thread lives as long as the log: pool threads are for work that ends"
     )]
     fn create(shared: Arc<Shared>, id: LogId) -> Result<Self, JournalError> {
-        let (name, folder) = (id.name(), shared.epoch_folder(&id));
+        let name = id.name();
+        let folder = shared.epoch_folder(&id);
         folder::create_durable(&folder)?;
         let (commands, queue) = sync_channel(COMMANDS_MAX);
         let writer = Writer::new(shared, id, folder.clone());

@@ -183,7 +183,8 @@ impl Journal {
         if bytes > ENTRY_BYTES_MAX {
             return Err(JournalError::TooLarge { bytes, bytes_max: ENTRY_BYTES_MAX });
         }
-        let (uncovered, bytes_max) = (self.uncovered_bytes(), self.shared.config.bytes_max.0);
+        let uncovered = self.uncovered_bytes();
+        let bytes_max = self.shared.config.bytes_max.0;
         if uncovered >= bytes_max {
             return Err(JournalError::UncoveredFull { bytes: uncovered, bytes_max });
         }

@@ -67,7 +67,9 @@ impl OldEpoch {
     /// cover it. The stream continues after both. [`JournalError::Vanished`] means that a peer has covered the segment meanwhile.
     pub async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError> {
         let segments = self.log.segments(after).await?;
-        let (clock, metrics, started) = (Arc::clone(&self.clock), self.metrics.clone(), self.clock.monotonic());
+        let clock = Arc::clone(&self.clock);
+        let metrics = self.metrics.clone();
+        let started = self.clock.monotonic();
         let measured = stream::once(async move {
             metrics.replay_seconds.observe(clock.monotonic().saturating_sub(started).as_secs_f64());
         });

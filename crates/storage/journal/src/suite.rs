@@ -105,7 +105,8 @@ async fn acknowledged_entries_come_back<F: Future<Output = Arc<dyn LogStore>>>(o
     assert_eq!(journal.durable_seq(), *seqs.last().unwrap());
     assert_eq!(head.epochs(), [journal.log_name()]);
     assert!(journal.uncovered_bytes() > 0);
-    let (name, applied) = (journal.log_name(), head.applied());
+    let name = journal.log_name();
+    let applied = head.applied();
     assert_eq!(applied.len(), 100);
     assert!(older_epochs(&store, "one", Some(&name)).await.unwrap().is_empty(), "the open epoch is not an old one");
     journal.close().await;

@@ -77,7 +77,8 @@ async fn a_torn_tail_is_cut_at_every_byte() {
     let file = crashed_log(dir.path(), 3).await.remove(0);
     let whole = std::fs::read(&file).unwrap();
     let offsets = offsets(&whole);
-    let (last, end) = (offsets[offsets.len() - 2], offsets[offsets.len() - 1]);
+    let last = offsets[offsets.len() - 2];
+    let end = offsets[offsets.len() - 1];
     for cut in last..end {
         for zeros in [false, true] {
             let mut torn = whole[..cut].to_vec();

@@ -133,7 +133,8 @@ impl ObjectStore for AutoStyleStore {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (own, prefix) = (self.clone(), prefix.cloned());
+        let own = self.clone();
+        let prefix = prefix.cloned();
         stream::once(async move { own.store().await.map(|store| store.list(prefix.as_ref())) }).try_flatten().boxed()
     }
 

@@ -404,7 +404,8 @@ impl Bucket {
 
     /// Copies an object within the store, replacing any existing target.
     pub(crate) async fn copy(&self, from: &str, to: &str) -> Result<(), StorageError> {
-        let (source, target) = (self.path("copy", from)?, self.path("copy", to)?);
+        let source = self.path("copy", from)?;
+        let target = self.path("copy", to)?;
         self.request("copy", from, 0, || self.inner.store.copy(&source, &target)).await
     }
 

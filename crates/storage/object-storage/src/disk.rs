@@ -45,7 +45,8 @@ impl Disk {
         }
         // Assume enough space on an error, because missing information must not end a grace period.
         let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpace::Enough };
-        let (available, size) = (stats.available_space(), stats.total_space());
+        let available = stats.available_space();
+        let size = stats.total_space();
         if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
             self.has_plenty_until_ms.store(now_ms + PLENTY_FOR_MS, Ordering::Relaxed);
         }

@@ -267,7 +267,8 @@ impl ObjectStore for FaultyStore {
 
     /// A bulk delete is delayed by the longest delay among its keys. Other faults apply to each key separately.
     fn delete_stream(&self, locations: BoxStream<'static, Result<Path>>) -> BoxStream<'static, Result<Path>> {
-        let (inner, faults) = (Arc::clone(&self.inner), self.faults.clone());
+        let inner = Arc::clone(&self.inner);
+        let faults = self.faults.clone();
         locations
             .try_chunks(DELETES_PER_REQUEST)
             .map_err(|error| error.1)
@@ -278,7 +279,8 @@ impl ObjectStore for FaultyStore {
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
-        let (listing, faults) = (self.inner.list(prefix), self.faults.clone());
+        let listing = self.inner.list(prefix);
+        let faults = self.faults.clone();
         let key = prefix.map(|path| path.as_ref().to_owned()).unwrap_or_default();
         let listing = async move { faults.run(Operation::List, &key, async { Ok(listing) }).await };
         stream::once(listing).try_flatten().boxed()

@@ -76,7 +76,9 @@ mod tests {
     /// Simulates reads with these latencies and results. Returns the result, the elapsed milliseconds and the number of reads.
     #[expect(clippy::disallowed_methods, reason = "tokio's clock is paused and moves by itself")]
     async fn check(reads: &[(u64, Result<u8, u8>)]) -> (Result<u8, u8>, u128, usize) {
-        let (clock, budget, count) = (SystemClock::shared(), HedgeBudget::default(), AtomicUsize::new(0));
+        let clock = SystemClock::shared();
+        let budget = HedgeBudget::default();
+        let count = AtomicUsize::new(0);
         let started = tokio::time::Instant::now();
         let read = || async {
             let (ms, answer) = reads[count.fetch_add(1, Ordering::Relaxed)];
@@ -99,7 +101,9 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn a_store_that_is_slow_for_all_is_not_asked_twice_as_much() {
-        let (clock, budget, count) = (SystemClock::shared(), HedgeBudget::default(), AtomicUsize::new(0));
+        let clock = SystemClock::shared();
+        let budget = HedgeBudget::default();
+        let count = AtomicUsize::new(0);
         for _ in 0..400 {
             let read = || async {
                 count.fetch_add(1, Ordering::Relaxed);

@@ -67,7 +67,8 @@ pub struct NumberedDocument<T> {
 impl<T> Clone for NumberedDocument<T> {
     fn clone(&self) -> Self {
         let Self { bucket, clock, folder, root, what, content } = self;
-        let (bucket, clock) = (bucket.clone(), SharedClock::clone(clock));
+        let bucket = bucket.clone();
+        let clock = SharedClock::clone(clock);
         Self { bucket, clock, folder: *folder, root: root.clone(), what: *what, content: *content }
     }
 }

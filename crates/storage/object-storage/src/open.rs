@@ -233,7 +233,9 @@ mod tests {
             let mut refusals = refusals;
             for stream in listener.incoming() {
                 let mut reader = BufReader::new(stream.unwrap());
-                let (mut request, mut line, mut bytes) = (String::new(), String::new(), 0);
+                let mut request = String::new();
+                let mut line = String::new();
+                let mut bytes = 0;
                 reader.read_line(&mut request).unwrap();
                 while reader.read_line(&mut line).unwrap() > 2 {
                     if let Some(length) = line.to_ascii_lowercase().strip_prefix("content-length:") {

@@ -21,10 +21,12 @@ impl Bucket {
         objects_max: usize,
     ) -> Result<Vec<ObjectMeta>, StorageError> {
         let prefix = Some(folder.as_ref()).filter(|folder| !folder.is_empty()).map(|folder| format!("{folder}/"));
-        let (mut found, mut token) = (Vec::new(), None);
+        let mut found = Vec::new();
+        let mut token = None;
         loop {
             let page = || {
-                let (page_token, offset) = (Option::clone(&token), offset.map(Path::to_string));
+                let page_token = Option::clone(&token);
+                let offset = offset.map(Path::to_string);
                 let options = PaginatedListOptions { page_token, offset, ..PaginatedListOptions::default() };
                 pages.list_paginated(prefix.as_deref(), options)
             };

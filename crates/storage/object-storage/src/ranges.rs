@@ -46,7 +46,8 @@ fn cut_one(range: &Range<u64>, requests: &[Range<u64>], fetched: &[Bytes]) -> By
     let first = requests.partition_point(|request| request.end <= range.start);
     let slice = |at: usize| {
         let request = &requests[at];
-        let (start, end) = (range.start.max(request.start), range.end.min(request.end));
+        let start = range.start.max(request.start);
+        let end = range.end.min(request.end);
         fetched[at].slice((start - request.start) as usize..(end - request.start) as usize)
     };
     if range.end <= requests[first].end {

@@ -167,7 +167,8 @@ async fn two_that_die_anywhere_leave_one_object_that_stays() {
     let mut died = [0, 0];
     for first in stalls() {
         for second in stalls() {
-            let (world, context) = (World::default(), (first, second));
+            let world = World::default();
+            let context = (first, second);
             let one = world.create(first, "one").await;
             let two = world.create(second, "two").await;
             let early = match (one, two) {

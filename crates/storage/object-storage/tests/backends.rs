@@ -112,7 +112,8 @@ async fn reads_of_many_ranges_share_spare_requests_and_never_wait_for_them() {
 
 #[test]
 fn small_gaps_count_as_transferred_except_on_a_disk() {
-    let (dir, ranges) = (tempfile::tempdir().unwrap(), [0..10, 90..100, 9_000_000..9_000_005]);
+    let dir = tempfile::tempdir().unwrap();
+    let ranges = [0..10, 90..100, 9_000_000..9_000_005];
     assert_eq!(Bucket::in_memory().bytes_to_get(&ranges), 105);
     assert_eq!(Bucket::filesystem(dir.path(), "", BucketDeps::default()).unwrap().bytes_to_get(&ranges), 25);
 }

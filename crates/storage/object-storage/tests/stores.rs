@@ -110,7 +110,8 @@ async fn the_gcs_mock_passes_the_suite_and_names_wrong_settings() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_unknown_ca_and_a_store_that_is_down_are_named() {
-    let (who, folder) = ("an_unknown_ca_and_a_store_that_is_down", tempfile::tempdir().unwrap());
+    let who = "an_unknown_ca_and_a_store_that_is_down";
+    let folder = tempfile::tempdir().unwrap();
     let Some(authority) = Authority::new(who) else { return };
     let Some(mut server) = S3Server::start_with_tls(who, folder.path(), &authority).unwrap() else { return };
     let s3 = S3Config {

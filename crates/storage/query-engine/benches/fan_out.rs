@@ -44,12 +44,15 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
             (0..20).map(|level| format!("F{}", level * 9 + names.random_range(0..4_u32))).collect();
         frame = frame.stack(&format!("{};leaf{own}_{stack}", frames.join(";")), &[1]);
     }
-    let (mut table, mut stacks) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut stacks = Vec::new();
     table.intern(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
-    let (tenant, ulid) = (TenantId::anonymous(), Ulid(u128::from(number)));
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let tenant = TenantId::anonymous();
+    let ulid = Ulid(u128::from(number));
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
     let block = write_block(identity, std::iter::once(rows)).expect("rows are valid");
     let bucket = Bucket::in_memory();

@@ -38,12 +38,15 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
             (0..20).map(|level| format!("F{}", level * 9 + random.random_range(0..4_u32))).collect();
         frame = frame.stack(&format!("{};leaf{number}", stack.join(";")), &[1]);
     }
-    let (mut table, mut stacks) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut stacks = Vec::new();
     table.intern(&frame.build(), &mut stacks);
     let series = (0..SERIES).map(|pod| series(pod, PROFILES * factor, &stacks, &mut random)).collect();
     let rows = PartitionRows { service_name: "bench".to_owned(), symbols: Arc::new(table.snapshot()), series };
-    let (tenant, ulid) = (TenantId::anonymous(), Ulid(1));
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let tenant = TenantId::anonymous();
+    let ulid = Ulid(1);
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     let identity = BlockIdentity { ulid, tenant: tenant.clone(), level: 0, log_ranges, sources };
     let block = write_block(identity, std::iter::once(rows)).expect("rows are valid");
     let bucket = Bucket::in_memory();
@@ -109,7 +112,8 @@ fn function_series() -> PartialQuery {
 fn growth(criterion: &mut Criterion) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
     let readers = [("n", 1), ("2n", 2)].map(|(name, factor)| (name, factor, reader(&runtime, factor)));
-    let (selection, filter) = (selection(), SampleFilter::default());
+    let selection = selection();
+    let filter = SampleFilter::default();
     let questions = [
         ("series", time_series(&[])),
         ("series-call-site", time_series(&["F0"])),

@@ -37,8 +37,10 @@ pub(crate) async fn coverage(
     let filter = SeriesFilter::for_values(query);
     let rows =
         RowFilter::new(&SampleFilter { profile_ids: coverage_query.profile_ids.clone(), ..SampleFilter::default() });
-    let (mut found, mut points) = (Coverage::new(coverage_query.cell_ms), 0);
-    let (mut parts, mut charge) = (Vec::new(), Charge::empty());
+    let mut found = Coverage::new(coverage_query.cell_ms);
+    let mut points = 0;
+    let mut parts = Vec::new();
+    let mut charge = Charge::empty();
     for partition in select(source, &filter).await? {
         let mut scans =
             Scan::plan(source, &partition, coverage_query, &filter, &rows, &mut found.new_sample_labels).await?;
@@ -94,7 +96,8 @@ impl<'a> Scan<'a> {
         let (selected, others, process_of, processes, stored, gaps) = Default::default();
         let mut single =
             Self { source, partition, query, filter, rows, selected, others, process_of, processes, stored, gaps };
-        let (mut pools, mut plan) = (single.clone(), PushPlan::of_profiles());
+        let mut pools = single.clone();
+        let mut plan = PushPlan::of_profiles();
         if let Some(block) = filter.sums.and(source.sums()) {
             let of_pools;
             let may_pool = matches!(filter.sums, Some(UsableSums::Pools(_)));
@@ -161,7 +164,9 @@ impl<'a> Scan<'a> {
     }
 
     async fn follow(&mut self, PushPlan { sections, gaps }: PushPlan) -> Result<(), SourceError> {
-        let (cells, source, part) = (self.cells(), self.source, self.partition.part);
+        let cells = self.cells();
+        let source = self.source;
+        let part = self.partition.part;
         self.gaps = gaps.iter().map(|gap| cells.clip(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
@@ -194,7 +199,8 @@ impl<'a> Scan<'a> {
     /// added to `new_labels`.
     async fn find_pushes(&mut self, new_labels: &mut SampleLabels, stats: &mut QueryStats) -> Result<(), SourceError> {
         let Self { source, partition, rows, query, ref process_of, .. } = *self;
-        let (mut shared_pushes, mut charge) = (BTreeSet::new(), Charge::empty());
+        let mut shared_pushes = BTreeSet::new();
+        let mut charge = Charge::empty();
         for run in self
             .stored
             .iter()
@@ -218,7 +224,8 @@ impl<'a> Scan<'a> {
                 let mut sink = |series: u32, profiles: &[ProfileRow]| {
                     let Some(&process) = process_of.get(&series) else { return };
                     stats.profiles += profiles.len() as u64;
-                    let (mut last_partner, is_hourly) = (series, hourly::is_hourly(&self.processes[process].labels));
+                    let mut last_partner = series;
+                    let is_hourly = hourly::is_hourly(&self.processes[process].labels);
                     for profile in profiles.iter().filter(|profile| rows.accepts_profile(profile)) {
                         let first = match first_series.entry(hasher.hash_one((profile.time_ns, profile.id))) {
                             Entry::Occupied(known) => *known.get(),
@@ -254,7 +261,8 @@ impl<'a> Scan<'a> {
         let labels = |series: u32| &partition.entries[series as usize].labels;
         self.selected
             .retain(|series| query.sample_labels.is_empty() || filter.matches_labels(labels(*series), |_| false));
-        let (mut totals, mut has_states) = (Totals::default(), false);
+        let mut totals = Totals::default();
+        let mut has_states = false;
         let key = |series: u32| {
             (self.process_of[&series], query.group_by.iter().map(|name| labels(series).get(name)).collect())
         };
@@ -302,8 +310,11 @@ struct Totals<'a> {
 impl<'a> Totals<'a> {
     /// Adds totals by their time in milliseconds. Most belong to the same push summary as the one before.
     fn add(&mut self, processes: &[ProcessCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
-        let (summaries, sums) = (&processes[key.0].summaries, self.sums.entry(key).or_default());
-        let (known, mut at, mut times) = (sums.len(), 0, 0..0);
+        let summaries = &processes[key.0].summaries;
+        let sums = self.sums.entry(key).or_default();
+        let known = sums.len();
+        let mut at = 0;
+        let mut times = 0..0;
         for (time_ms, total) in totals.filter(|_| !summaries.is_empty()) {
             if !times.contains(&time_ms) {
                 let summary = find_summary(summaries, time_ms);

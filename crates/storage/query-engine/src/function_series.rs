@@ -45,7 +45,8 @@ pub(crate) async fn function_series(
     let rows = RowFilter::new(&series_query.filter);
     let by_rollups = reads_rollups(series_query);
     let has_functions = !series_query.functions.is_none();
-    let (mut cells, mut charge) = (Cells::new(grid), Charge::empty());
+    let mut cells = Cells::new(grid);
+    let mut charge = Charge::empty();
     for partition in select(source, &filter).await? {
         let symbols = function_tree(source, &partition, &series_query.filter, has_functions, cache).await?;
         let symbols = if has_functions { with_trie(symbols, cache) } else { symbols };
@@ -167,7 +168,8 @@ impl SliceReader<'_> {
                 in_range &= sums[cell].add_profiles(&SampleBatch { profiles, ..batch }, self.rows, true, stats);
             }
         };
-        let (range, columns) = (slice.instants(self.grid), (!self.by_rollups).then(|| self.rows.columns()));
+        let range = slice.instants(self.grid);
+        let columns = (!self.by_rollups).then(|| self.rows.columns());
         read_samples(self.source, (self.partition.part, &series), self.filter, range, columns, &mut sink).await?;
         if in_range { Ok(sums) } else { Err(unknown_stack_error(self.source)) }
     }

@@ -16,7 +16,8 @@ pub(crate) struct Grid {
 
 impl Grid {
     pub(crate) fn new(range: TimeRange, step_ms: i64) -> Self {
-        let (start_ms, step_ms) = (i128::from(range.start().0), i128::from(step_ms.max(1)));
+        let start_ms = i128::from(range.start().0);
+        let step_ms = i128::from(step_ms.max(1));
         Self {
             start_ms,
             step_ms,
@@ -63,7 +64,8 @@ impl Grid {
     pub(crate) fn instants(&self, bucket: u64) -> (TimestampNs, TimestampNs) {
         let right = self.start_ms + i128::from(bucket) * self.step_ms;
         let left = right - self.step_ms + i128::from(bucket > 0);
-        let (left, right) = (saturated(left).max(self.within_ms.0), saturated(right).min(self.within_ms.1));
+        let left = saturated(left).max(self.within_ms.0);
+        let right = saturated(right).min(self.within_ms.1);
         (TimestampMs(left).to_ns(), TimestampMs(right).last_ns())
     }
 }

@@ -48,7 +48,8 @@ impl PassingRows {
         // Many samples in a row have no ids, and a regular expression need not see each of them.
         let mut previous: Option<(SampleIds, bool)> = None;
         for profile in batch.profiles {
-            let (start, mut total) = (rows.stacks.len(), 0_i64);
+            let start = rows.stacks.len();
+            let mut total = 0_i64;
             for at in profile.samples_start as usize..profile.samples_end as usize {
                 let Some((&stack, &value)) = batch.stacks.get(at).zip(batch.values.get(at)) else { break };
                 let span = batch.spans.get(at).copied().unwrap_or_default();
@@ -66,7 +67,8 @@ impl PassingRows {
                 }
             }
             if keeps_profiles || rows.stacks.len() > start {
-                let (samples_start, samples_end) = (start as u32, rows.stacks.len() as u32);
+                let samples_start = start as u32;
+                let samples_end = rows.stacks.len() as u32;
                 rows.profiles.push(ProfileRow { total, samples_start, samples_end, ..*profile });
             }
         }

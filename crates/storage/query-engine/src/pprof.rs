@@ -33,8 +33,10 @@ pub(crate) async fn pprof(
     stats: &mut QueryStats,
 ) -> Result<Vec<u8>, SourceError> {
     let series_filter = SeriesFilter::for_values(query);
-    let (mut builder, mut covered) = (PprofBuilder::with_go_pgo(go_pgo), CoverageCollector::default());
-    let (shown, mut charge) = (shown.map(ShownPaths::new), Charge::empty());
+    let mut builder = PprofBuilder::with_go_pgo(go_pgo);
+    let mut covered = CoverageCollector::default();
+    let shown = shown.map(ShownPaths::new);
+    let mut charge = Charge::empty();
     // A PGO export uses whole profiles and ignores the call site (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
     for partition in select(source, &series_filter).await? {
@@ -145,8 +147,10 @@ impl<'a> SymbolTranslator<'a> {
     fn add(&mut self, sums: &StackSums, site: &CallSite, leaf: Option<u32>, builder: &mut PprofBuilder) {
         // The nodes of the previous stack and their locations, from the root down. Stacks come in the order of their ids, so most of
         // these are shared with the next one.
-        let (mut path, mut locations) = (Vec::<u32>::new(), Vec::new());
-        let (mut fresh, mut leaf_first) = (Vec::new(), Vec::new());
+        let mut path = Vec::<u32>::new();
+        let mut locations = Vec::new();
+        let mut fresh = Vec::new();
+        let mut leaf_first = Vec::new();
         sums.each(|stack, sum| {
             if !site.accepts_stack(self.symbols, stack) {
                 return;

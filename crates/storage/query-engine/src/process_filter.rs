@@ -27,7 +27,8 @@ impl ProcessSubset<'_> {
         let mut reads = Reads::new();
         for &one in series {
             for &(first_ms, last_ms) in self.filter.ranges_of(&entries[one as usize].labels) {
-                let (from, to) = (from.max(TimestampMs(first_ms).to_ns()), to.min(TimestampMs(last_ms).last_ns()));
+                let from = from.max(TimestampMs(first_ms).to_ns());
+                let to = to.min(TimestampMs(last_ms).last_ns());
                 if from <= to {
                     reads.entry((from, to)).or_default().push(one);
                 }

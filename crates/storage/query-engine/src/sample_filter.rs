@@ -60,7 +60,8 @@ impl RowFilter {
 
     /// Calls `take(stack, value)` for the samples of a profile that pass.
     pub(crate) fn each_sample(&self, batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(u32, i64)) {
-        let (start, end) = (profile.samples_start as usize, profile.samples_end as usize);
+        let start = profile.samples_start as usize;
+        let end = profile.samples_end as usize;
         let (Some(stacks), Some(values)) = (batch.stacks.get(start..end), batch.values.get(start..end)) else {
             debug_assert!(false, "sample range outside its batch");
             return;

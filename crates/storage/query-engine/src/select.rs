@@ -75,7 +75,8 @@ impl<'a> SeriesFilter<'a> {
                 && RowFilter::new(filter).accepts_all())
             .then(|| UsableSums::Stacks(cells(i64::MAX))),
             PartialQuery::FunctionSeries(query) if reads_rollups(query) && is_by_service(&query.group_by, "") => {
-                let (first, step_ms) = (query.selection.range.start(), query.step_ms);
+                let first = query.selection.range.start();
+                let step_ms = query.step_ms;
                 let is_round = first.0.rem_euclid(step_ms) == step_ms - 1;
                 let cell_ms = if query.last_point() == first { Some(i64::MAX) } else { is_round.then_some(step_ms) };
                 cell_ms.map(cells).map(UsableSums::Stacks)
@@ -172,7 +173,8 @@ pub(crate) async fn select(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
 ) -> Result<Vec<SelectedPartition>, SourceError> {
-    let (mut selected, mut matched) = (Vec::new(), 0);
+    let mut selected = Vec::new();
+    let mut matched = 0;
     for partition in source.partitions().iter().filter(|partition| filter.admits(partition)) {
         let entries = source.series(partition.part).await?;
         let series: Vec<u32> =

@@ -56,7 +56,8 @@ impl ServiceSumBuilder {
     /// Prepares the sum of the rows that `query` has in `range`, in about `bytes_max` at most. Returns `None` if such a sum cannot answer
     /// the query, or if other queries are unlikely to need it.
     pub fn new(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
-        let (selection, filter) = (query.selection(), query.filter()?);
+        let selection = query.selection();
+        let filter = query.filter()?;
         let is_one_sum = match query {
             PartialQuery::Tree { .. } | PartialQuery::TreeSet { .. } | PartialQuery::FunctionSums { .. } => true,
             PartialQuery::FunctionSeries(series) => is_one_sum_per_service(series),
@@ -101,10 +102,12 @@ impl ServiceSumBuilder {
     pub async fn add(&self, source: &dyn ProfileSource, query: &PartialQuery) -> Result<Vec<ServiceSum>, SourceError> {
         let subset = query.processes().map(|filter| ProcessSubset { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
-        let (series_filter, all, mut full) = (SeriesFilter::for_values(query), SampleFilter::default(), Vec::new());
+        let series_filter = SeriesFilter::for_values(query);
+        let all = SampleFilter::default();
+        let mut full = Vec::new();
         for partition in select(source, &series_filter).await? {
-            let (symbols, mut stats) =
-                (source.symbols(partition.part, SymbolDetail::Locations).await?, QueryStats::default());
+            let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
+            let mut stats = QueryStats::default();
             let sums = StackSums::in_parts(symbols.stack_count());
             let values = sum_stacks(source, &partition, &series_filter, &all, sums, true, &mut stats).await?;
             full.extend(self.add_partition(&*symbols, values.into_parts(), &stats));
@@ -145,7 +148,8 @@ impl GrowingSum {
     }
 
     fn freeze(self, series: &Arc<[SeriesEntry]>) -> ServiceSum {
-        let (mut stacks, mut values) = (Vec::new(), Vec::new());
+        let mut stacks = Vec::new();
+        let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
             // Queries count positive samples only. A sum that has overflowed becomes several that overflow to the same number.
             let parts = if sum > 0 { [sum, 0, 0] } else { [i64::MAX, 1, sum - i64::MIN] };
@@ -178,7 +182,9 @@ impl ServiceSum {
     }
 
     fn profile(&self) -> [ProfileRow; 1] {
-        let (time_ns, id, samples_end) = (self.series[0].min_time.0, ProfileId([0; 16]), self.stacks.len() as u32);
+        let time_ns = self.series[0].min_time.0;
+        let id = ProfileId([0; 16]);
+        let samples_end = self.stacks.len() as u32;
         [ProfileRow { time_ns, id, duration_ns: 0, period: 0, total: 0, samples_start: 0, samples_end }]
     }
 }
@@ -234,7 +240,9 @@ impl ProfileSource for ServiceSum {
         _: SampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
-        let (profiles, stacks, values) = (&self.profile(), &self.stacks, &self.values);
+        let profiles = &self.profile();
+        let stacks = &self.stacks;
+        let values = &self.values;
         sink(SampleBatch { series: 0, profiles, stacks, values, spans: &[], traces: &[] });
         Ok(())
     }

@@ -39,7 +39,8 @@ impl<'a> ShownPaths<'a> {
             }
         }
         let stacks = symbols.stack_count();
-        let (mut last_shown, mut is_checked) = (vec![0; stacks as usize], Vec::new());
+        let mut last_shown = vec![0; stacks as usize];
+        let mut is_checked = Vec::new();
         for stack in 1..stacks {
             let location = symbols.stack_location(stack);
             is_checked.resize(is_checked.len().max(location as usize + 1), false);

@@ -131,8 +131,10 @@ pub trait ProfileSource: Send + Sync {
 /// Calls `sink(name, file)` once for each function that a location refers to. Then calls it for each address that flame graphs show instead
 /// of a function name. The symbols must have been read with [`SymbolDetail::Locations`].
 pub async fn each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send)) {
-    let (mut locations, mut functions) = (IdSet::default(), IdSet::default());
-    let (mut names, mut has_unnamed) = (HashSet::new(), false);
+    let mut locations = IdSet::default();
+    let mut functions = IdSet::default();
+    let mut names = HashSet::new();
+    let mut has_unnamed = false;
     for stack in 1..symbols.stack_count() {
         if (stack as usize).is_multiple_of(STEPS_BETWEEN_PAUSES) {
             pause().await;

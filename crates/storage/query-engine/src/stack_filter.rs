@@ -72,7 +72,8 @@ pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCache) -> A
 /// queries share it. Returns `None` if no other query could use it.
 pub(crate) fn older_stacks_with_trie(symbols: &dyn SymbolSource, cache: &QueryCache) -> Option<Arc<dyn SymbolSource>> {
     symbols.table_id().filter(|_| symbols.trie().is_none())?;
-    let (stacks, nodes) = (symbols.stack_count(), symbols.function_node_count() as usize);
+    let stacks = symbols.stack_count();
+    let nodes = symbols.function_node_count() as usize;
     cache.can_hold(nodes * NODE_BYTES).then(|| copy_with_trie(symbols, stacks - stacks / GROWTH_SHARE, cache))
 }
 

@@ -89,7 +89,8 @@ impl StackSums {
         let mut samples = stacks.iter().zip(values).filter(|(_, value)| !positive || **value > 0);
         if let Self::Listed { parts, stacks: count } = self {
             parts.extend(samples.map(|(stack, value)| (*stack, *value)).filter(|(stack, _)| stack < count));
-            let (is_in_range, listed) = (stacks.iter().all(|stack| stack < count), parts.len() as u64);
+            let is_in_range = stacks.iter().all(|stack| stack < count);
+            let listed = parts.len() as u64;
             self.fit_to(listed);
             return is_in_range;
         }
@@ -157,7 +158,8 @@ impl StackSums {
             Self::Sparse { sums, .. } => sums.into_iter().filter(|(_, sum)| *sum != 0).collect(),
             Self::Dense(sums) => {
                 // The processor cannot predict which sums are 0. So each one is written, and the next overwrites it if it is.
-                let (mut parts, mut count) = (vec![(0, 0); sums.iter().filter(|sum| **sum != 0).count() + 1], 0);
+                let mut parts = vec![(0, 0); sums.iter().filter(|sum| **sum != 0).count() + 1];
+                let mut count = 0;
                 for (stack, sum) in (0..).zip(sums) {
                     parts[count] = (stack, sum);
                     count += usize::from(sum != 0);
@@ -188,7 +190,8 @@ pub(crate) async fn sum_stacks(
         }
         in_range &= sums.add_profiles(&batch, &rows, positive, stats);
     };
-    let (range, columns) = ((series_filter.from, series_filter.to), (!rows.accepts_all()).then(|| rows.columns()));
+    let range = (series_filter.from, series_filter.to);
+    let columns = (!rows.accepts_all()).then(|| rows.columns());
     read_samples(source, (partition.part, &partition.series), series_filter, range, columns, &mut sink).await?;
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }

@@ -378,7 +378,8 @@ fn dots(profiles: &[TestProfile], kind: DotKind, group_by: &[&str]) -> Vec<Strin
     });
     let PartialResult::Heatmap(groups) = ask(profiles, &query).result else { panic!("no heatmap") };
     let dot = |dot: &Dot| {
-        let (key, pod) = (dot.key, dot.labels.get("pod").unwrap_or("-"));
+        let key = dot.key;
+        let pod = dot.labels.get("pod").unwrap_or("-");
         format!(" {}#{}/{}/{}={}{pod}", key.time.to_ms(), key.profile_id.0[15], key.span_id, key.trace_id[0], dot.value)
     };
     let line = |group: &HeatmapDots| {
@@ -444,7 +445,8 @@ fn any_push() -> impl Strategy<Value = Vec<TestProfile>> {
     let place = (0_u8..3, 0_u8..3, any::<bool>());
     (any::<[u8; 16]>(), 0_i64..2_000, place, samples(), samples(), any::<bool>()).prop_map(
         |(id, time_ms, (service, pod, heap), first, second, both)| {
-            let (service, pod) = (format!("s{service}"), format!("p{pod}"));
+            let service = format!("s{service}");
+            let pod = format!("p{pod}");
             let type_id = if heap { HEAP } else { CPU };
             let one = |core: &str, samples: Vec<TestSample>| TestProfile {
                 labels: labels(&service, type_id, &[("pod", &pod), ("core", core)]),

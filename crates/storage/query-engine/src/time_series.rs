@@ -82,7 +82,8 @@ async fn sum_samples(
     if site.is_empty() {
         return Ok(());
     }
-    let (rows, stacks) = (RowFilter::new(&SampleFilter::default()), symbols.stack_count());
+    let rows = RowFilter::new(&SampleFilter::default());
+    let stacks = symbols.stack_count();
     let mut in_range = true;
     for series in partition.series.chunks(SERIES_PER_CALL) {
         let mut sink = |batch: flamelake_model::rows::SampleBatch<'_>| {

@@ -37,7 +37,8 @@ fn partition(random: &mut StdRng) -> PartitionRows {
         let stack: Vec<String> = (0..depth).map(|_| format!("f{}", random.random_range(0..6))).collect();
         frame = frame.stack(&stack.join(";"), &[1]);
     }
-    let (mut table, mut stacks) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut stacks = Vec::new();
     table.intern(&frame.build(), &mut stacks);
     stacks.sort_unstable();
     stacks.dedup();
@@ -72,13 +73,15 @@ fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
 }
 
 async fn reader(rows: PartitionRows, with_rollups: bool) -> BlockReader {
-    let (tenant, ulid) = (TenantId::anonymous(), Ulid(1));
+    let tenant = TenantId::anonymous();
+    let ulid = Ulid(1);
     let mut writer = BlockWriter::new(ulid).unwrap();
     if with_rollups {
         writer = writer.with_rollups().unwrap();
     }
     writer.write_partition(rows).unwrap();
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     let block = writer.finish(BlockIdentity { ulid, tenant: tenant.clone(), level: 1, log_ranges, sources }).unwrap();
     let bucket = Bucket::in_memory();
     for (name, bytes) in block.files {
@@ -132,7 +135,8 @@ async fn a_block_lists_its_functions_without_reading_samples() {
 async fn rollups_change_no_bucket() {
     let name = "rollups_change_no_bucket";
     let rows = || partition(&mut seeded_rng(name));
-    let (with, without) = (reader(rows(), true).await, reader(rows(), false).await);
+    let with = reader(rows(), true).await;
+    let without = reader(rows(), false).await;
     let call_site = SampleFilter { call_site: vec!["f1".to_owned()], ..SampleFilter::default() };
     for (shift_ms, minutes, step_minutes) in [
         (0, 300, 60),
@@ -145,7 +149,8 @@ async fn rollups_change_no_bucket() {
     ] {
         for filter in [SampleFilter::default(), call_site.clone()] {
             let query = question(START_MS + shift_ms, minutes, step_minutes * MINUTE_MS, filter);
-            let ((with, few), (without, many)) = (ask(&with, &query).await, ask(&without, &query).await);
+            let (with, few) = ask(&with, &query).await;
+            let (without, many) = ask(&without, &query).await;
             assert_eq!(with, without, "step of {step_minutes} minutes");
             assert!(with.count_points() > 0 && few <= many);
             assert!(step_minutes < 60 || few * 3 < many, "{few} of {many} samples at {step_minutes} minutes");

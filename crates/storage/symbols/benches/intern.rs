@@ -44,7 +44,8 @@ fn intern(criterion: &mut Criterion) {
 fn growth(criterion: &mut Criterion) {
     let mut group = criterion.benchmark_group("growth-intern");
     for (size, stacks) in [("n", 4_000), ("2n", 8_000)] {
-        let (frame, mut out) = (frame(stacks), Vec::new());
+        let frame = frame(stacks);
+        let mut out = Vec::new();
         group.bench_function(size, |bencher| {
             bencher.iter_batched(
                 SymbolTable::new,

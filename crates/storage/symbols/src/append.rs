@@ -191,7 +191,8 @@ mod tests {
 
     #[test]
     fn texts_and_slices_of_any_size_come_back() {
-        let (mut texts, mut slices) = (AppendText::default(), AppendSlices::default());
+        let mut texts = AppendText::default();
+        let mut slices = AppendSlices::default();
         let mut kept = Vec::new();
         for len in [0, 1, 40_000, 3, 9_000, 9_000, 9_000, 9_000, 5_000, 0, 4_096] {
             let text = "x".repeat(len);

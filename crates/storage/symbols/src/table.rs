@@ -144,7 +144,8 @@ impl SymbolTable {
     fn intern_stacks(&mut self, frame: &Frame, out: &mut Vec<u32>) {
         let Self { rows, index, scratch } = self;
         let ids = &scratch.locations[..];
-        let (mut translated, mut prints) = (Vec::<[u8; 4]>::new(), Vec::<Fingerprint>::new());
+        let mut translated = Vec::<[u8; 4]>::new();
+        let mut prints = Vec::<Fingerprint>::new();
         let mut start = 0;
         for ends in frame.stack_ends.chunks(BATCH_STACKS) {
             let first = start;

@@ -168,7 +168,8 @@ proptest! {
             taken.push((stacks, table.snapshot()));
         }
         let last = table.snapshot();
-        let (mut by_name, mut nodes) = (HashMap::new(), HashMap::new());
+        let mut by_name = HashMap::new();
+        let mut nodes = HashMap::new();
         for (frame, (stacks, snapshot)) in frames.iter().zip(&taken) {
             prop_assert!(snapshot.stack_count() <= last.stack_count());
             for (at, stack) in stacks.iter().enumerate() {

@@ -127,7 +127,8 @@ impl Args {
 
     /// Reads the recordings.
     pub(crate) fn fleet(&self) -> anyhow::Result<Fleet> {
-        let (mut cpu, mut rng) = (Vec::new(), StdRng::seed_from_u64(0));
+        let mut cpu = Vec::new();
+        let mut rng = StdRng::seed_from_u64(0);
         // The stacks do not depend on the seed, so loads with different seeds come from the same programs.
         for recording in recordings(&self.cpu_recording, Recording::go_compiler_cpu)? {
             let population = CpuPopulation::new(recording, self.stacks, &mut rng)?;

@@ -70,10 +70,12 @@ impl Load {
 
     /// All profiles, sorted by time.
     pub(crate) fn slots(&self, now_ns: i64) -> Vec<Slot> {
-        let (rounds, senders) = (self.rounds(), self.services * self.pods);
+        let rounds = self.rounds();
+        let senders = self.services * self.pods;
         let round_ns = self.round_ns(rounds);
         let slot = |(number, (round, sender, is_heap)): (usize, (usize, usize, bool))| {
-            let (service, pod) = (sender % self.services, sender / self.services);
+            let service = sender % self.services;
+            let pod = sender / self.services;
             // The pods send one after the other within a round.
             let time_ns = now_ns - (round as i64 + 1) * round_ns + sender as i64 * (round_ns / senders as i64);
             let version = u8::from(rounds - round > rounds / 2 + pod % rounds.div_ceil(4));
@@ -204,7 +206,8 @@ mod tests {
     fn the_range_covers_every_profile() {
         for (profiles, services, hours) in [(1, 12, None), (77, 1, None), (1001, 100, None), (999, 7, Some(24))] {
             let load = Load { profiles, services, hours, ..STANDARD };
-            let (slots, (start, end)) = (load.slots(NOW_NS), load.range_ms(NOW_NS));
+            let slots = load.slots(NOW_NS);
+            let (start, end) = load.range_ms(NOW_NS);
             assert_eq!(slots.len(), profiles);
             assert!(slots.iter().all(|slot| (start..end).contains(&(slot.time_ns / 1_000_000))), "{load:?}");
         }
@@ -215,20 +218,24 @@ mod tests {
         let slots = Load { profiles: 20, services: 1, pods: 1, hours: None }.slots(NOW_NS);
         let stacks =
             |seed| fleet(seed).requests(&slots).iter().map(|request| profile(request).stacks).collect::<Vec<_>>();
-        let (first, other) = (stacks(1), stacks(2));
+        let first = stacks(1);
+        let other = stacks(2);
         assert_eq!(first, stacks(1));
         assert_eq!(first.iter().chain(&other).collect::<HashSet<_>>().len(), 40);
     }
 
     #[test]
     fn a_version_has_new_addresses_and_a_service_has_its_own_names() {
-        let (fleet, slot) = (fleet(1), STANDARD.slots(NOW_NS)[0]);
+        let fleet = fleet(1);
+        let slot = STANDARD.slots(NOW_NS)[0];
         let code = |service, version| {
             let profile = profile(&fleet.request(&Slot { service, version, ..slot }));
             let addresses: Vec<_> = profile.locations.iter().map(|location| location.address).collect();
             (addresses, profile.functions.into_iter().map(|function| function.name).collect::<Vec<_>>())
         };
-        let (old, new, other) = (code(0, 0), code(0, 1), code(1, 0));
+        let old = code(0, 0);
+        let new = code(0, 1);
+        let other = code(1, 0);
         assert!(old.0.iter().zip(&new.0).all(|(old, new)| old != new));
         assert_eq!(old.1, new.1);
         assert_ne!(old.1, other.1);

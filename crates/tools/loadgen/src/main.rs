@@ -37,7 +37,8 @@ use crate::server::{PROTOBUF, Server};
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let args = Args::parse();
-    let (queries, mut servers) = (queries::select(&args.query)?, args.servers());
+    let queries = queries::select(&args.query)?;
+    let mut servers = args.servers();
     let now_ns = args.now.unwrap_or_else(|| fleet::now_ns() - (args.age * HOUR_NS as f64) as i64);
     let pushes = if args.now.is_none() { push(&args, now_ns, &mut servers).await? } else { Vec::new() };
     store(&args, &pushes, &mut servers).await?;
@@ -45,7 +46,8 @@ async fn main() -> anyhow::Result<()> {
         query(&args, &queries, now_ns, &pushes, &mut servers).await?;
     }
     let mut figures = servers.into_iter().map(|server| server.figures);
-    let (ours, reference) = (figures.next().unwrap_or_default(), figures.next().unwrap_or_default());
+    let ours = figures.next().unwrap_or_default();
+    let reference = figures.next().unwrap_or_default();
     let report = Report::new(args.scale.get(), now_ns, ours, reference);
     print!("{}", report.table());
     if let Some(file) = &args.json {
@@ -57,8 +59,10 @@ async fn main() -> anyhow::Result<()> {
 /// Pushes the load to all servers at the same time. Generating and pushing alternate, so that they do not compete for the cores and a large
 /// load fits into memory.
 async fn push(args: &Args, now_ns: i64, servers: &mut [Server]) -> anyhow::Result<Vec<Pushes>> {
-    let (fleet, slots) = (args.fleet()?, args.load().slots(now_ns));
-    let (mut pushes, mut bytes) = (Vec::<Pushes>::new(), 0_usize);
+    let fleet = args.fleet()?;
+    let slots = args.load().slots(now_ns);
+    let mut pushes = Vec::<Pushes>::new();
+    let mut bytes = 0_usize;
     for batch in slots.chunks(STANDARD_PROFILES) {
         let requests: Arc<[Request]> = fleet.requests(batch).into();
         bytes += requests.iter().map(|request| request.body.len()).sum::<usize>();

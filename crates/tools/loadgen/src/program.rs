@@ -124,7 +124,8 @@ impl Program<'_> {
         } else {
             strings.index(&format!("{}_s{}", recorded.name, self.service))
         };
-        let (filename, start_line) = (strings.index(&recorded.file), self.move_line(at, recorded.start_line));
+        let filename = strings.index(&recorded.file);
+        let start_line = self.move_line(at, recorded.start_line);
         Function { id, name, system_name: name, filename, start_line }
     }
 

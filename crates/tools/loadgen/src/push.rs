@@ -52,7 +52,8 @@ impl Pushes {
 
     /// Sends every request once. Rejected requests are counted and not retried.
     pub(crate) async fn send(&mut self, requests: Arc<[Request]>) -> anyhow::Result<()> {
-        let (begun, next) = (Instant::now(), Arc::new(AtomicUsize::new(0)));
+        let begun = Instant::now();
+        let next = Arc::new(AtomicUsize::new(0));
         let workers = self.connections.iter().cloned();
         let workers =
             workers.map(|connection| tokio::spawn(work(connection, Arc::clone(&requests), Arc::clone(&next))));
@@ -87,7 +88,8 @@ impl Pushes {
     /// Adds the measurements to the server's figures.
     pub(crate) fn report(&self, server: &mut Server) -> anyhow::Result<()> {
         self.report_efficiency("profiles per CPU second", server)?;
-        let (figures, Outcome { latencies_ms, refused, .. }) = (&mut server.figures, &self.outcome);
+        let figures = &mut server.figures;
+        let Outcome { latencies_ms, refused, .. } = &self.outcome;
         figures.add("profiles per second", self.accepted() as f64 / self.elapsed.as_secs_f64(), "1/s");
         figures.add("acknowledgement p50", percentile(latencies_ms, 0.50), "ms");
         figures.add("acknowledgement p99", percentile(latencies_ms, 0.99), "ms");

@@ -121,7 +121,8 @@ fn comparison(name: &'static str) -> Query {
 }
 
 fn time_series(name: &'static str, group_by: Vec<String>) -> Query {
-    let (profile_type_id, label_selector) = (CPU.to_owned(), "{}".to_owned());
+    let profile_type_id = CPU.to_owned();
+    let label_selector = "{}".to_owned();
     let request = SelectSeriesRequest { profile_type_id, label_selector, group_by, step: 15.0, ..Default::default() };
     query(
         (name, "SelectSeries", PROTOBUF),

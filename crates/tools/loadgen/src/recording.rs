@@ -70,7 +70,9 @@ impl Recording {
             plain.extend_from_slice(bytes);
         }
         let profile = Profile::decode(plain.as_slice()).context("it is not a pprof file")?;
-        let (stacks, locations, functions) = (stacks(&profile)?, locations(&profile)?, functions(&profile)?);
+        let stacks = stacks(&profile)?;
+        let locations = locations(&profile)?;
+        let functions = functions(&profile)?;
         ensure!(!stacks.is_empty(), "it has no samples");
         Ok(Self { stacks, locations, functions })
     }
@@ -107,7 +109,8 @@ fn functions(profile: &Profile) -> anyhow::Result<Vec<Function>> {
     };
     let mut functions = Vec::new();
     for function in &profile.function {
-        let (name, file) = (text(function.name)?, text(function.filename)?);
+        let name = text(function.name)?;
+        let file = text(function.filename)?;
         functions.push(Function { name, file, start_line: function.start_line });
     }
     Ok(functions)

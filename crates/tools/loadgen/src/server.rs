@@ -71,7 +71,8 @@ impl Connection {
         let url = format!("{}{path}", self.url.trim_end_matches('/'));
         let request = self.http.post(&url).header("content-type", content_type).header("x-scope-orgid", &self.tenant);
         let response = request.body(body).send().await?;
-        let (status, bytes) = (response.status(), response.bytes().await?);
+        let status = response.status();
+        let bytes = response.bytes().await?;
         ensure!(status.is_success(), "{status} from {url}: {}", String::from_utf8_lossy(&bytes));
         Ok(bytes)
     }

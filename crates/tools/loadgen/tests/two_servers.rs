@@ -32,7 +32,8 @@ impl Server {
     }
 
     async fn wait_until_ready(&self) {
-        let (http, begun) = (reqwest::Client::builder().no_proxy().build().unwrap(), Instant::now());
+        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let begun = Instant::now();
         while !http.get(format!("{}/ready", self.url)).send().await.is_ok_and(|response| response.status().is_success())
         {
             assert!(begun.elapsed() < Duration::from_secs(60), "the server does not become ready");
@@ -41,7 +42,9 @@ impl Server {
     }
 
     fn flags(&self, prefix: &str) -> [String; 3] {
-        let (url, pid, data) = (&self.url, self.process.id(), self.data.display());
+        let url = &self.url;
+        let pid = self.process.id();
+        let data = self.data.display();
         [format!("--{prefix}url={url}"), format!("--{prefix}pid={pid}"), format!("--{prefix}data={data}")]
     }
 }
@@ -56,7 +59,8 @@ impl Drop for Server {
 #[tokio::test]
 async fn both_servers_return_the_whole_load_and_are_compared() {
     let folder = tempfile::tempdir().unwrap();
-    let (ours, reference) = (Server::start(folder.path().join("a")), Server::start(folder.path().join("b")));
+    let ours = Server::start(folder.path().join("a"));
+    let reference = Server::start(folder.path().join("b"));
     ours.wait_until_ready().await;
     reference.wait_until_ready().await;
     let recording = flamelake_testkit::package_dir().join("../../../integration-tests/testdata/profiles/go-cpu.pb.gz");
@@ -71,7 +75,8 @@ async fn both_servers_return_the_whole_load_and_are_compared() {
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 
     let report: Value = serde_json::from_slice(&std::fs::read(json).unwrap()).unwrap();
-    let (ours, reference) = (report["figures"].as_array().unwrap(), report["reference_figures"].as_array().unwrap());
+    let ours = report["figures"].as_array().unwrap();
+    let reference = report["reference_figures"].as_array().unwrap();
     let figure = |name: &str| ours.iter().find(|figure| figure["name"] == name).unwrap();
     let whole = figure("acknowledged CPU time in that flame graph");
     assert_eq!((whole["value"].as_f64(), whole["reference"].as_f64()), (Some(100.0), Some(100.0)));

@@ -12,7 +12,8 @@ use crate::routes::Route;
 /// Builds the document. It fails if a route names a type that does not exist.
 pub fn build_document() -> anyhow::Result<Value> {
     let mut document: Value = serde_yaml_ng::from_str(include_str!("../routes.yaml"))?;
-    let (mut schemas, mut paths) = (types::describe_types(), json!({}));
+    let mut schemas = types::describe_types();
+    let mut paths = json!({});
     let methods = messages::describe_messages(&mut schemas)?;
     for tag in document["tags"].as_array_mut().context("routes.yaml has no tags")? {
         let routes = tag.as_object_mut().and_then(|tag| tag.remove("routes")).unwrap_or_default();
@@ -37,7 +38,8 @@ pub fn build_document() -> anyhow::Result<Value> {
 mod tests {
     #[test]
     fn the_served_document_is_that_of_the_types() {
-        let (text, folder) = (format!("{:#}\n", super::build_document().unwrap()), flamelake_testkit::package_dir());
+        let text = format!("{:#}\n", super::build_document().unwrap());
+        let folder = flamelake_testkit::package_dir();
         flamelake_testkit::assert_golden(&folder, "../../server/flamelake/openapi.json", &text);
     }
 }

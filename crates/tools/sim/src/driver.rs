@@ -200,7 +200,8 @@ impl Driver {
         for process in &mut self.processes {
             process.kill();
         }
-        let (took, stand_in_answers) = (self.world.now(), self.world.stand_in_answers());
+        let took = self.world.now();
+        let stand_in_answers = self.world.stand_in_answers();
         let written = self.world.objects.lock().written;
         if written.repairs > 0 && !self.ledger.lock().has_mistake {
             self.world.fail("a catalog was repaired although nothing had damaged it".to_owned());
@@ -491,7 +492,8 @@ impl Driver {
             encoded.push(frame(Layout(self.world.seed()), &name, *number, service));
             names.push(name);
         }
-        let (world, ledger) = (Arc::clone(&self.world), Arc::clone(&self.ledger));
+        let world = Arc::clone(&self.world);
+        let ledger = Arc::clone(&self.ledger);
         let who = self.processes[process].name.clone();
         self.world.trace(&who, || format!("pushes {}", names.join(" ")));
         self.processes[process].spawn(async move {
@@ -510,7 +512,8 @@ impl Driver {
     }
 
     fn query(&self, process: ProcessId, front: Front, tenant: &'static str, final_check: Option<PendingQueries>) {
-        let (world, ledger) = (Arc::clone(&self.world), Arc::clone(&self.ledger));
+        let world = Arc::clone(&self.world);
+        let ledger = Arc::clone(&self.ledger);
         let seen = self.final_check.phase > 0 || world.stand_in_answers() == 0;
         let expected = ledger.lock().expected(&world, tenant, seen);
         let who = self.processes[process].name.clone();
@@ -548,7 +551,8 @@ impl Driver {
 
     fn flush(&self, front: &str) {
         let Some((process, front)) = self.front(front) else { return };
-        let (world, who) = (Arc::clone(&self.world), self.processes[process].name.clone());
+        let world = Arc::clone(&self.world);
+        let who = self.processes[process].name.clone();
         self.processes[process].spawn(async move {
             let members = front.admin.all_for_admin();
             let flushed = futures::future::join_all(members.iter().map(|member| member.api.flush(None))).await;

@@ -46,7 +46,8 @@ impl Layout {
         if !self.has_shards() {
             return config;
         }
-        let (first_window, second_window) = (Duration::from_secs(30), Duration::from_secs(90));
+        let first_window = Duration::from_secs(30);
+        let second_window = Duration::from_secs(90);
         CompactorConfig { first_window, second_window, window_grace: Duration::ZERO, block_services_max: 3, ..config }
     }
 

@@ -49,8 +49,8 @@ impl Ledger {
     pub(crate) fn record_push(&mut self, world: &World, tenant: &str, number: u32, service: &'static str) -> String {
         let mut matching = self.deletes.iter().filter(|(delete, _)| delete.matches(tenant, number, service));
         let may_be_deleted = matching.any(|(delete, _)| !delete.has_stored(world, "fence.json"));
-        let (name, state) =
-            (format!("{tenant}-{number}"), FrameState { number, service, may_be_deleted, ..FrameState::default() });
+        let name = format!("{tenant}-{number}");
+        let state = FrameState { number, service, may_be_deleted, ..FrameState::default() };
         self.frames.entry(tenant.to_owned()).or_default().insert(name.clone(), state);
         name
     }

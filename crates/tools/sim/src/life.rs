@@ -70,7 +70,8 @@ impl ProcessContext {
     /// `members` returns the highest format that all members read.
     fn storage(&self, members: impl Fn() -> Option<u32> + Send + Sync + 'static) -> Storage {
         let registry = Registry::new();
-        let (world, name) = (Arc::clone(&self.world), self.name.clone());
+        let world = Arc::clone(&self.world);
+        let name = self.name.clone();
         let extra_latency = Layout(world.seed()).extra_latency(&name);
         let store = Arc::new(SimStore { world, process: self.process, name, extra_latency });
         let retry = RetryPolicy {
@@ -211,7 +212,8 @@ impl ProcessContext {
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
         // Its duties are fixed, so it only reads the ring, to find the ingesters and the releases of the members.
         let cluster = self.cluster(&[Role::Compactor]).await?;
-        let (ring, layout) = (cluster.handle(), Layout(self.world.seed()));
+        let ring = cluster.handle();
+        let layout = Layout(self.world.seed());
         let Storage { bucket, catalog, registry } = self.storage(move || Some(ring.snapshot().storage_format()));
         let config = CompactorConfig {
             cleanup_interval: Duration::from_secs(20),
@@ -221,7 +223,8 @@ impl ProcessContext {
             ..CompactorConfig::default()
         };
         let planted = self.world.plant.sweep(bucket.clone(), Arc::clone(&catalog), Arc::clone(&self.clock));
-        let (ownership, clock) = (Arc::new(Duties::of(layout, &self.name)), Arc::clone(&self.clock));
+        let ownership = Arc::new(Duties::of(layout, &self.name));
+        let clock = Arc::clone(&self.clock);
         let deps = CompactorDeps {
             bucket,
             catalog,

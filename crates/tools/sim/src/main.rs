@@ -104,7 +104,9 @@ struct Totals {
 /// Runs `count` seeds on all cores. Returns true if all runs passed.
 fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
     let threads = std::thread::available_parallelism().map_or(1, usize::from);
-    let (next, totals, failed) = (AtomicU64::new(first), Totals::default(), Mutex::new(Vec::<Report>::new()));
+    let next = AtomicU64::new(first);
+    let totals = Totals::default();
+    let failed = Mutex::new(Vec::<Report>::new());
     let finished = AtomicBool::new(false);
     let clock = SystemClock::shared();
     std::thread::scope(|scope| {

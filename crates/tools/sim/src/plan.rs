@@ -80,7 +80,8 @@ pub(crate) fn draw(rng: &mut StdRng, layout: Layout) -> Plan {
 
 /// Adds deletes of one tenant. Most of them are sent at nearly the same time, and to different compactors.
 fn add_deletes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, layout: Layout, length: f64) {
-    let (tenant, together) = (TENANTS.choose(rng).copied().unwrap_or("red"), seconds(rng, 20.0, length - 2.0));
+    let tenant = TENANTS.choose(rng).copied().unwrap_or("red");
+    let together = seconds(rng, 20.0, length - 2.0);
     for number in 0..rng.random_range(1..=3) {
         let at = if rng.random_bool(0.75) { together + seconds(rng, 0.0, 2.0) } else { seconds(rng, 5.0, length) };
         let compactor = if layout.has_two_compactors() && number % 2 == 0 { SECOND_COMPACTOR } else { "c0" };
@@ -119,7 +120,8 @@ fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(S
         steps.push((seconds(rng, 20.0, length), Step::Mistake(draw_mistake(rng, &names))));
     }
     if rng.random_bool(0.7) {
-        let (off_at, days) = (seconds(rng, 25.0, length), Duration::from_secs(24 * 3600) * rng.random_range(2..9));
+        let off_at = seconds(rng, 25.0, length);
+        let days = Duration::from_secs(24 * 3600) * rng.random_range(2..9);
         steps.iter_mut().filter(|(at, _)| *at > off_at).for_each(|(at, _)| *at += days);
         steps.extend([(off_at, Step::PowerOff), (off_at + days, Step::PowerOn)]);
         if rng.random_bool(0.5) {

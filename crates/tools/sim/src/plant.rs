@@ -189,7 +189,8 @@ impl Log for EagerLog {
         if seq == 1 {
             return self.log.put(seq, bytes).await;
         }
-        let (log, turn) = (Arc::clone(&self.log), Arc::clone(&self.last).lock_owned().await);
+        let log = Arc::clone(&self.log);
+        let turn = Arc::clone(&self.last).lock_owned().await;
         let pause = self.clock.sleep(WRITTEN_AFTER);
         tokio::spawn(async move {
             let _turn = turn;

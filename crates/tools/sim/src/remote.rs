@@ -82,12 +82,16 @@ impl SimRemote {
         address: &str,
         handle: impl FnOnce(Service) -> F + Send + 'static,
     ) -> Result<T, StatusError> {
-        let (world, process) = (Arc::clone(&self.world), self.process);
+        let world = Arc::clone(&self.world);
+        let process = self.process;
         let (reply, outcome) = oneshot::channel();
-        let (there, back) = (world.latency(1, 25), world.latency(1, 25));
-        let (from, peer) = (self.name.clone(), to.to_owned());
+        let there = world.latency(1, 25);
+        let back = world.latency(1, 25);
+        let from = self.name.clone();
+        let peer = to.to_owned();
         if world.reaches(&from, &peer) {
-            let (job_world, names) = (Arc::clone(&world), (from.clone(), peer.clone()));
+            let job_world = Arc::clone(&world);
+            let names = (from.clone(), peer.clone());
             let job = move |service: Service| {
                 let handled = handle(service);
                 let work = async move {

@@ -103,7 +103,8 @@ impl World {
             trace: Trace { lines: traced.then(Vec::new), ..Trace::default() },
             failures: Vec::new(),
         };
-        let (objects, etcd) = (Mutex::default(), Mutex::default());
+        let objects = Mutex::default();
+        let etcd = Mutex::default();
         Arc::new(Self {
             state: Mutex::new(state),
             objects,
@@ -285,10 +286,12 @@ impl World {
     /// Ends the run. Returns the failures, the lines of the trace, the hash of the trace and the number of hashed lines.
     pub(crate) fn finish(&self) -> (Vec<String>, Vec<String>, u64, u64) {
         let mut state = self.state.lock();
-        let (failures, lines) = (std::mem::take(&mut state.failures), state.trace.lines.take());
+        let failures = std::mem::take(&mut state.failures);
+        let lines = state.trace.lines.take();
         // Pending events hold references to the world. Drop them to break the cycle.
         let events = std::mem::take(&mut state.events);
-        let (hash, count) = (state.trace.hash, state.trace.count);
+        let hash = state.trace.hash;
+        let count = state.trace.count;
         drop(state);
         drop(events);
         (failures, lines.unwrap_or_default(), hash, count)

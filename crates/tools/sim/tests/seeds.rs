@@ -23,7 +23,8 @@ fn promises_are_kept() {
 #[test]
 fn a_seed_always_tells_the_same_story() {
     for seed in [3, 17, 42, 77] {
-        let (one, other) = (run_traced(seed, PlantedBug::Nothing), run_traced(seed, PlantedBug::Nothing));
+        let one = run_traced(seed, PlantedBug::Nothing);
+        let other = run_traced(seed, PlantedBug::Nothing);
         let differs = one.trace.iter().zip(&other.trace).find(|(one, other)| one != other);
         assert_eq!(differs, None, "seed {seed}");
         assert_eq!(one.hash, run(seed, PlantedBug::Nothing).hash, "seed {seed}: being traced changes nothing");

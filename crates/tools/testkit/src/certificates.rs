@@ -47,7 +47,8 @@ impl Authority {
     pub fn issue(&self, name: &str) -> CertificateFiles {
         let extensions = "basicConstraints=critical,CA:FALSE\nkeyUsage=critical,digitalSignature\n\
             extendedKeyUsage=serverAuth,clientAuth\nsubjectAltName=DNS:localhost,IP:127.0.0.1";
-        let (certificate, key) = (self.certificate(), self.file("ca", "key"));
+        let certificate = self.certificate();
+        let key = self.file("ca", "key");
         self.make(name, extensions, &[Path::new("-CA"), &certificate, Path::new("-CAkey"), &key]);
         CertificateFiles { certificate: self.file(name, "pem"), key: self.file(name, "key") }
     }

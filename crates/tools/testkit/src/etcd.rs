@@ -71,8 +71,12 @@ impl Etcd {
         let mut etcds: Vec<Self> = Vec::new();
         for (at, peer_port) in peer_ports.into_iter().enumerate() {
             let folder = tempfile::Builder::new().prefix("flamelake-etcd-").tempdir().expect("make a folder");
-            let (name, port, members) = (format!("n{at}"), free_port(), members.join(","));
-            let (binary, health_port, tls) = (binary.clone(), free_port(), tls());
+            let name = format!("n{at}");
+            let port = free_port();
+            let members = members.join(",");
+            let binary = binary.clone();
+            let health_port = free_port();
+            let tls = tls();
             let joins_existing_cluster = false;
             etcds.push(Self {
                 binary,
@@ -98,7 +102,9 @@ impl Etcd {
     /// If the learner does not start.
     pub fn add_learner(&self) -> Self {
         let folder = tempfile::Builder::new().prefix("flamelake-etcd-").tempdir().expect("make a folder");
-        let (port, peer_port, health_port) = (free_port(), free_port(), free_port());
+        let port = free_port();
+        let peer_port = free_port();
+        let health_port = free_port();
         let peer = format!("http://127.0.0.1:{peer_port}");
         let body = format!(r#"{{"peerURLs":["{peer}"],"isLearner":true}}"#);
         let head = format!("POST /v3/cluster/member/add HTTP/1.0\r\nContent-Length: {}\r\n\r\n", body.len());

@@ -167,8 +167,11 @@ impl Assembler {
                 sums.iter_mut().zip(&sample.values).for_each(|(sum, value)| *sum += value);
             }
         }
-        let (mut groups, mut stacks, mut values) = (Vec::new(), Vec::new(), Vec::new());
-        let (mut spans, mut traces) = (Vec::new(), Vec::new());
+        let mut groups = Vec::new();
+        let mut stacks = Vec::new();
+        let mut values = Vec::new();
+        let mut spans = Vec::new();
+        let mut traces = Vec::new();
         for (labels, samples) in merged {
             let samples_start = stacks.len() as u32;
             for ((stack, span, trace), sums) in samples.into_iter().filter(|(_, sums)| sums.iter().any(|v| *v != 0)) {

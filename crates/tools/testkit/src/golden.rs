@@ -26,7 +26,8 @@ fn first_difference(expected: &str, actual: &str) -> Option<String> {
     if expected == actual {
         return None;
     }
-    let (mut want, mut got) = (expected.lines(), actual.lines());
+    let mut want = expected.lines();
+    let mut got = actual.lines();
     for number in 1.. {
         match (want.next(), got.next()) {
             (None, None) => break,

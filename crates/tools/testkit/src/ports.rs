@@ -18,7 +18,8 @@ static HELD: Mutex<Vec<UdpSocket>> = Mutex::new(Vec::new());
 pub fn free_port() -> u16 {
     // Each process starts its search at a different offset, so that processes rarely compete for a port.
     let from = u16::try_from(std::process::id() % 1_000).unwrap_or(0) * 22;
-    let (before, after) = (PORTS.start..PORTS.start + from, PORTS.start + from..PORTS.end);
+    let before = PORTS.start..PORTS.start + from;
+    let after = PORTS.start + from..PORTS.end;
     for port in after.chain(before) {
         let Ok(held) = UdpSocket::bind(("127.0.0.1", port)) else { continue };
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {

@@ -156,7 +156,8 @@ impl ProfileBuilder {
     /// Adds a mapping, which the locations added from now on belong to. A profile without any gets a symbolised mapping that has no file
     /// name.
     pub fn mapping(mut self, file: &str, build_id: &str, start: u64, limit: u64, has_functions: bool) -> Self {
-        let (file, build_id) = (self.string(file), self.string(build_id));
+        let file = self.string(file);
+        let build_id = self.string(build_id);
         self.push_mapping(file, build_id, start, limit, has_functions);
         self
     }

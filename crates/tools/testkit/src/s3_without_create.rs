@@ -48,7 +48,8 @@ fn forward(mut client: TcpStream, server: &str) -> io::Result<()> {
     let mut upstream = TcpStream::connect(server)?;
     upstream.write_all(without_condition(&head).as_bytes())?;
     upstream.write_all(&rest)?;
-    let (mut from, mut to) = (client.try_clone()?, upstream.try_clone()?);
+    let mut from = client.try_clone()?;
+    let mut to = upstream.try_clone()?;
     std::thread::spawn(move || {
         let _ = io::copy(&mut from, &mut to);
         let _ = to.shutdown(Shutdown::Write);
@@ -99,11 +100,13 @@ fn sign(request: &str, headers: &[(String, String)], authorization: &str) -> Str
         let from = authorization.find(name).map_or(0, |at| at + name.len());
         authorization[from..].split(',').next().unwrap_or_default().trim()
     };
-    let (scope, signed) = (field("Credential="), field("SignedHeaders="));
+    let scope = field("Credential=");
+    let signed = field("SignedHeaders=");
     let header = |name: &str| headers.iter().find(|(known, _)| known == name).map_or("", |(_, value)| value.as_str());
     let signed: Vec<&str> = signed.split(';').filter(|name| *name != CONDITION).collect();
     let mut words = request.split(' ');
-    let (method, target) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let method = words.next().unwrap_or_default();
+    let target = words.next().unwrap_or_default();
     let (path, query) = target.split_once('?').unwrap_or((target, ""));
     let listed: String = signed.iter().map(|name| format!("{name}:{}\n", header(name))).collect();
     let names = signed.join(";");

@@ -24,7 +24,8 @@ fn expand_use_tree(tree: &str) -> Vec<String> {
     let tree = tree.trim();
     let Some((before, group)) = tree.split_once('{') else { return vec![tree.to_owned()] };
     let group = group.rsplit_once('}').map_or(group, |(group, _)| group);
-    let (mut parts, mut depth) = (vec![String::new()], 0);
+    let mut parts = vec![String::new()];
+    let mut depth = 0;
     for char in group.chars() {
         match char {
             ',' if depth == 0 => parts.push(String::new()),
@@ -130,7 +131,8 @@ fn find_cycles(modules: &Modules) -> Vec<String> {
         }
     }
     let reachable = |from: &Module| {
-        let (mut found, mut open) = (BTreeSet::new(), vec![from]);
+        let mut found = BTreeSet::new();
+        let mut open = vec![from];
         while let Some(module) = open.pop() {
             open.extend(dependencies.get(module).into_iter().flatten().filter(|next| found.insert((*next).clone())));
         }

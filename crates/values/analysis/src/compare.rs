@@ -308,7 +308,8 @@ impl RowWriter<'_> {
         untested.sort_by(|left, right| order(&left.0, &right.0));
         let to_untested = |(estimate, reason): &(Estimate, String)| {
             let [baseline, candidate] = self.shares(*estimate, self.options.by);
-            let (function, reason) = (self.work.name(*estimate), reason.clone());
+            let function = self.work.name(*estimate);
+            let reason = reason.clone();
             UntestedFunction { function, baseline, candidate, reason, same_work: self.to_same_work(*estimate) }
         };
         found.unjudged_count = untested.len();

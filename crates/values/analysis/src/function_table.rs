@@ -78,7 +78,8 @@ impl FunctionTable {
             FunctionValue::Total => (costs.total.value, costs.own.value),
         };
         let order = |(name, one): &(&String, &Costs), (other_name, other): &(&String, &Costs)| {
-            let (one, other) = (key(one), key(other));
+            let one = key(one);
+            let other = key(other);
             other.0.total_cmp(&one.0).then(other.1.total_cmp(&one.1)).then_with(|| name.cmp(other_name))
         };
         let found = ranked.len();
@@ -145,7 +146,8 @@ impl FunctionTable {
 
 /// Adds the services of `by_service` to the counts of the rows. It must be grouped by service, and hold services that no earlier call had.
 pub fn count_services(by_service: &FunctionSeries, functions: &mut [FunctionRow], packages: &mut [PackageRow]) {
-    let (mut of_functions, mut of_packages) = (HashMap::<&str, usize>::new(), HashMap::<&str, usize>::new());
+    let mut of_functions = HashMap::<&str, usize>::new();
+    let mut of_packages = HashMap::<&str, usize>::new();
     for service in by_service.functions.chunk_by(|one, other| one.group == other.group) {
         let mut seen = HashSet::new();
         for series in service {
@@ -183,7 +185,8 @@ mod tests {
         let shop =
             part(&[("shop", "json.Decode", 10, 10), ("shop", "json.Encode", 20, 20), ("shop", "main.run", 0, 30)]);
         let bank = part(&[("bank", "json.Encode", 0, 2), ("bank", "main.run", 8, 10), ("bank", "memcpy", 2, 2)]);
-        let (mut table, total) = (FunctionTable::default(), cores(2.0));
+        let mut table = FunctionTable::default();
+        let total = cores(2.0);
         table.add(&(&shop).into(), 1.0 / 30.0);
         table.add(&(&bank).into(), 0.1);
         let mut functions = table.functions(&FunctionMatch::All, FunctionValue::Own, 3, &total);

@@ -87,8 +87,10 @@ fn join_readings(
     weighing: Weighing,
     value_unit: &str,
 ) -> Reading {
-    let (mut tally, mut joined) = (Tally::default(), Reading { measure: weighing.0, ..Reading::default() });
-    let (mut process_seconds, mut together) = (0.0, 0.0);
+    let mut tally = Tally::default();
+    let mut joined = Reading { measure: weighing.0, ..Reading::default() };
+    let mut process_seconds = 0.0;
+    let mut together = 0.0;
     for (part, piece) in parts {
         weighing.add(&mut tally, part.sum, part.value, if whole.is_some() { piece } else { part });
         joined.profiles += part.profiles;
@@ -184,7 +186,8 @@ fn join_functions(pieces: &[&Report], whole: &Reading, by: FunctionValue, weighi
         rows.push(FunctionRow { function: function.to_owned(), own, total, services, ..FunctionRow::default() });
     }
     rows.sort_by(|one, other| {
-        let (own, total) = (other.own.value.total_cmp(&one.own.value), other.total.value.total_cmp(&one.total.value));
+        let own = other.own.value.total_cmp(&one.own.value);
+        let total = other.total.value.total_cmp(&one.total.value);
         if by == FunctionValue::Own { own.then(total) } else { total.then(own) }
     });
     rows
@@ -233,7 +236,8 @@ fn join_calls<'a>(
             path.push(id);
         }
     }
-    let (mut rows, mut todo) = (Vec::new(), children.remove(&None).unwrap_or_default());
+    let mut rows = Vec::new();
+    let mut todo = children.remove(&None).unwrap_or_default();
     while let Some(id) = todo.pop() {
         let (row, tallies) = nodes[id];
         let [own, total] = tallies.map(|tally| weighing.amount(tally, whole));

@@ -185,7 +185,8 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
     }
     let having = |rule: &dyn Fn(&str) -> bool| -> Vec<String> { types.iter().filter(|id| rule(id)).cloned().collect() };
     let is_part = |id: &str| parts(id)[..2].iter().any(|part| part.eq_ignore_ascii_case(name));
-    let (lower, start) = (name.to_ascii_lowercase(), format!("{name}:"));
+    let lower = name.to_ascii_lowercase();
+    let start = format!("{name}:");
     let candidates = match Known::named(name) {
         _ if name.is_empty() => {
             let [cpu, wall] = ["cpu", "wall"].map(|name| resolve_kind(name, types).unwrap_or_default());

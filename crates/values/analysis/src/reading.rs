@@ -328,7 +328,8 @@ impl Readings {
             return vec![Note::new("older_members", text)];
         }
         let range = self.steps.range();
-        let (range_ms, covered_ms) = (range.end().0.saturating_sub(range.start().0) as f64, length(&self.spans) as f64);
+        let range_ms = range.end().0.saturating_sub(range.start().0) as f64;
+        let covered_ms = length(&self.spans) as f64;
         let mut notes: Vec<Note> = coverage_note(self.measure, covered_ms, range_ms).into_iter().collect();
         let periods = self.processes.iter().flat_map(|process| &process.periods);
         let untimed: u64 =
@@ -357,7 +358,8 @@ impl Readings {
         let (sum, weighted) =
             periods.fold((0.0, 0.0), |(sum, weighted), it| (sum + it.sum as f64, weighted + it.sum as f64 * it.weight));
         let text = || {
-            let (part, least) = (format_percent(sum / weighted), format_reading(sum * self.scale(), &self.rate_unit));
+            let part = format_percent(sum / weighted);
+            let least = format_reading(sum * self.scale(), &self.rate_unit);
             format!(
                 "The profiles last {part} of the time, and the rate assumes the same load between them. If they hold all the work, it is {least}."
             )
@@ -403,7 +405,9 @@ impl Readings {
 
     fn read(&self, tally: &GroupTally) -> Reading {
         let cohorts = || tally.cohorts.iter().map(|cohort| &self.cohorts[*cohort]);
-        let (mut sum, mut weighted_sum, mut times) = (0_i64, 0.0, None::<(i64, i64)>);
+        let mut sum = 0_i64;
+        let mut weighted_sum = 0.0;
+        let mut times = None::<(i64, i64)>;
         for (process, period, own) in self.contributions(tally) {
             sum = sum.wrapping_add(own);
             weighted_sum += own as f64 * self.weight(process, period);
@@ -411,7 +415,8 @@ impl Readings {
             times = Some((first_ms.min(period.first_ms), last_ms.max(period.last_ms)));
         }
         let own_ms = length(&unite(cohorts().flat_map(|cohort| cohort.spans.iter().copied()))) as f64;
-        let (all_ms, process_ms) = (length(&self.spans) as f64, cohorts().map(|cohort| cohort.process_ms).sum::<f64>());
+        let all_ms = length(&self.spans) as f64;
+        let process_ms = cohorts().map(|cohort| cohort.process_ms).sum::<f64>();
         let divide = |value: f64, divisor: f64| if divisor > 0.0 { value / divisor } else { 0.0 };
         let measure = self.measure_of(tally);
         let (value, per_process, together) = match measure {

@@ -348,7 +348,8 @@ pub(crate) mod tests {
             assert_eq!(report.prices.is_some(), report.total.cost.is_some());
             report.functions[0].own.cost.as_ref().map(|cost| cost.text.clone())
         };
-        let (usual, with_memory) = (Prices::default(), Prices::new(0.0425, f64::from(1 << 30), "USD"));
+        let usual = Prices::default();
+        let with_memory = Prices::new(0.0425, f64::from(1 << 30), "USD");
         assert_eq!(price(usual_type("cpu"), Measure::Rate, "cores", &usual).as_deref(), Some("$190"));
         assert_eq!(price(usual_type("cpu"), Measure::Sum, "nanoseconds", &usual), None);
         assert_eq!(price(usual_type("wall"), Measure::Rate, "seconds/s", &usual), None);
@@ -362,7 +363,8 @@ pub(crate) mod tests {
     fn a_report_survives_json_with_the_documented_names() {
         let total = cores(2.0);
         let mut report = Report::new(vec!["a:b:c:d:e".to_owned()], "c".to_owned(), (1, 2), total.clone());
-        let (labels, own) = ([("pod".to_owned(), "a".to_owned())].into(), Amount::new(5, 0.5, &total));
+        let labels = [("pod".to_owned(), "a".to_owned())].into();
+        let own = Amount::new(5, 0.5, &total);
         report.groups = vec![GroupRow { labels, reading: total, share: 1.0, series: vec![None], sums: Vec::new() }];
         report.callers = vec![CallRow { own, other: true, ..CallRow::default() }];
         let document = serde_json::to_value(&report).unwrap();

@@ -129,7 +129,8 @@ mod tests {
 
     /// One bucket of a pod, in which the function `f` has `own` of `total`.
     fn part(pod: &str, end_ms: i64, own: i64, total: i64) -> FunctionSeries {
-        let (group, timestamp) = (vec![Some(pod.to_owned())], TimestampMs(end_ms));
+        let group = vec![Some(pod.to_owned())];
+        let timestamp = TimestampMs(end_ms);
         let points = vec![FunctionPoint { timestamp, self_value: own, total }];
         FunctionSeries {
             functions: vec![PartialFunctionSeries { group: group.clone(), function: "f".to_owned(), points }],

@@ -92,7 +92,8 @@ impl Totals {
     /// Says how much of the cost a filter of stacks keeps, unless that is all.
     pub fn filter_note(&self) -> Option<Note> {
         let Samples::Stacks { kept, all } = &self.samples else { return None };
-        let (kept, all) = (kept.total(None), all.total(None));
+        let kept = kept.total(None);
+        let all = all.total(None);
         let text = || {
             format!("The filter keeps {} of {}.", format_percent(kept.value / all.value), self.readings.total().text)
         };
@@ -103,15 +104,18 @@ impl Totals {
         let part = match &self.samples {
             Samples::All => return whole,
             Samples::Stacks { kept, all } => {
-                let (kept, all) = (kept.total(group), all.total(group));
+                let kept = kept.total(group);
+                let all = all.total(group);
                 let share = if all.value > 0.0 { kept.value / all.value } else { 0.0 };
                 let [value, per_process, together] =
                     [whole.value, whole.per_process, whole.together].map(|of| of * share);
                 Reading { sum: kept.sum, value, per_process, together, ..whole }
             }
             Samples::Spans { kept, unit } => {
-                let (sum, value_unit) = (kept.total(group).sum, unit.clone());
-                let (value, measure) = (sum as f64, Measure::Sum);
+                let sum = kept.total(group).sum;
+                let value_unit = unit.clone();
+                let value = sum as f64;
+                let measure = Measure::Sum;
                 Reading { sum, measure, value, value_unit, per_process: value, together: value, ..whole }
             }
         };
@@ -147,8 +151,10 @@ mod tests {
 
     #[test]
     fn a_group_without_durations_does_not_turn_the_shares_of_rates_into_shares_of_sums() {
-        let (steady, scraped) = (reading(Measure::Rate, 60, 1.0), reading(Measure::Rate, 20, 2.0));
-        let (small, large) = (reading(Measure::Sum, 15, 15.0), reading(Measure::Sum, 45, 45.0));
+        let steady = reading(Measure::Rate, 60, 1.0);
+        let scraped = reading(Measure::Rate, 20, 2.0);
+        let small = reading(Measure::Sum, 15, 15.0);
+        let large = reading(Measure::Sum, 45, 45.0);
         let groups = [&steady, &scraped, &small, &large];
         assert_eq!(shares(&reading(Measure::Rate, 140, 4.0), &groups), [0.25, 0.5, 0.0625, 0.1875]);
         assert_eq!(shares(&reading(Measure::Sum, 80, 80.0), &[&scraped, &small, &large]), [0.25, 0.1875, 0.5625]);

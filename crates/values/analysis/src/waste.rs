@@ -150,7 +150,8 @@ impl<'a> Calls<'a> {
             });
             let above = calls.nodes[parent as usize].owner;
             let is_owner = origin > Origin::Runtime && above.is_none_or(|(nearest, _)| origin >= nearest);
-            let (owner, value) = (if is_owner { Some((origin, name)) } else { above }, value.max(0) as f64);
+            let owner = if is_owner { Some((origin, name)) } else { above };
+            let value = value.max(0) as f64;
             calls.nodes.push(Node { parent: parent as usize, name, value, owner });
             calls.total += value;
         }
@@ -171,7 +172,9 @@ impl<'a> Calls<'a> {
         let is_skipped: Vec<bool> =
             self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
         // `callers` has, for each node, the nearest node at or above it that is not skipped.
-        let (mut shares, mut places, mut callers) = (Shares::default(), vec![Place::Outside], vec![0]);
+        let mut shares = Shares::default();
+        let mut places = vec![Place::Outside];
+        let mut callers = vec![0];
         for (at, node) in self.nodes.iter().enumerate().skip(1) {
             let caller = callers[node.parent];
             callers.push(if is_skipped[node.name] { caller } else { at });

@@ -48,7 +48,8 @@ fn value(text: &str) -> (String, &str) {
 /// Reads a quoted value. `None` unless the quotes enclose the whole value; other quotes are literal characters.
 fn quoted(text: &str) -> Option<(String, &str)> {
     let inner = text.strip_prefix('"')?;
-    let (mut value, mut chars) = (String::new(), inner.char_indices().peekable());
+    let mut value = String::new();
+    let mut chars = inner.char_indices().peekable();
     while let Some((at, c)) = chars.next() {
         if c == '"' {
             let rest = inner[at + 1..].trim_start();

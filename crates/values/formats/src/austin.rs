@@ -54,7 +54,9 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     let mut skipped = SkippedParts::default();
     let mut freed = 0_usize;
     let new = || Stacks::new(limits, text.len());
-    let (mut wall, mut cpu, mut memory) = (new(), new(), new());
+    let mut wall = new();
+    let mut cpu = new();
+    let mut memory = new();
     for (at, line) in lines(text).filter(|(_, line)| !line.is_empty() && !line.starts_with('#')) {
         let Some((stack, metrics)) = split(line) else {
             skipped.add_line(at);
@@ -118,7 +120,9 @@ fn read(mode: Mode, metrics: &str) -> Option<(i64, bool, i64)> {
         Mode::Full => {
             let mut parts = metrics.split(',');
             let mut next = || parts.next()?.parse::<i64>().ok();
-            let (time, idle, bytes) = (next()?, next()?, next()?);
+            let time = next()?;
+            let idle = next()?;
+            let bytes = next()?;
             Some((time, idle != 0, bytes))
         }
     }

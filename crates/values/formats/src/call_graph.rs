@@ -116,7 +116,9 @@ impl CallGraph {
         let weight = |at: usize| if is_entry(at) { self.outside[at] } else { incoming[at].unwrap_or_default() };
         starts.sort_by(|a, b| is_entry(*b).cmp(&is_entry(*a)).then(weight(*b).total_cmp(&weight(*a))));
         let first_call = |caller: usize| self.calls.partition_point(|call| call.caller < caller);
-        let (mut is_seen, mut order, mut path) = (vec![false; starts.len()], Vec::new(), Vec::new());
+        let mut is_seen = vec![false; starts.len()];
+        let mut order = Vec::new();
+        let mut path = Vec::new();
         for start in starts {
             if !std::mem::replace(&mut is_seen[start], true) {
                 path.push((start, first_call(start)));
@@ -148,7 +150,8 @@ impl CallGraph {
             if callers.is_empty() || *outside > 0.0 {
                 callers.push((None, *outside));
             }
-            let (sum, count) = (callers.iter().map(|(_, weight)| weight).sum::<f64>(), callers.len() as f64);
+            let sum = callers.iter().map(|(_, weight)| weight).sum::<f64>();
+            let count = callers.len() as f64;
             callers.iter_mut().for_each(|(_, weight)| *weight = if sum > 0.0 { *weight / sum } else { 1.0 / count });
             callers.retain(|(_, share)| *share > 0.0);
         }
@@ -172,7 +175,8 @@ impl CallGraph {
 /// Divides an own cost among the places of its function. The largest place is the first, and gets what rounding leaves.
 fn divide(own: i64, places: &[Place], stacks: &mut Stacks) -> Result<(), DecodeError> {
     let Some((largest, others)) = places.split_first().filter(|_| own > 0) else { return Ok(()) };
-    let (mut share, mut given) = (0.0, 0);
+    let mut share = 0.0;
+    let mut given = 0;
     for place in others {
         share += place.share;
         let until_here = ((own as f64 * share).round() as i64).clamp(given, own);

@@ -190,7 +190,8 @@ fn tables(
     source: &RequestParams,
     limits: DecodeLimits,
 ) -> Result<Option<(&'static str, Tables)>, FormatError> {
-    let (start, end) = (file.start_time.map(|at| at.0 * second), file.end_time.map(|at| at.0 * second));
+    let start = file.start_time.map(|at| at.0 * second);
+    let end = file.end_time.map(|at| at.0 * second);
     let is_heap = file.nodes.iter().any(|node| node.self_size.is_some());
     let values = match file.samples.as_deref() {
         _ if is_heap => file.nodes.iter().map(|node| node.self_size.unwrap_or_default().0).collect(),

@@ -53,8 +53,11 @@ pub(crate) fn series(
     read: impl Fn(Format, &Bytes, &RequestParams) -> Result<DecodedBody, FormatError>,
 ) -> Result<DecodedBody, FormatError> {
     let event = Event::parse(parts)?;
-    let (source, mut room) = (add_tags(&event, parts, source.clone())?, limits.body_bytes_max);
-    let (mut series, mut idle, mut skipped) = (SeriesList::new(limits), Vec::new(), Vec::new());
+    let source = add_tags(&event, parts, source.clone())?;
+    let mut room = limits.body_bytes_max;
+    let mut series = SeriesList::new(limits);
+    let mut idle = Vec::new();
+    let mut skipped = Vec::new();
     let is_other = |name: &str| name == "event" || name.contains(".json") || name.contains(".trace");
     for Part { name, content, .. } in parts.iter().filter(|part| part.is_file && !is_other(&part.name)) {
         let mut plain = unpacked(content, room.max(1))?;

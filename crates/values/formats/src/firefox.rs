@@ -45,10 +45,12 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
     let file: File<'_> = serde_json::from_str(&text).map_err(not_firefox)?;
     let (service, _) = TextType::split_suffix(&source.app.app);
     let (time_nanos, duration_nanos) = source.time_of(file.span_ns());
-    let (mut series, mut negative) = (SeriesList::new(limits), 0_usize);
+    let mut series = SeriesList::new(limits);
+    let mut negative = 0_usize;
     for (name, threads) in group_by_name(&file.threads) {
         for suffix in KINDS {
-            let (mut stacks, mut rounder) = (Stacks::new(limits, 0), Rounder::default());
+            let mut stacks = Stacks::new(limits, 0);
+            let mut rounder = Rounder::default();
             let mut reader = StackReader::new(&file);
             for thread in &threads {
                 reader.switch_to(thread, &mut stacks);
@@ -81,7 +83,8 @@ fn not_firefox(error: impl fmt::Display) -> FormatError {
 }
 
 fn group_by_name<'a>(threads: &'a [Thread<'a>]) -> Vec<(String, Vec<&'a Thread<'a>>)> {
-    let (mut groups, mut known) = (Vec::new(), HashMap::new());
+    let mut groups = Vec::new();
+    let mut known = HashMap::new();
     for thread in threads {
         let mut name = match (&*thread.process_name.0, &*thread.name.0) {
             (process, own) if process.is_empty() || process == own => own.to_owned(),

@@ -97,7 +97,9 @@ fn add_bars(stacks: &mut Stacks, bars: &Bars) -> Result<bool, FormatError> {
         if !rest.is_empty() {
             return Ok(false);
         }
-        let (mut x, mut row, mut parent) = (0_i64, Vec::with_capacity(quadruples.len()), 0);
+        let mut x = 0_i64;
+        let mut row = Vec::with_capacity(quadruples.len());
+        let mut parent = 0;
         for [offset, total, own, name] in quadruples.iter().copied() {
             let name = usize::try_from(name).ok().and_then(|name| bars.names.get(name));
             let start = x.checked_add(offset).filter(|_| offset >= 0);

@@ -35,7 +35,9 @@ pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<FoldedStacks, F
 fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<FoldedStacks>, FormatError> {
     let mut folded =
         FoldedStacks { stacks: Stacks::new(limits, text.len()), per_count, skipped: SkippedParts::default() };
-    let (mut counted, mut twice, mut negative) = (0_usize, 0_usize, 0_usize);
+    let mut counted = 0_usize;
+    let mut twice = 0_usize;
+    let mut negative = 0_usize;
     for (at, line) in lines(text) {
         let line = line.trim_start_matches([' ', '\t']);
         if line.is_empty() || is_comment(line) {

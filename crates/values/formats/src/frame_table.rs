@@ -54,7 +54,8 @@ impl FrameTable {
     /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
     pub(crate) fn at(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
         let SourcePosition { function, file, start_line, line } = position;
-        let (name, filename) = (self.tables.text(function.as_bytes())?, self.tables.text(file.as_bytes())?);
+        let name = self.tables.text(function.as_bytes())?;
+        let filename = self.tables.text(file.as_bytes())?;
         self.of_texts(name, filename, start_line, line)
     }
 
@@ -63,8 +64,8 @@ impl FrameTable {
         if column == 0 || position.file.is_empty() {
             return self.at(position);
         }
-        let (name, filename) =
-            (self.tables.text(position.function.as_bytes())?, self.tables.text(position.file.as_bytes())?);
+        let name = self.tables.text(position.function.as_bytes())?;
+        let filename = self.tables.text(position.file.as_bytes())?;
         self.of_function((name, filename, position.start_line, column), position.line)
     }
 

@@ -87,7 +87,8 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 
 /// Decodes one series.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
-    let (mut rows, mut skipped) = (Rows::new(limits), SkippedParts::default());
+    let mut rows = Rows::new(limits);
+    let mut skipped = SkippedParts::default();
     let kind = match Kind::of(text) {
         Some(kind) => read_records(text, kind, &mut rows, &mut skipped).map(|()| kind)?,
         None => dump::read(text, &mut rows, &mut skipped).map(|()| Kind::Count("goroutine"))?,
@@ -138,7 +139,8 @@ fn read_records(text: &str, kind: Kind<'_>, rows: &mut Rows, skipped: &mut Skipp
             skipped.add_line(at);
             continue;
         };
-        let (mut stack, mut own_labels) = (Vec::new(), Vec::new());
+        let mut stack = Vec::new();
+        let mut own_labels = Vec::new();
         while let Some((_, line)) = lines.next_if(|(_, line)| line.starts_with('#')) {
             let line = line[1..].trim_start();
             match line.strip_prefix("labels:") {

@@ -13,7 +13,8 @@ const TYPES: [(&str, &str); 4] =
 pub(crate) fn parse(text: &str, rate: i64) -> Option<([i64; 4], &str)> {
     let (in_use, rest) = text.split_once('[')?;
     let (allocated, rest) = rest.split_once(']')?;
-    let ([alloc_objects, alloc_space], [inuse_objects, inuse_space]) = (pair(allocated, rate)?, pair(in_use, rate)?);
+    let [alloc_objects, alloc_space] = pair(allocated, rate)?;
+    let [inuse_objects, inuse_space] = pair(in_use, rate)?;
     Some(([alloc_objects, alloc_space, inuse_objects, inuse_space], rest))
 }
 
@@ -21,7 +22,8 @@ fn pair(text: &str, rate: i64) -> Option<[i64; 2]> {
     let (objects, bytes) = text.split_once(':')?;
     // Counters that race with the dump can fall below zero.
     let number = |text: &str| text.trim().parse::<i64>().ok().map(|number| number.max(0));
-    let (objects, bytes) = (number(objects)?, number(bytes)?);
+    let objects = number(objects)?;
+    let bytes = number(bytes)?;
     if objects == 0 || bytes == 0 || rate <= 1 {
         return Some([objects, bytes]);
     }

@@ -62,7 +62,8 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         rate.ok_or_else(|| FormatError::malformed("not a heap file of jemalloc: it has no line heap_v2/RATE"))?;
     let counts = |line: &str| heap_samples::parse(line.strip_prefix("t*:")?, rate).map(|(values, _)| values);
     let has_allocations = content(text).filter_map(|(_, line)| counts(line)).any(|values| values[1] > 0);
-    let (mut rows, mut skipped) = (Rows::new(limits), SkippedParts::default());
+    let mut rows = Rows::new(limits);
+    let mut skipped = SkippedParts::default();
     let book = AddressBook::read(text, &mut rows)?;
     // The counts before the first stack are totals, and those of single threads are parts of `t*`.
     let mut pending: Option<(usize, &str)> = None;
@@ -155,7 +156,8 @@ impl<'a> AddressBook<'a> {
 /// which bounds the work per address.
 fn split_inlined(names: &str) -> Vec<&str> {
     const INLINED_MAX: usize = 256;
-    let (mut all, mut start) = (Vec::new(), 0);
+    let mut all = Vec::new();
+    let mut start = 0;
     for (at, _) in names.match_indices("--").filter(|(at, _)| !names[..*at].ends_with("operator")).take(INLINED_MAX) {
         all.push(&names[start..at]);
         start = at + 2;
@@ -178,7 +180,11 @@ impl<'a> Mapping<'a> {
             rest = after.trim_start();
             Some(word)
         };
-        let ((start, end), _, offset, _, _) = (word()?.split_once('-')?, word()?, word()?, word()?, word()?);
+        let (start, end) = word()?.split_once('-')?;
+        let _ = word()?;
+        let offset = word()?;
+        let _ = word()?;
+        let _ = word()?;
         let is_allocator = rest.contains("libjemalloc");
         Some(Self { start: hex(start)?, end: hex(end)?, offset: hex(offset)?, path: rest, is_allocator })
     }

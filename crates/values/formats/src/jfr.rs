@@ -46,10 +46,14 @@ pub(crate) fn series(
     }
     let labels = labels.map(LabelsSnapshot::parse).transpose()?.unwrap_or_default();
     let mut profiles = Profiles::new(source, &labels, limits);
-    let (mut schedule, mut series) = (Schedule::new(body, source), Vec::new());
-    let (mut rest, mut has_chunk, mut unfinished) = (body, false, 0);
+    let mut schedule = Schedule::new(body, source);
+    let mut series = Vec::new();
+    let mut rest = body;
+    let mut has_chunk = false;
+    let mut unfinished = 0;
     // Each chunk lists its stacks once, but several kinds may use them.
-    let (mut bytes, bytes_max) = (0, body.len().saturating_add(limits.bytes_max).saturating_mul(4));
+    let mut bytes = 0;
+    let bytes_max = body.len().saturating_add(limits.bytes_max).saturating_mul(4);
     while !rest.is_empty() {
         let before = rest.len();
         let Some(raw) = RawChunk::split(&mut rest)? else {

@@ -64,7 +64,9 @@ struct EventStacks {
 /// Decodes the series of every kind of event.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut kinds: BTreeMap<(&str, bool), EventStacks> = BTreeMap::new();
-    let (mut skipped, mut odd, mut frames) = (SkippedParts::default(), 0_usize, Vec::new());
+    let mut skipped = SkippedParts::default();
+    let mut odd = 0_usize;
+    let mut frames = Vec::new();
     let mut lines = lines(text).filter(|(_, line)| !line.starts_with('#')).peekable();
     while let Some((at, line)) = lines.next() {
         if line.is_empty() || is_record(line) {

@@ -291,7 +291,8 @@ impl Repair<'_> {
         if let Some(id) = self.parts.location_ids.get(at).filter(|_| self.ids) {
             append_field(&mut part, 1, FieldValue::Int(*id));
         }
-        let (name, file) = (self.parts.text(function.name), self.parts.text(function.filename));
+        let name = self.parts.text(function.name);
+        let file = self.parts.text(function.filename);
         if self.files && !file.is_empty() && (self.absolute_files || !file.starts_with(b"/")) {
             let key = (function.filename, function.name);
             let known = texts.functions.get(&key).copied();

@@ -70,9 +70,11 @@ impl<'a> Reader<'a> {
     fn read_function(&mut self, key: Value, value: Value) -> Option<()> {
         let callee = self.function(key)?;
         let [_, calls, own, total, callers] = self.document.items(value)? else { return None };
-        let (calls, total) = (calls.number()?, total.number()? * SECOND_NS as f64);
+        let calls = calls.number()?;
+        let total = total.number()? * SECOND_NS as f64;
         self.graph.own[callee] = (own.number()? * SECOND_NS as f64).round() as i64;
-        let (mut known_calls, mut known_total) = (0.0, 0.0);
+        let mut known_calls = 0.0;
+        let mut known_total = 0.0;
         for [caller, costs] in self.document.entries(*callers)? {
             let caller = self.function(*caller)?;
             let (count, weight) = match self.document.items(*costs) {

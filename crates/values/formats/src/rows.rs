@@ -36,7 +36,8 @@ impl Rows {
         if stack.is_empty() {
             stack.push(self.frames.named(NO_STACK.as_bytes())?);
         }
-        let (key, samples) = ((stack, labels), self.known.len());
+        let key = (stack, labels);
+        let samples = self.known.len();
         if let Some(sample) = self.known.get(&key) {
             self.frames.tables.add_to_sample(*sample, values);
             return Ok(());

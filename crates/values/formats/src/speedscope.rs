@@ -302,10 +302,12 @@ fn sampled(
     stacks: &mut Stacks,
 ) -> Result<i64, FormatError> {
     if profile.samples.len() != profile.weights.len() {
-        let (samples, weights) = (profile.samples.len(), profile.weights.len());
+        let samples = profile.samples.len();
+        let weights = profile.weights.len();
         return Err(FormatError::malformed(format!("a profile has {samples} samples and {weights} weights")));
     }
-    let (mut rounder, mut smallest) = (Rounder::default(), i64::MAX);
+    let mut rounder = Rounder::default();
+    let mut smallest = i64::MAX;
     for (sample, Number(weight)) in profile.samples.iter().zip(&profile.weights) {
         if !(*weight >= 0.0 && weight.is_finite()) {
             return Err(FormatError::malformed(format!("a weight is {weight}, and cannot be negative")));

@@ -151,14 +151,16 @@ fn measure(file: &File<'_>, source: &RequestParams) -> Result<(&'static str, Pro
 fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), FormatError> {
     let cut = || not_stackprof("raw is cut short");
     let lines = file.raw_lines.as_deref().filter(|lines| lines.len() == raw.len());
-    let (mut rounder, mut known) = (Rounder::default(), HashMap::new());
+    let mut rounder = Rounder::default();
+    let mut known = HashMap::new();
     let mut at = 0;
     while let Some(Integer(depth)) = raw.get(at) {
         let end = usize::try_from(*depth).ok().and_then(|depth| (at + 1).checked_add(depth)).ok_or_else(cut)?;
         let samples = raw.get(end).ok_or_else(cut)?.0;
         let mut node = ROOT;
         for at in at + 1..end {
-            let (id, line) = (raw[at].0, lines.map(|lines| lines[at].0));
+            let id = raw[at].0;
+            let line = lines.map(|lines| lines[at].0);
             let number = match known.get(&(id, line)) {
                 Some(number) => *number,
                 None => {
@@ -197,7 +199,9 @@ fn add_estimated_stacks(
     let mut made: BTreeMap<u64, u32> = BTreeMap::new();
     let mut rounder = Rounder::default();
     for (id, frame) in frames.iter().filter(|(_, frame)| frame.samples.0 > 0) {
-        let (mut path, mut next, mut above) = (Vec::new(), Some(*id), ROOT);
+        let mut path = Vec::new();
+        let mut next = Some(*id);
+        let mut above = ROOT;
         while let Some(id) = next {
             if let Some(node) = made.get(&id) {
                 above = *node;

@@ -76,7 +76,8 @@ impl Stacks {
         if depth as usize >= self.limits.depth_max {
             return Ok(parent);
         }
-        let (mut at, mut listed) = (child, 0);
+        let mut at = child;
+        let mut listed = 0;
         while at != ROOT {
             let node = &self.nodes[at as usize];
             if node.frame == frame {
@@ -173,7 +174,8 @@ impl Stacks {
             return Err(FormatError::malformed(text));
         }
         self.frames.tables.reserve_samples(self.stacks, self.locations);
-        let (mut stack, mut left_over) = (Vec::new(), 0);
+        let mut stack = Vec::new();
+        let mut left_over = 0;
         for node in self.nodes.iter().filter(|node| node.value > 0) {
             stack.clear();
             let mut at = *node;

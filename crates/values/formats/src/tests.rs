@@ -271,7 +271,9 @@ fn a_form_with_one_file_needs_no_name_for_it() {
         let decoded = decode(&body.into(), "multipart/form-data; boundary=b1", stated, &source("a"), limits());
         decoded.map(|decoded| (decoded.series.len(), decoded.skipped.len())).map_err(|refused| refused.to_string())
     };
-    let (cpu, recording, file) = (cpu(), jfr::fixture::recording(), "; filename=\"f\"");
+    let cpu = cpu();
+    let recording = jfr::fixture::recording();
+    let file = "; filename=\"f\"";
     let config = ("sample_type_config", file, &b"{}"[..]);
     for parts in [
         &[("profile", file, &cpu[..])][..],

@@ -103,7 +103,8 @@ mod tests {
         let utf32 = |bytes: fn(u32) -> [u8; 4]| -> Vec<u8> {
             format!("\u{feff}{TEXT}").chars().flat_map(|c| bytes(c.into())).collect()
         };
-        let (le, be) = (with_mark(TEXT, true), with_mark(TEXT, false));
+        let le = with_mark(TEXT, true);
+        let be = with_mark(TEXT, false);
         let bodies = [
             TEXT.as_bytes().to_vec(),
             format!("\u{feff}{TEXT}").into_bytes(),

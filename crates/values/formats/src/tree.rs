@@ -95,7 +95,8 @@ pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
         }
         parent.children -= 1;
         key.truncate(parent.key);
-        let (mut complete, mut node) = (parent.complete, parent.node);
+        let mut complete = parent.complete;
+        let mut node = parent.node;
         let record = record(&mut reader, None)?;
         key.extend_from_slice(record.name);
         let mut at = 0;
@@ -128,7 +129,9 @@ fn value(value: u64) -> i64 {
 /// Detects a body that consists entirely of tree records. Trees and tries have the same layout, but only the names in a trie contain the
 /// frame separator.
 pub(crate) fn format(body: &[u8]) -> Option<Format> {
-    let (mut reader, mut open, mut has_separator) = (Reader::new(body), 1_u64, false);
+    let mut reader = Reader::new(body);
+    let mut open = 1_u64;
+    let mut has_separator = false;
     while open > 0 {
         let Record { name, children, .. } = record(&mut reader, None).ok()?;
         open = (open - 1).checked_add(children)?;

@@ -68,7 +68,8 @@ mod tests {
 
     /// Places profiles of five minutes that began these minutes ago. Returns their new ages in whole minutes, and the warning.
     fn placed(ages: &[i64]) -> (Vec<i64>, String) {
-        let (source, duration_nanos) = (source("a"), 5 * 60 * SECOND_NS);
+        let source = source("a");
+        let duration_nanos = 5 * 60 * SECOND_NS;
         let series = ages.iter().map(|age| {
             let head = ProfileHead {
                 time_nanos: source.from_ns - age * 60 * SECOND_NS,

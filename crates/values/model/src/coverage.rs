@@ -199,7 +199,8 @@ impl Coverage {
             return;
         }
         self.has_states |= part.has_states;
-        let (cell_ms, processes) = (self.cell_ms, std::mem::take(&mut self.processes));
+        let cell_ms = self.cell_ms;
+        let processes = std::mem::take(&mut self.processes);
         let by_labels = |left: &ProcessCoverage, right: &ProcessCoverage| left.labels.cmp(&right.labels);
         self.processes = merge_sorted(processes, part.processes, by_labels, |process, other| {
             process.merge(other, cell_ms);

@@ -9,7 +9,9 @@ pub(crate) fn excerpt(message: String) -> String {
         return message;
     }
     let mut out = String::with_capacity(message.len().min(4 * QUOTED_CHARS_MAX));
-    let (mut quote, mut is_escaped, mut chars) = (None, false, 0);
+    let mut quote = None;
+    let mut is_escaped = false;
+    let mut chars = 0;
     for char in message.chars() {
         let ends = match quote {
             Some(quote) => char == quote && !is_escaped,

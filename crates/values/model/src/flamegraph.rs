@@ -28,7 +28,9 @@ impl FlameGraph {
     /// must number its `count` nodes from 0, parents first.
     pub(crate) fn of<'a>(tree: &impl Drawable<'a>, count: usize) -> Self {
         let rooms = level_sizes_max(tree, count);
-        let (mut names, mut levels, mut max_self) = (NameTable::new(), Vec::<Vec<[i64; 4]>>::new(), 0);
+        let mut names = NameTable::new();
+        let mut levels = Vec::<Vec<[i64; 4]>>::new();
+        let mut max_self = 0;
         let root = Bar::root(tree);
         // Each bar with its level and its left edge.
         let mut open = vec![(root, 0, 0_i64)];
@@ -61,7 +63,8 @@ impl FlameGraph {
 
 /// Returns the largest number of bars that each level can have. That is quicker than letting the levels grow.
 fn level_sizes_max<'a>(tree: &impl Drawable<'a>, count: usize) -> Vec<usize> {
-    let (mut depths, mut sizes) = (vec![0_u32; count], vec![1]);
+    let mut depths = vec![0_u32; count];
+    let mut sizes = vec![1];
     for node in 0..count {
         let below = depths[node] + 1;
         if below as usize == sizes.len() {

@@ -73,7 +73,8 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
         sides: [0, 1].map(|side| Side { total: totals[side][at as usize], value: values[side][at as usize] }),
         children: 0..0,
     };
-    let (mut bars, mut sources) = (vec![bar(ROOT)], vec![Some(ROOT)]);
+    let mut bars = vec![bar(ROOT)];
+    let mut sources = vec![Some(ROOT)];
     let mut at = 0;
     while at < bars.len() {
         let start = bars.len();
@@ -99,7 +100,9 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
 }
 
 fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
-    let (mut names, mut indexes, mut open) = (NameTable::new(), vec![0; bars.len()], vec![0]);
+    let mut names = NameTable::new();
+    let mut indexes = vec![0; bars.len()];
+    let mut open = vec![0];
     while let Some(at) = open.pop() {
         let Bar { name, children, .. } = &bars[at];
         indexes[at] = names.index(name.id, || (name.text, name.text.as_bytes()));
@@ -114,7 +117,9 @@ fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
         left_ticks: left,
         right_ticks: right,
     };
-    let (mut lefts, mut depths, mut rights) = (vec![[0_i64; 2]; bars.len()], vec![0_usize; bars.len()], Vec::new());
+    let mut lefts = vec![[0_i64; 2]; bars.len()];
+    let mut depths = vec![0_usize; bars.len()];
+    let mut rights = Vec::new();
     for (at, bar) in bars.iter().enumerate() {
         let depth = depths[at];
         if depth == graph.levels.len() {

@@ -71,7 +71,9 @@ fn split_line(place: &str) -> (&str, i64) {
 }
 
 fn remove_addresses(name: &str) -> Cow<'_, str> {
-    let (mut kept, mut start, mut end) = (String::new(), 0, 0);
+    let mut kept = String::new();
+    let mut start = 0;
+    let mut end = 0;
     for part in name.split_inclusive('>') {
         end += part.len();
         let Some(inner) = part.strip_suffix('>') else { continue };

@@ -78,7 +78,8 @@ impl FunctionSeriesQuery {
     /// Buckets are aligned to the end, so the newest profiles always count. A remainder of less than one step at the start is left out.
     #[must_use]
     pub fn in_range(&self, step_ms: i64) -> Self {
-        let (start, end) = (self.selection.range.start(), self.selection.range.end());
+        let start = self.selection.range.start();
+        let end = self.selection.range.end();
         let length = end.0.saturating_sub(start.0).max(1);
         let step_ms = step_ms.clamp(1, length);
         let first = end.0.saturating_sub((length / step_ms - 1) * step_ms);
@@ -88,7 +89,8 @@ impl FunctionSeriesQuery {
     /// A query for exactly the profiles of the range, in a single bucket.
     #[must_use]
     pub fn over_whole_range(&self) -> Self {
-        let (start, end) = (self.selection.range.start(), self.selection.range.end());
+        let start = self.selection.range.start();
+        let end = self.selection.range.end();
         self.clipped(end, end.0.saturating_sub(start.0).max(1))
     }
 
@@ -96,7 +98,8 @@ impl FunctionSeriesQuery {
     /// millisecond of its step as its timestamp.
     #[must_use]
     pub fn in_steps(&self, step_ms: i64) -> Self {
-        let (start, step_ms) = (self.selection.range.start().0, step_ms.max(1));
+        let start = self.selection.range.start().0;
+        let step_ms = step_ms.max(1);
         self.clipped(TimestampMs(start.saturating_add(step_ms - 1 - start.rem_euclid(step_ms))), step_ms)
     }
 

@@ -75,11 +75,14 @@ impl FunctionSums {
         if part.is_empty() {
             return;
         }
-        let (text, rows) = (String::with_capacity(self.text.len() + part.text.len()), self.len() + part.len());
+        let text = String::with_capacity(self.text.len() + part.text.len());
+        let rows = self.len() + part.len();
         let mut all = Self { text, ends: Vec::with_capacity(rows), sums: Vec::with_capacity(rows) };
-        let (mut left, mut right) = (0, 0);
+        let mut left = 0;
+        let mut right = 0;
         while left < self.len() && right < part.len() {
-            let (one, other) = (self.row(left), part.row(right));
+            let one = self.row(left);
+            let other = part.row(right);
             let order = one.0.cmp(other.0);
             match order {
                 Ordering::Less => all.push(one.0, one.1),

@@ -53,7 +53,8 @@ pub fn write_class(name: &str, out: &mut String) {
     let is_hidden = plain.len() < name.len();
     // Fast path: most names do not end in a digit and have at most one `$`, which introduces an inner class.
     let mut dollars = plain.match_indices('$');
-    let (first, second) = (dollars.next(), dollars.next());
+    let first = dollars.next();
+    let second = dollars.next();
     let ends_in_digit = plain.as_bytes().last().is_some_and(u8::is_ascii_digit);
     if !is_hidden && !ends_in_digit && second.is_none() {
         return out.push_str(plain);
@@ -116,7 +117,8 @@ fn write_package(name: &str, out: &mut String) {
 
 /// Replaces with `_` the random or numbered parts in the names of classes that libraries generate.
 fn write_generated(name: &str, out: &mut String) {
-    let (mut before, mut is_enhanced) = ("", false);
+    let mut before = "";
+    let mut is_enhanced = false;
     for (at, part) in name.split('$').enumerate() {
         if at > 0 {
             out.push('$');

@@ -104,8 +104,8 @@ mod tests {
             [&[Version][..], &[Region, Cluster, Namespace, Environment, Container], &Meaning::PROCESS_NAMES].concat();
         let lists =
             serde_json::json!({"version": Version.names(), "filters": Vec::from_iter(Meaning::list_names(&filters))});
-        let (path, text) =
-            (concat!(env!("CARGO_MANIFEST_DIR"), "/../../../web/src/data/label-meanings.json"), format!("{lists}\n"));
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../web/src/data/label-meanings.json");
+        let text = format!("{lists}\n");
         if std::env::var_os("UPDATE_GOLDEN").is_some() {
             std::fs::write(path, &text).unwrap();
         }

@@ -249,8 +249,10 @@ mod tests {
 
     #[test]
     fn sets_with_shared_texts_equal_the_others() {
-        let (mut texts, pairs) = (LabelTexts::default(), [("b", "1"), ("a", "2"), ("b", "3"), ("c", "")]);
-        let (first, second) = (texts.labels(pairs), texts.labels([("a", "9")]));
+        let mut texts = LabelTexts::default();
+        let pairs = [("b", "1"), ("a", "2"), ("b", "3"), ("c", "")];
+        let first = texts.labels(pairs);
+        let second = texts.labels([("a", "9")]);
         assert_eq!(first, Labels::from_pairs(pairs));
         assert!(Arc::ptr_eq(&first.as_slice()[0].name, &second.as_slice()[0].name));
     }

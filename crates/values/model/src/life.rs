@@ -100,7 +100,8 @@ mod tests {
 
     #[test]
     fn learning_a_life_at_the_start_ends_none() {
-        let (lives, tenant) = (Lives::default(), TenantId::parse("acme").unwrap());
+        let lives = Lives::default();
+        let tenant = TenantId::parse("acme").unwrap();
         assert_eq!(lives.current(&tenant).to_string(), "acme");
         lives.set(&tenant, 2);
         lives.mark_complete();

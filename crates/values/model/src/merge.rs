@@ -101,7 +101,8 @@ impl<P: ProfileSum> Merger<P> {
     /// Estimates the memory needed to add these parts, beyond what the merger and the parts already use.
     pub fn bytes_to_add(&self, parts: &[PartialAnswer]) -> usize {
         let sizes = || parts.iter().map(|part| &part.result).chain([&self.result]).map(PartialResult::memory_bytes);
-        let (sum, largest) = (sizes().sum::<usize>(), sizes().max().unwrap_or(0));
+        let sum = sizes().sum::<usize>();
+        let largest = sizes().max().unwrap_or(0);
         match self.result {
             PartialResult::Pprof(_) if self.profiles.is_some() || sum > largest => sum * PROFILE_READ_FACTOR,
             PartialResult::FunctionSums(_) => sum,

@@ -142,7 +142,8 @@ fn namespace(name: &str) -> Option<&str> {
 
 /// Returns the qualified name in a C++ signature, which is the last word before the arguments.
 fn cpp_path(signature: &str) -> &str {
-    let (mut start, mut depth) = (0, 0_usize);
+    let mut start = 0;
+    let mut depth = 0_usize;
     for (at, char) in signature.char_indices() {
         match char {
             _ if depth == 0 && signature[..at].ends_with("operator") => return &signature[start..at],

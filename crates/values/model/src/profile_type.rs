@@ -64,7 +64,8 @@ impl fmt::Display for ProfileType {
 /// Whether profiles of this type are snapshots of a state, such as memory in use, instead of amounts that add up over time.
 pub fn is_state(profile_type: &str) -> bool {
     let mut parts = profile_type.split(':');
-    let (name, kind) = (parts.next().unwrap_or_default(), parts.next().unwrap_or_default());
+    let name = parts.next().unwrap_or_default();
+    let kind = parts.next().unwrap_or_default();
     // Profilers join the same words with dashes, dots or underscores.
     let kind = kind.replace(['-', '.'], "_");
     match kind.strip_prefix("heap_").unwrap_or(&kind) {

@@ -193,7 +193,8 @@ impl PartialQuery {
             }
             Self::FunctionSeries(query) => {
                 let start = TimestampMs(query.selection.range.start().0.saturating_sub(query.step_ms));
-                let (from, to) = (start.to_ns(), query.last_point().last_ns());
+                let from = start.to_ns();
+                let to = query.last_point().last_ns();
                 query.filter.within.map_or((from, to), |within| (from.max(within.start_ns()), to.min(within.end_ns())))
             }
             Self::Heatmap(query) => {

@@ -75,7 +75,9 @@ impl IdLabel {
 
     /// Returns the value that a sample has for the label, which is empty if the sample lacks the id.
     fn text(self, ids: &SampleIds) -> String {
-        let (span, trace, mut text) = (ids.span.swap_bytes(), u128::from_be_bytes(ids.trace), String::new());
+        let span = ids.span.swap_bytes();
+        let trace = u128::from_be_bytes(ids.trace);
+        let mut text = String::new();
         let written = match self {
             Self::Span | Self::Profile if span != 0 => write!(text, "{span:016x}"),
             Self::Trace if trace != 0 => write!(text, "{trace:032x}"),
@@ -106,7 +108,8 @@ pub struct IdMatcher {
 impl IdMatcher {
     /// Returns `None` if the matcher is on an ordinary label, or gives the same result for all samples.
     pub fn new(matcher: &Matcher) -> Option<Self> {
-        let (label, value) = (IdLabel::of(matcher.name().as_bytes())?, matcher.value());
+        let label = IdLabel::of(matcher.name().as_bytes())?;
+        let value = matcher.value();
         let id = match matcher.op() {
             MatchOp::Matches | MatchOp::MatchesNot if value == ".*" => return None,
             MatchOp::Equal | MatchOp::NotEqual if !value.is_empty() => Some(label.parse(value.as_bytes())?),

@@ -57,7 +57,8 @@ impl SampleFilter {
 
 /// The last point of the grid `start, start+step, …` that is not after the end of the range.
 pub(crate) fn last_point(range: TimeRange, step_ms: i64) -> TimestampMs {
-    let (start, end) = (range.start().0, range.end().0);
+    let start = range.start().0;
+    let end = range.end().0;
     let step = i128::from(step_ms.max(1));
     let last = i128::from(start) + (i128::from(end) - i128::from(start)) / step * step;
     TimestampMs(i64::try_from(last).unwrap_or(end))

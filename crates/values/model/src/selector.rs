@@ -169,7 +169,8 @@ impl Selector {
     /// Adds the condition that the label `name` equals `value`.
     #[must_use]
     pub fn with_equal(self, name: &str, value: &str) -> Self {
-        let (name, value) = (name.into(), value.into());
+        let name = name.into();
+        let value = value.into();
         self.and(Self::from_matchers(vec![Matcher { name, op: MatchOp::Equal, value, pattern: None }]))
     }
 

@@ -28,7 +28,8 @@ pub(crate) fn merge_sorted<T>(
         return right;
     }
     let mut all = Vec::with_capacity(left.len() + right.len());
-    let (mut left, mut right) = (left.into_iter().peekable(), right.into_iter().peekable());
+    let mut left = left.into_iter().peekable();
+    let mut right = right.into_iter().peekable();
     loop {
         let order = match (left.peek(), right.peek()) {
             (Some(left), Some(right)) => order(left, right),
@@ -40,7 +41,8 @@ pub(crate) fn merge_sorted<T>(
             Ordering::Less => left.next(),
             Ordering::Greater => right.next(),
             Ordering::Equal => {
-                let (mut both, other) = (left.next(), right.next());
+                let mut both = left.next();
+                let other = right.next();
                 let stays = both.as_mut().zip(other).is_some_and(|(both, other)| add(both, other));
                 both.filter(|_| stays)
             }

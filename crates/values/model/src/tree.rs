@@ -93,7 +93,8 @@ impl Tree {
     /// Builds a tree without values from distinct nodes `(parent, name)`, and without the indexes that adding to it would need. Names are
     /// ids below `name_count`.
     pub(crate) fn of_paths<'a>(nodes: &[(u32, u32)], name_count: usize, text: impl Fn(u32) -> &'a str) -> Self {
-        let (mut tree, mut names) = (Self::default(), vec![None; name_count]);
+        let mut tree = Self::default();
+        let mut names = vec![None; name_count];
         tree.nodes.extend(nodes.iter().map(|&(parent, name)| {
             let name = *names[name as usize].get_or_insert_with(|| tree.names.push_unindexed(text(name)));
             Node { parent, name, value: 0 }
@@ -160,7 +161,8 @@ impl Tree {
         nodes: impl Iterator<Item = (u32, u32, u32, i64)>,
         mut text: impl FnMut(u32) -> &'a str,
     ) {
-        let (mut own, mut names) = (IdMap::default(), IdMap::default());
+        let mut own = IdMap::default();
+        let mut names = IdMap::default();
         own.set(ROOT, ROOT);
         for (id, parent, their_name, value) in nodes {
             let Some(parent) = own.get(parent) else { continue };

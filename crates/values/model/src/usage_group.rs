@@ -102,7 +102,8 @@ impl UsageGroups {
 
 fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
     const START: &str = "${labels.";
-    let (mut out, mut rest) = (Vec::new(), name);
+    let mut out = Vec::new();
+    let mut rest = name;
     while let Some((text, after)) = rest.split_once(START) {
         let ended = after.split_once('}').filter(|(label, _)| !label.is_empty());
         let Some((label, after)) = ended else {

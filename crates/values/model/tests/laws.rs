@@ -33,7 +33,9 @@ fn read_bars(names: &[String], levels: &[Vec<i64>], width: usize, side: usize) -
     let mut tree = Tree::new();
     let mut above: Vec<(i64, i64, Vec<usize>)> = Vec::new();
     for (depth, level) in levels.iter().enumerate() {
-        let (mut bars, mut end, mut rights) = (Vec::new(), 0, BTreeMap::new());
+        let mut bars = Vec::new();
+        let mut end = 0;
+        let mut rights = BTreeMap::new();
         for bar in level.chunks(width) {
             let [offset, total, own] = [0, 1, 2].map(|at| bar[side * 3 + at]);
             let name = usize::try_from(bar[width - 1]).map_err(|error| error.to_string())?;
@@ -70,7 +72,9 @@ fn read_bars(names: &[String], levels: &[Vec<i64>], width: usize, side: usize) -
 proptest! {
     #[test]
     fn merging_is_associative_and_commutative(a in stacks(-9..9), b in stacks(-9..9), c in stacks(i64::MIN..i64::MAX)) {
-        let (a, b, c) = (tree(&a), tree(&b), tree(&c));
+        let a = tree(&a);
+        let b = tree(&b);
+        let c = tree(&c);
         prop_assert_eq!(merged(&a, &merged(&b, &c)), merged(&merged(&a, &b), &c));
         prop_assert_eq!(merged(&a, &c), merged(&c, &a));
         prop_assert_eq!(merged(&a, &Tree::new()), a);
@@ -118,7 +122,8 @@ proptest! {
     #[test]
     fn a_cut_keeps_totals(stacks in stacks(1..50), max in 1_usize..30) {
         let tree = tree(&stacks);
-        let (full, cut) = (tree.view(None), tree.view(Some(max)));
+        let full = tree.view(None);
+        let cut = tree.view(Some(max));
         prop_assert_eq!(full.nodes()[0].total, tree.total());
         prop_assert_eq!(cut.nodes()[0].total, tree.total());
         for (at, node) in cut.nodes().iter().enumerate() {
@@ -151,7 +156,8 @@ proptest! {
 
     #[test]
     fn diffs_can_be_drawn(left in stacks(1..50), right in stacks(1..50), max in 1_usize..30) {
-        let (left, right) = (tree(&left), tree(&right));
+        let left = tree(&left);
+        let right = tree(&right);
         let graph = FlameGraphDiff::new(&left, &right, None).unwrap();
         let drawn = read_bars(&graph.names, &graph.levels, 7, 0).map_err(TestCaseError::fail)?;
         prop_assert_eq!(&drawn, &left);

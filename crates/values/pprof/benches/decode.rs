@@ -40,7 +40,9 @@ fn synthetic(builder: ProfileBuilder, stacks: usize, depth: usize, columns: usiz
 /// fast.
 fn shuffled(plain: &[u8]) -> Vec<Vec<u8>> {
     const ORDERS: u64 = 16;
-    let (mut samples, mut others, mut rest) = (Vec::new(), Vec::new(), plain);
+    let mut samples = Vec::new();
+    let mut others = Vec::new();
+    let mut rest = plain;
     while !rest.is_empty() {
         let (field, len) = field(rest);
         if field == 2 { &mut samples } else { &mut others }.push(&rest[..len]);
@@ -98,7 +100,8 @@ fn decode(c: &mut Criterion) {
     let series = [("__name__".to_owned(), "n".to_owned()), ("service_name".to_owned(), "s".to_owned())];
     for (name, bytes) in inputs() {
         let plain = gunzip(&bytes);
-        let (mut decoder, mut out) = (Decoder::new(), Vec::new());
+        let mut decoder = Decoder::new();
+        let mut out = Vec::new();
         let packed = shuffled(&plain);
         let plains: Vec<Vec<u8>> = packed.iter().map(|bytes| gunzip(bytes)).collect();
         let mut frames = |bytes: &[u8]| decoder.frames(bytes, &series, &limits, ProfileId([0; 16])).unwrap();

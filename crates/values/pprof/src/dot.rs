@@ -82,7 +82,8 @@ impl Graph {
         let mut seen = Vec::new();
         for (sample, value) in profile.values.iter().enumerate() {
             seen.clear();
-            let (mut caller, mut is_gap) = (None, false);
+            let mut caller = None;
+            let mut is_gap = false;
             for name in names(profile, sample) {
                 if !self.nodes.contains_key(&name) {
                     is_gap = true;
@@ -115,7 +116,8 @@ impl Graph {
         for (name, weight) in &order {
             let number = numbers[*name];
             let label = escape(profile.strings.get(**name));
-            let (flat, cumulative) = (in_unit(weight.flat, unit), in_unit(weight.cumulative, unit));
+            let flat = in_unit(weight.flat, unit);
+            let cumulative = in_unit(weight.cumulative, unit);
             let size = 8 + (percent(weight.flat).max(0.0).sqrt() * 1.6) as u32;
             let _ = writeln!(
                 out,
@@ -126,7 +128,9 @@ impl Graph {
             );
         }
         for ((caller, callee), (weight, is_gap)) in &self.edges {
-            let (from, to, value) = (numbers[caller], numbers[callee], in_unit(*weight, unit));
+            let from = numbers[caller];
+            let to = numbers[callee];
+            let value = in_unit(*weight, unit);
             let style = if *is_gap { " style=\"dotted\"" } else { "" };
             let width = 1 + (percent(*weight) / 20.0).max(0.0) as u32;
             let _ = writeln!(out, "N{from} -> N{to} [label=\" {value}\" weight={width} penwidth={width}{style}]");

@@ -16,7 +16,8 @@ const NAMES_BYTES_MAX: usize = 8 << 20;
 
 /// Moves files and lines from names to their own fields, and removes addresses.
 pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
-    let (mut known, mut lines) = (Map::default(), Map::default());
+    let mut known = Map::default();
+    let mut lines = Map::default();
     for function in &mut profile.functions {
         let span = profile.strings[function.name as usize];
         let split = *known.entry(function.name).or_insert_with(|| {
@@ -52,7 +53,8 @@ pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rew
         Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))
     }));
     all.sort_unstable();
-    let (mut names, mut bytes) = (Vec::new(), 0);
+    let mut names = Vec::new();
+    let mut bytes = 0;
     for namesakes in all.chunk_by(|one, other| one.0 == other.0) {
         let (name, _, first_file, first_line, _) = namesakes[0];
         let is_special = name.starts_with("__") && name.ends_with("__");

@@ -145,7 +145,8 @@ fn merge_functions(profile: &mut RawProfile) {
 
 fn merge_locations(profile: &mut RawProfile) {
     let state = State::default();
-    let (locations, lines) = (&profile.locations, &profile.lines);
+    let locations = &profile.locations;
+    let lines = &profile.lines;
     let key = |at: u32| {
         let l = &locations[at as usize];
         (l.mapping_id, l.address, l.is_folded, &lines[l.lines()])

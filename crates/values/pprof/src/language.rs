@@ -38,7 +38,8 @@ const STARTS: [u16; 256] = marks_by_byte(true);
 const ENDS: [u16; 256] = marks_by_byte(false);
 
 const fn marks_by_byte(is_first: bool) -> [u16; 256] {
-    let (mut bits, mut at) = ([0; 256], 0);
+    let mut bits = [0; 256];
+    let mut at = 0;
     while at < MARKS.len() {
         let mark = MARKS[at].1.as_bytes();
         bits[mark[if is_first { 0 } else { mark.len() - 1 }] as usize] |= 1 << at;

@@ -66,7 +66,8 @@ impl ListInterner {
     fn hash(&self, list: &[u32]) -> u64 {
         let pair = |a: u32, b: u32| u64::from(a) | u64::from(b) << 32;
         let product = |[a, b, c, d]: [u32; 4], key: u64| fold(pair(a, b) ^ key, pair(c, d) ^ key.rotate_left(29));
-        let (mut sum, mut key) = (list.len() as u64, self.seed);
+        let mut sum = list.len() as u64;
+        let mut key = self.seed;
         for four in list[..list.len().saturating_sub(1)].as_chunks().0 {
             sum = sum.wrapping_add(product(*four, key));
             key = key.wrapping_add(STEP);

@@ -169,7 +169,8 @@ impl PprofBuilder {
 
     /// Interns a mapping.
     pub fn mapping(&mut self, parts: MappingParts<'_>) -> MappingRef {
-        let (filename, build_id) = (self.string(parts.filename), self.string(parts.build_id));
+        let filename = self.string(parts.filename);
+        let build_id = self.string(parts.build_id);
         let size = parts.memory_limit.saturating_sub(parts.memory_start);
         let pages = size.div_ceil(PAGE);
         let binary = if build_id == 0 { filename } else { build_id };
@@ -224,7 +225,8 @@ impl PprofBuilder {
 
     /// Interns a location that has nothing but a function.
     pub fn location_of(&mut self, function: FunctionParts<'_>) -> u32 {
-        let (mapping, function) = (self.mapping(MappingParts::default()), self.function(function));
+        let mapping = self.mapping(MappingParts::default());
+        let function = self.function(function);
         self.location(mapping, 0, false, &[Line { function, line: 0 }])
     }
 
@@ -305,7 +307,8 @@ impl PprofBuilder {
     }
 
     pub(crate) fn string(&mut self, text: &str) -> StringRef {
-        let (strings, state) = (&self.strings, &self.state);
+        let strings = &self.strings;
+        let state = &self.state;
         let hash = |text: &str| std::hash::BuildHasher::hash_one(state, text);
         let is_same = |at: &u32| strings.get(*at) == text;
         let new = strings.len() as u32;
@@ -318,7 +321,9 @@ impl PprofBuilder {
 
     /// Adds a value to a stack without trimming it for PGO.
     pub(crate) fn add(&mut self, stack: &[u32], value: i64) {
-        let (locations, ends, state) = (&self.stack_locations, &self.stack_ends, &self.state);
+        let locations = &self.stack_locations;
+        let ends = &self.stack_ends;
+        let state = &self.state;
         let hash = |stack: &[u32]| std::hash::BuildHasher::hash_one(state, stack);
         let is_same = |at: &u32| stack_at(locations, ends, *at) == stack;
         let rehash = |at: &u32| hash(stack_at(locations, ends, *at));
@@ -334,7 +339,9 @@ impl PprofBuilder {
     }
 
     fn intern_location(&mut self, mapping: u32, address: u64, is_folded: bool, lines: &[Line]) -> u32 {
-        let (all, all_lines, state) = (&self.locations, &self.lines, &self.state);
+        let all = &self.locations;
+        let all_lines = &self.lines;
+        let state = &self.state;
         let key = |at: u32| {
             let l = &all[at as usize];
             (l.mapping, l.address, l.is_folded, &all_lines[l.lines_start as usize..l.lines_end as usize])
@@ -393,8 +400,12 @@ impl<'a> Merge<'a> {
             .functions
             .iter()
             .map(|f| {
-                let (name, system_name, filename) = (text(f.name), text(f.system_name), text(f.filename));
-                let (name, system_name, filename) = (name.as_ref(), system_name.as_ref(), filename.as_ref());
+                let name = text(f.name);
+                let system_name = text(f.system_name);
+                let filename = text(f.filename);
+                let name = name.as_ref();
+                let system_name = system_name.as_ref();
+                let filename = filename.as_ref();
                 into.function(FunctionParts { name, system_name, filename, start_line: f.start_line })
             })
             .collect();
@@ -422,7 +433,8 @@ impl<'a> Merge<'a> {
 
     fn locations(&mut self, functions: &[u32], mappings: &[MappingRef], into: &mut PprofBuilder) {
         let profile = self.profile;
-        let (mut function_ids, mut mapping_ids) = (IdMap::default(), IdMap::default());
+        let mut function_ids = IdMap::default();
+        let mut mapping_ids = IdMap::default();
         function_ids.build(profile.functions.iter().map(|function| function.id));
         mapping_ids.build(profile.mappings.iter().map(|mapping| mapping.id));
         let function_of = |id: u64| functions.get(function_ids.get(id) as usize).copied();

@@ -100,7 +100,8 @@ impl NormalisedSamples {
         }
         let set = self.label_set(profile, sample.labels());
         let new = self.sample_stacks.len() as u32;
-        let (stacks, sets) = (&self.sample_stacks, &self.sample_sets);
+        let stacks = &self.sample_stacks;
+        let sets = &self.sample_sets;
         let is_same = |at: u32| stacks[at as usize] == stack && sets[at as usize] == set;
         let at = self.samples.intern(&[stack, set], new, is_same);
         self.add(at, stack, set, at == new, values);
@@ -147,7 +148,8 @@ impl NormalisedSamples {
         self.function_ids.build(profile.functions.iter().map(|function| function.id));
         let functions = &self.function_ids;
         self.line_functions.extend(profile.lines.iter().map(|line| functions.get(line.function_id)));
-        let (mappings, none) = (&self.mapping_ids, profile.mappings.len() as u32);
+        let mappings = &self.mapping_ids;
+        let none = profile.mappings.len() as u32;
         // An unknown id yields `ABSENT`, which `min` turns into the shared empty mapping.
         let mapping_of = |location: &RawLocation| match location.mapping_id {
             0 => none,
@@ -213,7 +215,9 @@ fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
     // Unlike `any`, `fold` has no early exit, so the compiler can vectorise it.
     let has_unknown = profile.stack_locations.iter().fold(false, |has, at| has | (*at == ABSENT));
     let stub = |stub: Stub| profile.locations.len() as u32 + stub as u32;
-    let (unknown, no_stack, truncated) = (stub(Stub::Unknown), stub(Stub::NoStack), stub(Stub::Truncated));
+    let unknown = stub(Stub::Unknown);
+    let no_stack = stub(Stub::NoStack);
+    let truncated = stub(Stub::Truncated);
     let stacks = &mut profile.stack_locations;
     if has_unknown {
         stacks.iter_mut().filter(|at| **at == ABSENT).for_each(|at| *at = unknown);

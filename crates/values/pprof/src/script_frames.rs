@@ -32,7 +32,8 @@ pub(crate) fn list(profile: &RawProfile, texts: Texts<'_>, language: Language) -
     let to_frame = |&(at, start_column): &(u32, u32)| {
         let line = profile.lines.get(at as usize)?;
         let function = functions.get(&line.function_id)?;
-        let (name, file) = (text(function.name)?, text(function.filename).filter(|file| is_own_script(file))?);
+        let name = text(function.name)?;
+        let file = text(function.filename).filter(|file| is_own_script(file))?;
         let sampled = u32::try_from(line.line).ok()?;
         let start_line = u32::try_from(function.start_line).ok().filter(|line| *line > 0).unwrap_or(sampled);
         // Pyroscope's SDK writes `file:function:line`.

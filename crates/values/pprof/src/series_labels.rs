@@ -17,9 +17,10 @@ pub fn series_labels(frame: &Frame, group: &Group, sample_type: usize) -> Labels
     let own = group.labels.iter().map(|(name, value)| (text(*name), text(*value)));
     let mut labels = LabelsBuilder::from_labels(&Labels::from_pairs(own));
     let column = frame.sample_types[sample_type];
-    let (kind, unit) = (sanitise_type_part(text(column.kind)), sanitise_type_part(text(column.unit)));
-    let (period_kind, period_unit) =
-        (sanitise_type_part(text(frame.period_type.kind)), sanitise_type_part(text(frame.period_type.unit)));
+    let kind = sanitise_type_part(text(column.kind));
+    let unit = sanitise_type_part(text(column.unit));
+    let period_kind = sanitise_type_part(text(frame.period_type.kind));
+    let period_unit = sanitise_type_part(text(frame.period_type.unit));
     let name = sanitise_type_part(group_name(frame, group));
     // The declaration names sample types of the whole profile. Each series keeps only what concerns its own.
     if labels.remove(label_name::STATES).is_some_and(|states| states.split(':').any(|state| state == kind)) {
@@ -36,7 +37,8 @@ pub fn series_labels(frame: &Frame, group: &Group, sample_type: usize) -> Labels
 /// # Panics
 /// In the same cases as [`series_labels`].
 pub fn series_fingerprint(frame: &Frame, group: &Group, sample_type: usize) -> u128 {
-    let (column, period) = (frame.sample_types[sample_type], frame.period_type);
+    let column = frame.sample_types[sample_type];
+    let period = frame.period_type;
     let labels = group.labels.iter().flat_map(|(name, value)| [*name, *value]);
     let mut texts = Vec::with_capacity(1024);
     for at in [frame.name, column.kind, column.unit, period.kind, period.unit].into_iter().chain(labels) {

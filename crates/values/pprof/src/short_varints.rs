@@ -41,7 +41,8 @@ fn read_runs<S: Simd>(simd: S, bytes: &[u8], len: usize, out: &mut Vec<u32>) -> 
 /// Writes the numbers that end in `run[1..]`. Returns a mask of the bytes in that range whose continuation bit is set.
 #[inline(always)]
 fn decode<S: Simd>(simd: S, run: &[u8; 1 + RUN], numbers: &mut [u32; RUN]) -> u64 {
-    let (mut more, mut count) = (0, 0);
+    let mut more = 0;
+    let mut count = 0;
     for at in [0, 16, 32, 48] {
         let before = u8x16::from_slice(simd, &run[at..][..16]).widen();
         let own = u8x16::from_slice(simd, &run[at + 1..][..16]);
@@ -120,7 +121,8 @@ mod tests {
             let fields = |numbers: &[u32]| {
                 [&numbers.iter().flat_map(|number| packed(&[8, *number])).collect::<Vec<u8>>(), behind].concat()
             };
-            let (bytes, mut out) = (fields(&numbers), Vec::new());
+            let bytes = fields(&numbers);
+            let mut out = Vec::new();
             let (taken, left) = numbers.split_at(numbers.len().min(FIELDS_MAX));
             prop_assert_eq!(read_unpacked(&bytes, 1, &mut out), fields(left));
             prop_assert_eq!(out, taken);

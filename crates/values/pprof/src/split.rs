@@ -65,7 +65,8 @@ impl SetIds {
 /// Returns the ids that the series labels give to all samples, and the labels that remain. `profile_id` has a new value for each push of
 /// the SDKs that send it, so it does not remain.
 fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
-    let (mut ids, mut labels) = (SetIds::default(), Cow::Borrowed(series));
+    let mut ids = SetIds::default();
+    let mut labels = Cow::Borrowed(series);
     for (name, value) in series {
         let Some(label @ (IdLabel::Span | IdLabel::Trace | IdLabel::Profile)) = IdLabel::of(name.as_bytes()) else {
             continue;

@@ -102,9 +102,11 @@ impl Tables {
         let mut hasher = TableHasher { hasher: Xxh3::new(), rows: Vec::with_capacity(stack_locations.len()) };
         hasher.table(strings, |span| [span.len]);
         hasher.table(mappings, |m| {
-            let ([start, start_high], [limit, limit_high]) = (halves(m.memory_start), halves(m.memory_limit));
+            let [start, start_high] = halves(m.memory_start);
+            let [limit, limit_high] = halves(m.memory_limit);
             let [offset, offset_high] = halves(m.file_offset);
-            let (filename, build_id) = (m.filename as u32, m.build_id as u32);
+            let filename = m.filename as u32;
+            let build_id = m.build_id as u32;
             [start, start_high, limit, limit_high, offset, offset_high, filename, build_id, flags(m)]
         });
         hasher.table(functions, |f| {
@@ -245,7 +247,8 @@ impl TablesBuilder {
     /// Reserves capacity for `frames` distinct stack frames with `text_bytes` of names in total. Growing incrementally costs as much as
     /// filling the tables.
     pub fn reserve(&mut self, frames: usize, text_bytes: usize) {
-        let (frames, text_bytes) = (frames.min(self.bytes_max / ROW_BYTES), text_bytes.min(self.bytes_max));
+        let frames = frames.min(self.bytes_max / ROW_BYTES);
+        let text_bytes = text_bytes.min(self.bytes_max);
         self.tables.texts.reserve(text_bytes);
         self.known.reserve(frames, |known| known.0);
         self.frames.reserve(frames);
@@ -258,7 +261,8 @@ impl TablesBuilder {
 
     /// Reserves capacity for `samples` samples whose stacks have `locations` entries in total.
     pub fn reserve_samples(&mut self, samples: usize, locations: usize) {
-        let (samples, locations) = (samples.min(self.bytes_max / 4), locations.min(self.bytes_max));
+        let samples = samples.min(self.bytes_max / 4);
+        let locations = locations.min(self.bytes_max);
         self.tables.profile.samples.reserve(samples);
         self.tables.profile.stack_locations.reserve(locations);
     }
@@ -277,15 +281,16 @@ impl TablesBuilder {
             return Ok(0);
         }
         let hash = self.hash_of(text);
-        let (texts, strings) = (Texts { message: &self.tables.texts, rewritten: &[] }, &self.tables.profile.strings);
+        let texts = Texts { message: &self.tables.texts, rewritten: &[] };
+        let strings = &self.tables.profile.strings;
         let is_same = |(own, at): &(u64, u32)| *own == hash && texts.get(strings[*at as usize]) == text;
         let new = match self.known.entry(hash, is_same, |known| known.0) {
             Entry::Occupied(known) => return Ok(known.get().1),
             Entry::Vacant(new) => new,
         };
         self.tables.count_bytes(text.len() + 2, self.bytes_max)?;
-        let (at, span) =
-            (self.frames.len() as u32, Span { start: self.tables.texts.len() as u32, len: text.len() as u32 });
+        let at = self.frames.len() as u32;
+        let span = Span { start: self.tables.texts.len() as u32, len: text.len() as u32 };
         new.insert((hash, at));
         self.tables.texts.extend_from_slice(text);
         self.tables.profile.strings.push(span);
@@ -431,7 +436,8 @@ impl TablesBuilder {
         sample.labels_end = profile.labels.len() as u32;
         profile.samples.push(sample);
         // When encoded, most ids take two bytes and most values three.
-        let (locations, labels) = (sample.locations().len() * 2, sample.labels().len() * ROW_BYTES);
+        let locations = sample.locations().len() * 2;
+        let labels = sample.labels().len() * ROW_BYTES;
         self.count_bytes(4 + locations + values.len() * 3 + labels)
     }
 
@@ -498,7 +504,8 @@ mod tests {
 
     fn tables() -> Tables {
         let mut builder = TablesBuilder::new(1 << 20);
-        let (main, work) = (builder.location(b"main", 0).unwrap(), builder.location(b"work", 7).unwrap());
+        let main = builder.location(b"main", 0).unwrap();
+        let work = builder.location(b"work", 7).unwrap();
         assert_eq!((main, work, builder.location(b"main", 0).unwrap()), (1, 2, 1));
         let label = (builder.text(b"thread").unwrap(), builder.text(b"a").unwrap());
         builder.sample([work, main].into_iter(), &[3], std::iter::once(label)).unwrap();
@@ -523,7 +530,8 @@ mod tests {
 
     #[test]
     fn the_size_is_about_that_of_the_message() {
-        let (tables, mut builder) = (tables(), TablesBuilder::new(1 << 20));
+        let tables = tables();
+        let mut builder = TablesBuilder::new(1 << 20);
         assert!(tables.bytes().abs_diff(tables.encode().len()) < 60, "{} {}", tables.bytes(), tables.encode().len());
         for at in 0..1000_u64 {
             let ids: Vec<u64> = (0..20)
@@ -532,7 +540,8 @@ mod tests {
             builder.sample(ids.into_iter(), &[10_000_000], std::iter::empty()).unwrap();
         }
         let tables = builder.finish(&head()).unwrap();
-        let (counted, written) = (tables.bytes() as f64, tables.encode().len() as f64);
+        let counted = tables.bytes() as f64;
+        let written = tables.encode().len() as f64;
         assert!((0.8..1.25).contains(&(counted / written)), "{counted} {written}");
     }
 

@@ -14,7 +14,8 @@ pub(crate) struct Texts<'a> {
 impl<'a> Texts<'a> {
     #[inline]
     pub(crate) fn get(&self, span: Span) -> &'a [u8] {
-        let (start, len) = (span.start as usize, span.len as usize);
+        let start = span.start as usize;
+        let len = span.len as usize;
         match start.checked_sub(self.message.len()) {
             None => &self.message[start..start + len],
             Some(start) => &self.rewritten[start..start + len],

@@ -39,8 +39,12 @@ struct Paths {
 impl Paths {
     fn of(builder: &PprofBuilder) -> Self {
         let mut children: HashMap<(u32, u32), u32, foldhash::fast::RandomState> = HashMap::default();
-        let (mut parents, mut totals) = (vec![0_u32], vec![0_i128]);
-        let (mut shared, mut ends, mut path, mut before) = (Vec::new(), Vec::new(), Vec::new(), &[][..]);
+        let mut parents = vec![0_u32];
+        let mut totals = vec![0_i128];
+        let mut shared = Vec::new();
+        let mut ends = Vec::new();
+        let mut path = Vec::new();
+        let mut before = &[][..];
         for (sample, value) in builder.values.iter().enumerate() {
             let stack = builder.stack(sample);
             path.truncate(stack.iter().rev().zip(before.iter().rev()).take_while(|(own, other)| own == other).count());
@@ -48,8 +52,9 @@ impl Paths {
             let mut node = path.last().copied().unwrap_or(0);
             for location in stack.iter().rev().skip(path.len()) {
                 for line in builder.location_lines(*location).iter().rev() {
-                    let (parent, name, new) =
-                        (node, builder.functions[line.function as usize].name, parents.len() as u32);
+                    let parent = node;
+                    let name = builder.functions[line.function as usize].name;
+                    let new = parents.len() as u32;
                     node = *children.entry((parent, name)).or_insert(new);
                     if node == new {
                         parents.push(parent);
@@ -85,7 +90,8 @@ impl Paths {
         for node in 1..self.parents.len() {
             is_kept[node] = is_kept[self.parents[node] as usize] && self.totals[node] >= least;
         }
-        let (mut ends, mut path) = (self.ends.iter(), Vec::new());
+        let mut ends = self.ends.iter();
+        let mut path = Vec::new();
         let count = |(sample, shared): (usize, &u32)| {
             path.truncate(*shared as usize);
             path.extend(
@@ -145,7 +151,8 @@ impl PprofBuilder {
         drop(paths);
         let (locations, ends, values) = self.take_samples();
         let mut other = None;
-        let (mut start, mut stack) = (0, Vec::new());
+        let mut start = 0;
+        let mut stack = Vec::new();
         for ((end, value), kept) in ends.into_iter().map(|end| end as usize).zip(values).zip(kept) {
             let whole = &locations[start..end];
             let is_marked = whole.first().is_some_and(|leaf| self.is_cut_mark(self.locations[*leaf as usize].mapping));

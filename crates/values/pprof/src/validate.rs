@@ -100,8 +100,10 @@ fn check_time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), De
         profile.time_nanos = limits.now_ns;
         return Ok(());
     }
-    let (time, now) = (i128::from(profile.time_nanos), i128::from(limits.now_ns));
-    let (older, newer) = (limits.reject_older_than, limits.reject_newer_than);
+    let time = i128::from(profile.time_nanos);
+    let now = i128::from(limits.now_ns);
+    let older = limits.reject_older_than;
+    let newer = limits.reject_newer_than;
     let too_old = !older.is_zero() && time <= now - older.as_nanos() as i128;
     let too_new = !newer.is_zero() && time >= now + newer.as_nanos() as i128;
     if too_old || too_new {

@@ -86,7 +86,8 @@ mod tests {
         #[test]
         fn numbers_are_written_as_protobuf_does(values in prop::collection::vec((any::<u64>(), 0..64), 0..600)) {
             let values = values.iter().map(|(value, shift)| value >> shift);
-            let (mut ours, mut theirs) = (vec![7], vec![7]);
+            let mut ours = vec![7];
+            let mut theirs = vec![7];
             VarintWriter::append(&mut ours, |out| values.clone().for_each(|value| out.put(value)));
             values.for_each(|value| prost::encoding::encode_varint(value, &mut theirs));
             prop_assert_eq!(ours, theirs);
@@ -96,7 +97,8 @@ mod tests {
         fn irregular_numbers_are_written_like_others(values in prop::collection::vec((any::<i64>(), 0..64), 0..600)) {
             let edges = (0..63).flat_map(|bit| [1_i64 << bit, (1 << bit) - 1, -1 << bit, (-1 << bit) - 1]);
             let values = values.iter().map(|(value, shift)| value >> shift).chain(edges);
-            let (mut irregular, mut plain) = (Vec::new(), Vec::new());
+            let mut irregular = Vec::new();
+            let mut plain = Vec::new();
             VarintWriter::append(&mut irregular, |out| values.clone().for_each(|value| out.put_signed_irregular(value)));
             VarintWriter::append(&mut plain, |out| values.for_each(|value| out.put_signed(value)));
             prop_assert_eq!(irregular, plain);

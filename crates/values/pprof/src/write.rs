@@ -27,7 +27,9 @@ pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnc
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
         return false;
     };
-    let (meta, mut fields, mut count) = (meta(coverage), Vec::new(), strings);
+    let meta = meta(coverage);
+    let mut fields = Vec::new();
+    let mut count = strings;
     put_meta(&mut fields, &meta, |text| {
         put_bytes(encoded, 6, text.as_bytes());
         count += 1;
@@ -50,7 +52,9 @@ struct TopLevelFields {
 
 /// Reads the top level of what a [`Writer`] has written, and skips the stacks.
 fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, Fault> {
-    let (mut reader, mut top_level, mut has_samples) = (Reader::new(encoded), TopLevelFields::default(), false);
+    let mut reader = Reader::new(encoded);
+    let mut top_level = TopLevelFields::default();
+    let mut has_samples = false;
     while !reader.is_empty() {
         let start = encoded.len() - reader.rest.len();
         match reader.tag()? {
@@ -101,8 +105,8 @@ fn put_meta<'a>(out: &mut Vec<u8>, meta: &'a PprofMeta, mut add_text: impl FnMut
         put_int(&mut message, 2, unit);
         (kind, message)
     };
-    let ((default_type, sample_type), (_, period_type)) =
-        (value_type(&meta.sample_type), value_type(&meta.period_type));
+    let (default_type, sample_type) = value_type(&meta.sample_type);
+    let (_, period_type) = value_type(&meta.period_type);
     put_bytes(out, 1, &sample_type);
     put_int(out, 9, meta.time_nanos as u64);
     put_int(out, 10, meta.duration_nanos as u64);

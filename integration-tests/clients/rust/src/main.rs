@@ -23,7 +23,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
 
 #[inline(never)]
 fn rust_spin_here(time: Duration) -> u64 {
-    let (begun, mut turns) = (Instant::now(), 0_u64);
+    let begun = Instant::now();
+    let mut turns = 0_u64;
     while begun.elapsed() < time {
         turns = black_box(turns + 1);
     }

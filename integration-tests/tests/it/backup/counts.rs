@@ -18,8 +18,11 @@ async fn start_with_profiles() -> anyhow::Result<Server> {
 
 #[tokio::test]
 async fn a_delete_that_was_sent_twice_is_undone() -> anyhow::Result<()> {
-    let (server, to) = (start_with_profiles().await?, tempfile::tempdir()?);
-    let (storage, backup, tenant) = (folder(&server.data()), folder(to.path()), server.tenant("t"));
+    let server = start_with_profiles().await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
+    let tenant = server.tenant("t");
     run("backup --keep 7d", &storage, &backup).await?;
     let first = delete_now(&tenant, SHOP).await?;
     let second = delete_now(&tenant, SHOP).await?;
@@ -35,8 +38,11 @@ async fn a_delete_that_was_sent_twice_is_undone() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn profiles_that_came_back_and_were_deleted_again_come_back_again() -> anyhow::Result<()> {
-    let (server, to) = (start_with_profiles().await?, tempfile::tempdir()?);
-    let (storage, backup, tenant) = (folder(&server.data()), folder(to.path()), server.tenant("t"));
+    let server = start_with_profiles().await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
+    let tenant = server.tenant("t");
     run("backup --keep 7d", &storage, &backup).await?;
     let first = delete_now(&tenant, SHOP).await?;
     // This snapshot is the last before the second delete, but it lacks the profiles.
@@ -53,8 +59,10 @@ async fn profiles_that_came_back_and_were_deleted_again_come_back_again() -> any
 async fn an_interrupted_restore_is_finished_after_pushes_and_a_newer_snapshot() -> anyhow::Result<()> {
     // The first dies before any block is live, and the second after one.
     for fault in ["put samples.parquet abort-after", "put block.json abort-after nth:3"] {
-        let (server, to) = (start_with_profiles().await?, tempfile::tempdir()?);
-        let (storage, backup) = (folder(&server.data()), folder(to.path()));
+        let server = start_with_profiles().await?;
+        let to = tempfile::tempdir()?;
+        let storage = folder(&server.data());
+        let backup = folder(to.path());
         run("backup --keep 7d", &storage, &backup).await?;
         erase(&server, "t").await?;
         ensure!(run("restore t", &with_fault(&storage, fault), &backup).await.is_err(), "{fault}");
@@ -71,8 +79,10 @@ async fn an_interrupted_restore_is_finished_after_pushes_and_a_newer_snapshot() 
 #[tokio::test]
 async fn restored_profiles_that_are_lost_again_are_restored_again() -> anyhow::Result<()> {
     let flags = ["compactor.retention-grace=0s", "compactor.compaction-interval=1h"];
-    let (server, to) = (Server::start(options().flags(flags)).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options().flags(flags)).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     push_cpu(&server.tenant("t"), "shop", "main;work 7", now_ns() - 20 * DAY_NS).await?;
     server.flush().await?;
     run("backup", &storage, &backup).await?;
@@ -91,8 +101,11 @@ async fn restored_profiles_that_are_lost_again_are_restored_again() -> anyhow::R
 
 #[tokio::test]
 async fn a_backup_leaves_the_snapshot_that_a_restore_is_reading() -> anyhow::Result<()> {
-    let (server, to, target) = (start_with_profiles().await?, tempfile::tempdir()?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = start_with_profiles().await?;
+    let to = tempfile::tempdir()?;
+    let target = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     run("backup", &storage, &backup).await?;
     let stuck = with_fault(&folder(target.path()), "put samples.parquet hang");
     let back_up_meanwhile = async {

@@ -15,9 +15,10 @@ async fn list_failures(server: &Server) -> anyhow::Result<Vec<String>> {
 #[tokio::test]
 async fn a_tenant_that_has_lost_all_its_profiles_is_still_backed_up() -> anyhow::Result<()> {
     for way in ["delete", "expiry"] {
-        let (mut server, to) =
-            (Server::start(options().flag("compactor.retention-grace=0s")).await?, tempfile::tempdir()?);
-        let (storage, backup) = (folder(&server.data()), folder(to.path()));
+        let mut server = Server::start(options().flag("compactor.retention-grace=0s")).await?;
+        let to = tempfile::tempdir()?;
+        let storage = folder(&server.data());
+        let backup = folder(to.path());
         push_cpu(&server.tenant("trial"), "shop", "main;work 1", now_ns() - 5 * 86_400_000_000_000).await?;
         run("backup --keep 7d", &storage, &backup).await?;
         server.flush().await?;
@@ -41,8 +42,10 @@ async fn a_tenant_that_has_lost_all_its_profiles_is_still_backed_up() -> anyhow:
 
 #[tokio::test]
 async fn a_damaged_tenant_keeps_its_last_state_and_holds_up_no_other() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options().flag("compactor.compaction-interval=1h")).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options().flag("compactor.compaction-interval=1h")).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for tenant in ["broken", "intact"] {
         push(&server, tenant, "shop", 1).await?;
     }
@@ -67,7 +70,8 @@ async fn a_damaged_tenant_keeps_its_last_state_and_holds_up_no_other() -> anyhow
 
 #[tokio::test]
 async fn a_restore_finishes_the_tenants_after_a_failed_one() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
+    let server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
     let backup = folder(to.path());
     for tenant in ["broken", "intact"] {
         push(&server, tenant, "shop", 1).await?;
@@ -90,7 +94,8 @@ async fn a_restore_finishes_the_tenants_after_a_failed_one() -> anyhow::Result<(
 
 #[tokio::test]
 async fn the_success_of_one_job_leaves_the_alert_of_another() -> anyhow::Result<()> {
-    let (server, places) = (Server::start(options()).await?, tempfile::tempdir()?);
+    let server = Server::start(options()).await?;
+    let places = tempfile::tempdir()?;
     let storage = folder(&server.data());
     let [unmounted, second] = ["unmounted/backup", "second"].map(|name| folder(&places.path().join(name)));
     push(&server, "team-a", "shop", 1).await?;
@@ -109,8 +114,10 @@ async fn the_success_of_one_job_leaves_the_alert_of_another() -> anyhow::Result<
 
 #[tokio::test]
 async fn a_run_for_some_tenants_keeps_the_others_unless_they_are_erased() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for tenant in ["listed", "erased", "weekly"] {
         push(&server, tenant, "shop", 1).await?;
     }
@@ -132,8 +139,10 @@ async fn a_run_for_some_tenants_keeps_the_others_unless_they_are_erased() -> any
 #[tokio::test]
 async fn a_damaged_newest_index_leaves_the_older_snapshots_usable() -> anyhow::Result<()> {
     for owner in ["t", "@directory"] {
-        let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-        let (storage, backup) = (folder(&server.data()), folder(to.path()));
+        let server = Server::start(options()).await?;
+        let to = tempfile::tempdir()?;
+        let storage = folder(&server.data());
+        let backup = folder(to.path());
         for night in 0..2 {
             push(&server, "t", "shop", 1).await?;
             manage(&server, &format!("create customer-{night}")).await?;
@@ -153,7 +162,8 @@ async fn a_damaged_newest_index_leaves_the_older_snapshots_usable() -> anyhow::R
 #[tokio::test]
 async fn one_run_with_a_wrong_clock_neither_removes_snapshots_nor_stops_their_removal() -> anyhow::Result<()> {
     let Some(library) = tools::faketime("one_run_with_a_wrong_clock") else { return Ok(()) };
-    let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
+    let server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
     push(&server, "t", "shop", 1).await?;
     let back_up_on = async |day: i64| {
         let mut command = tokio::process::Command::new(server::binary()?);

@@ -19,8 +19,10 @@ fn has_text(root: &Path, text: &str) -> anyhow::Result<bool> {
 
 #[tokio::test]
 async fn a_backup_does_not_follow_a_delete_of_most_profiles_unasked() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options().flag("compactor.compaction-interval=1h")).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options().flag("compactor.compaction-interval=1h")).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for value in [1, 2, 4] {
         push(&server, "t", "shop", value).await?;
     }
@@ -47,13 +49,17 @@ async fn a_backup_does_not_follow_a_delete_of_most_profiles_unasked() -> anyhow:
 
 #[tokio::test]
 async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undone() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup, tenant) = (folder(&server.data()), folder(to.path()), server.tenant("t"));
+    let server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
+    let tenant = server.tenant("t");
     for (service, value) in [("shop", 1), ("secret", 10), ("cart", 100)] {
         push(&server, "t", service, value).await?;
     }
     set_theme(&tenant, "dark").await?;
-    let (document, plain) = ("tenants/t/adhoc/notes", server.data().join("tenants/t/adhoc"));
+    let document = "tenants/t/adhoc/notes";
+    let plain = server.data().join("tenants/t/adhoc");
     fs::create_dir_all(&plain)?;
     fs::write(server.data().join(document), "first draft")?;
     run("backup --keep 7d", &storage, &backup).await?;
@@ -111,8 +117,10 @@ async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undo
 
 #[tokio::test]
 async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     let record = json!({"limits": {"retention_period": "400d"}}).to_string();
     reqwest::Client::new()
         .put(format!("{}/api/v1/admin/tenants/t", server.url()))
@@ -138,8 +146,8 @@ async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
     }
 
     run("backup --keep 7d", &storage, &backup).await?;
-    let (times, newest) =
-        (list_times(&backup).await?, files(&to.path().join("snapshots"))?.into_iter().max().context("a manifest")?);
+    let times = list_times(&backup).await?;
+    let newest = files(&to.path().join("snapshots"))?.into_iter().max().context("a manifest")?;
     flip_a_bit(to.path(), |file| Path::new(file) == newest)?;
     expect_refusal("restore", &folder(tempfile::tempdir()?.path()), &backup, "choose an earlier snapshot").await?;
     ensure!(total(&restored(&format!("restore --at {}", times[0]), &backup, options()).await?.tenant("t")).await? == 3);
@@ -152,8 +160,10 @@ async fn damage_in_a_backup_is_repaired_or_reported() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn backups_at_the_same_time_take_turns() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for round in 1..=3 {
         for tenant in ["a", "b", "c"] {
             push(&server, tenant, "shop", 1).await?;
@@ -166,8 +176,10 @@ async fn backups_at_the_same_time_take_turns() -> anyhow::Result<()> {
 
 #[tokio::test]
 async fn a_tenant_that_the_storage_has_lost_stays_in_the_backup() -> anyhow::Result<()> {
-    let (mut server, to) = (Server::start(options()).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let mut server = Server::start(options()).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for tenant in ["lost", "kept"] {
         push(&server, tenant, "shop", 5).await?;
     }
@@ -187,8 +199,10 @@ async fn a_tenant_that_the_storage_has_lost_stays_in_the_backup() -> anyhow::Res
 
 #[tokio::test]
 async fn an_interrupted_restore_beside_a_server_continues_and_counts_each_row_once() -> anyhow::Result<()> {
-    let (server, to) = (Server::start(options().flag("compactor.compaction-interval=1h")).await?, tempfile::tempdir()?);
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let server = Server::start(options().flag("compactor.compaction-interval=1h")).await?;
+    let to = tempfile::tempdir()?;
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for value in [1, 10, 100] {
         push(&server, "t", "shop", value).await?;
         push(&server, "t", "cart", 1000 * value).await?;
@@ -236,8 +250,11 @@ async fn a_cluster_on_minio_gets_yesterdays_tenant_back_under_load() -> anyhow::
         cluster.add_with(name, "all", &minio.flags().collect::<Vec<_>>()).await?;
     }
     let clients = |tenant: &str| ["a", "b"].map(|name| cluster.client(name).with_tenant(tenant));
-    let (to, [acme, other_front]) = (tempfile::tempdir()?, clients("acme"));
-    let (storage, backup, pushers) = (bucket(&minio), folder(to.path()), Pushers::start_on(&clients("neighbour"), 0));
+    let to = tempfile::tempdir()?;
+    let [acme, other_front] = clients("acme");
+    let storage = bucket(&minio);
+    let backup = folder(to.path());
+    let pushers = Pushers::start_on(&clients("neighbour"), 0);
     until("a push of the neighbour", async || Ok(pushers.ledger().acknowledged() > 0)).await?;
     let is_restored = std::cell::Cell::new(false);
     let query_neighbour = async {

@@ -155,7 +155,8 @@ impl Installation {
         tenant: &mut Tenant,
     ) -> anyhow::Result<()> {
         let (selector, range) = self.to_query(selection);
-        let (from, until) = (range.start_ms, range.end_ms);
+        let from = range.start_ms;
+        let until = range.end_ms;
         let words = format!("delete create --tenant {name} -q {selector} --from {from} --until {until} --yes");
         let mut outcome = self.admin(&if kills_server { words } else { words + " --wait" }).await?;
         let listed = get_json(&self.as_tenant(name), "/api/v1/delete").await?;

@@ -23,7 +23,8 @@ impl Installation {
     pub(super) async fn compare(&self, state: &State) -> anyhow::Result<()> {
         for name in TENANTS {
             let shown = get_json(&self.operator(), &format!("/api/v1/admin/tenants/{name}")).await?;
-            let (actual, tenant) = (shown["state"].as_str().unwrap_or("removed"), state.tenants.get(name));
+            let actual = shown["state"].as_str().unwrap_or("removed");
+            let tenant = state.tenants.get(name);
             let expected = tenant.map_or("removed", Tenant::state);
             ensure!(actual == expected, "{name} is {actual}, not {expected}");
             let Some(tenant) = tenant else { continue };
@@ -65,7 +66,8 @@ impl Installation {
     }
 
     async fn compare_profiles(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
-        let (client, range) = (self.as_tenant(name), self.all_time());
+        let client = self.as_tenant(name);
+        let range = self.all_time();
         let tree = flame(&client, "{}", range).await?;
         let actual = BTreeMap::from_iter(tree.into_iter().map(|(function, (total, _))| (function, total / 10_000_000)));
         let expected = BTreeMap::from_iter(tenant.rows.keys().map(|it| (format!("f{}", it.number), it.number)));
@@ -84,7 +86,8 @@ impl Installation {
         let retained = AGES_DAYS.into_iter().filter(|age| tenant.rows.keys().any(|it| it.age_days == *age));
         for selection in retained.map(Selection::HalfHour).chain([Selection::Pod("a")]) {
             let (selector, range) = self.to_query(selection);
-            let (from, until) = (range.start_ms, range.end_ms);
+            let from = range.start_ms;
+            let until = range.end_ms;
             let path = format!("/api/v1/readings?query=cpu{selector}&from={from}&until={until}");
             let answer = get_json(&self.as_tenant(name), &path).await?;
             let is_exact = answer["total"]["profiles"].as_u64().unwrap_or(0) == tenant.count(selection) as u64;
@@ -105,7 +108,8 @@ impl Installation {
     /// Each accepted profile is billed once, to this life of the name, also after it is deleted or restored.
     async fn compare_usage(&self, name: Name, tenant: &Tenant) -> anyhow::Result<()> {
         ensure!(self.operator().post_status(&format!("/api/v1/admin/tenants/{name}/recount")).await? < 300);
-        let (mut actual, mut expected) = (BTreeMap::<_, u64>::new(), BTreeMap::new());
+        let mut actual = BTreeMap::<_, u64>::new();
+        let mut expected = BTreeMap::new();
         for month in BTreeSet::from_iter(AGES_DAYS.map(|age| to_month(self.hour_ms(age)))) {
             let answer = get_json(&self.as_tenant(name), &format!("/api/v1/usage?by=service&month={month}")).await?;
             for row in answer["rows"].as_array().with_context(|| answer.to_string())? {

@@ -167,7 +167,8 @@ impl Story {
 
     fn list_for_tenant(&mut self, name: Name, tenant: &Tenant) -> Vec<(u32, Action)> {
         let push = Action::Push(name, self.draw_profiles(tenant));
-        let (remove, erase) = (Action::Remove(name), Action::Erase(name));
+        let remove = Action::Remove(name);
+        let erase = Action::Erase(name);
         if !tenant.is_active() {
             return vec![
                 (2, push),

@@ -79,10 +79,12 @@ impl Transport {
         let mut request = tonic::Request::new(export);
         request.metadata_mut().insert("x-scope-orgid", self.tenant().parse()?);
         grpc.ready().await?;
-        let (path, codec) = (PathAndQuery::try_from(format!("/{EXPORT}"))?, tonic_prost::ProstCodec::default());
+        let path = PathAndQuery::try_from(format!("/{EXPORT}"))?;
+        let codec = tonic_prost::ProstCodec::default();
         let answer: Result<tonic::Response<Nothing>, _> = grpc.unary(request, path, codec).await;
         Ok(answer.err().map(|status| {
-            let (code, wait) = (status.code(), status.get_details_retry_info().and_then(|info| info.retry_delay));
+            let code = status.code();
+            let wait = status.get_details_retry_info().and_then(|info| info.retry_delay);
             let is_repeated = matches!(code, Code::Unavailable | Code::DeadlineExceeded)
                 || (code == Code::ResourceExhausted && wait.is_some());
             Refusal { code, message: status.message().to_owned(), is_repeated, wait }

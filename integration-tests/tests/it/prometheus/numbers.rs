@@ -81,8 +81,8 @@ impl Load {
             let name: Vec<&str> =
                 ["pod", "function", "handler"].iter().filter_map(|name| row["metric"][name].as_str()).collect();
             for point in row["values"].as_array().cloned().unwrap_or_else(|| vec![row["value"].clone()]) {
-                let (at, value) =
-                    (point[0].as_i64().context("a time")?, point[1].as_str().context("a value")?.parse()?);
+                let at = point[0].as_i64().context("a time")?;
+                let value = point[1].as_str().context("a value")?.parse()?;
                 rows.entry(name.join(" ")).or_default().insert(at - self.base, value);
             }
         }
@@ -125,7 +125,8 @@ async fn one_core_has_the_rate_of_one_core_in_every_rhythm() -> anyhow::Result<(
         load.one_core("a", 3..1203, interval, duration).await?;
         loads.push(load);
     }
-    let (changed, replaced) = (Load::new(&server, "changed"), Load::new(&server, "replaced"));
+    let changed = Load::new(&server, "changed");
+    let replaced = Load::new(&server, "replaced");
     changed.one_core("a", 0..600, 60, 60).await?;
     changed.one_core("a", 600..1200, 10, 10).await?;
     replaced.one_core("a", 0..630, 15, 15).await?;

@@ -6,7 +6,8 @@ use crate::old_stores::unpack_store;
 
 #[tokio::test]
 async fn the_hash_of_another_tenants_name_does_not_lock_it_out() -> anyhow::Result<()> {
-    let (folder, other) = (tempfile::tempdir()?, "globex-corporation-in-production-eu");
+    let folder = tempfile::tempdir()?;
+    let other = "globex-corporation-in-production-eu";
     let (root, _server) = start(folder.path(), &[]).await?;
     let boss = root.with_new_token("boss", "acme", "admin")?;
     let agent = root.with_new_token("agent", other, "push")?.client().with_tenant(other);
@@ -19,7 +20,8 @@ async fn the_hash_of_another_tenants_name_does_not_lock_it_out() -> anyhow::Resu
 
 #[tokio::test]
 async fn such_a_hash_from_an_earlier_release_does_not_lock_it_out_either() -> anyhow::Result<()> {
-    let (folder, other) = (tempfile::tempdir()?, "team-c-in-production");
+    let folder = tempfile::tempdir()?;
+    let other = "team-c-in-production";
     let (root, options) = prepare(folder.path())?;
     let mut server = Server::prepare(options)?;
     unpack_store("0.3.0", &server)?;

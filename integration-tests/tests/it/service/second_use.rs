@@ -74,7 +74,8 @@ async fn a_name_that_is_used_again_inherits_nothing() -> anyhow::Result<()> {
     expect_no_inheritance(&root, [&root.url; 2]).await?;
     // The log is replayed before the life is known, and must still recognise a repetition.
     root.admin("tenants create acme")?;
-    let (customer, at_ns) = (root.with_new_token("customer", "acme", "push,query")?, now_ns());
+    let customer = root.with_new_token("customer", "acme", "push,query")?;
+    let at_ns = now_ns();
     push_cpu(&customer.client(), "shop", "main 7", at_ns).await?;
     server.crash().await?;
     push_cpu(&customer.client(), "shop", "main 7", at_ns).await?;
@@ -86,7 +87,8 @@ async fn a_name_that_is_used_again_inherits_nothing() -> anyhow::Result<()> {
 async fn a_name_that_is_used_again_inherits_nothing_in_a_cluster() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, options) = prepare(folder.path())?;
-    let (options, processes) = (options.flag("rpc.allow-insecure=true"), [("one", "all"), ("other", "all")]);
+    let options = options.flag("rpc.allow-insecure=true");
+    let processes = [("one", "all"), ("other", "all")];
     let Some(mut cluster) = Cluster::start("a_name_that_is_used_again", options, &processes).await? else {
         return Ok(());
     };
@@ -100,7 +102,8 @@ async fn a_slow_push_does_not_reach_the_next_tenant_of_its_name() -> anyhow::Res
     let folder = tempfile::tempdir()?;
     let (root, _server) = start(folder.path(), &[]).await?;
     root.admin("tenants create acme")?;
-    let (token, body) = (root.with_new_token("first", "acme", "push")?.token, "main;secret 5\n");
+    let token = root.with_new_token("first", "acme", "push")?.token;
+    let body = "main;secret 5\n";
     let mut socket = BufReader::new(TcpStream::connect(root.url.trim_start_matches("http://"))?);
     let head = format!("Host: 127.0.0.1\r\nAuthorization: Bearer {token}\r\nContent-Length: {}", body.len());
     write!(
@@ -130,7 +133,8 @@ async fn a_second_removal_keeps_the_grace_period_and_the_suspension() -> anyhow:
     for words in ["create extended", "create held", "suspend held"] {
         root.admin(&format!("tenants {words}"))?;
     }
-    let (week, held) = (remove("extended")?, remove("held --grace 90d")?);
+    let week = remove("extended")?;
+    let held = remove("held --grace 90d")?;
     server.stop().await?;
     clock.shift(5)?;
     server.launch().await?;
@@ -234,7 +238,8 @@ async fn a_customer_administers_only_its_own_tokens() -> anyhow::Result<()> {
     let rival = root.with_new_token("rival-agents", "rival", "push")?;
     rival.run(&push(0, "shop"))?;
     root.with_new_token("shared", "acme,rival", "query")?;
-    let (old, own) = (root.with_new_token("old", "acme", "push")?, root.with_new_token("boss", "acme", "admin")?);
+    let old = root.with_new_token("old", "acme", "push")?;
+    let own = root.with_new_token("boss", "acme", "admin")?;
 
     own.with_new_token("new", "acme", "push")?.run(&push(0, "shop"))?;
     own.admin("tokens revoke old")?;
@@ -301,7 +306,8 @@ async fn put_applies_the_desired_state() -> anyhow::Result<()> {
 async fn a_token_in_the_place_of_the_tenant_is_never_shown() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
     let (root, server) = start(folder.path(), &[]).await?;
-    let (all, chosen) = (root.with_new_token("all", "*", "push")?.token, "a-secret-that-the-operator-has-chosen");
+    let all = root.with_new_token("all", "*", "push")?.token;
+    let chosen = "a-secret-that-the-operator-has-chosen";
     std::fs::write(folder.path().join("secret"), chosen)?;
     root.admin("tokens create chosen --for a --right push --from-file secret")?;
     for secret in [&all, chosen, "flk_of_another_installation_0123456789abcdef"] {

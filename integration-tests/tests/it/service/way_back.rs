@@ -34,9 +34,11 @@ async fn restore(root: &Shell, words: &str, backup: &Place) -> anyhow::Result<(S
 
 #[tokio::test]
 async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone() -> anyhow::Result<()> {
-    let (home, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let home = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     root.admin("tenants create acme retention_period=400d")?;
     let [leaked, gone, paused] = [("leaked", "acme"), ("gone", "gone"), ("paused", "paused")]
         .map(|(name, tenant)| root.with_new_token(name, tenant, "push,query"));
@@ -80,10 +82,13 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
 #[tokio::test]
 async fn another_installation_does_not_reach_the_backup() -> anyhow::Result<()> {
     let [home, other_home, to] = [(); 3].map(|()| tempfile::tempdir());
-    let (home, other_home, to) = (home?, other_home?, to?);
-    let ((root, production), (tester, staging)) =
-        (start(home.path(), &[]).await?, start(other_home.path(), &[]).await?);
-    let (storage, backup) = (folder(&production.data()), folder(to.path()));
+    let home = home?;
+    let other_home = other_home?;
+    let to = to?;
+    let (root, production) = start(home.path(), &[]).await?;
+    let (tester, staging) = start(other_home.path(), &[]).await?;
+    let storage = folder(&production.data());
+    let backup = folder(to.path());
     let leaked = root.with_new_token("leaked", "acme", "push,query")?;
     push_some(&leaked, 1).await?;
     backup::run("backup", &storage, &backup).await?;
@@ -102,9 +107,11 @@ async fn another_installation_does_not_reach_the_backup() -> anyhow::Result<()> 
 
 #[tokio::test]
 async fn a_removed_tenant_returns_to_a_running_server_with_its_limits_and_is_billed_once() -> anyhow::Result<()> {
-    let (home, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let home = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     for tenant in ["acme", "reused"] {
         root.admin(&format!("tenants create {tenant} retention_period=400d"))?;
         push_some(&root.with_new_token(tenant, tenant, "push")?, 10).await?;
@@ -144,9 +151,11 @@ async fn a_removed_tenant_returns_to_a_running_server_with_its_limits_and_is_bil
 
 #[tokio::test]
 async fn during_the_grace_period_a_restore_advises_to_resume() -> anyhow::Result<()> {
-    let (home, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let home = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     push_some(&root.with_new_token("agent", "acme", "push")?, 1).await?;
     backup::run("backup", &storage, &backup).await?;
     root.admin("tenants remove acme --yes")?;
@@ -157,9 +166,11 @@ async fn during_the_grace_period_a_restore_advises_to_resume() -> anyhow::Result
 
 #[tokio::test]
 async fn a_delete_in_a_later_life_applies_to_the_snapshots_of_the_earlier_one() -> anyhow::Result<()> {
-    let (home, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let home = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &crate::delete::FLAGS).await?;
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     let agent = root.with_new_token("agent", "acme", "push")?;
     push_cpu(&agent.client(), "shop", "main 1", now_ns()).await?;
     push_cpu(&agent.client(), "secret", "main 1000", now_ns()).await?;
@@ -184,9 +195,11 @@ async fn a_delete_in_a_later_life_applies_to_the_snapshots_of_the_earlier_one() 
 
 #[tokio::test]
 async fn an_earlier_snapshot_keeps_a_later_suspension_and_a_later_tenants_retention() -> anyhow::Result<()> {
-    let (home, to) = (tempfile::tempdir()?, tempfile::tempdir()?);
+    let home = tempfile::tempdir()?;
+    let to = tempfile::tempdir()?;
     let (root, server) = start(home.path(), &[]).await?;
-    let (storage, backup) = (folder(&server.data()), folder(to.path()));
+    let storage = folder(&server.data());
+    let backup = folder(to.path());
     push_some(&root.with_new_token("acme", "acme", "push")?, 1).await?;
     backup::run("backup --keep 7d", &storage, &backup).await?;
     root.admin("tenants suspend acme")?;

@@ -35,7 +35,8 @@ impl GateArgs {
         let outcome = found.state_outcome(most / 100.0, str::to_owned);
         match found.decide(most / 100.0) {
             GateOutcome::Slower(GateFailure { function, growth }) => {
-                let (growth, same) = (growth * 100.0, if self.same_load { "load" } else { "work" });
+                let growth = growth * 100.0;
+                let same = if self.same_load { "load" } else { "work" };
                 let caveat = if found.tested == 0 { "; with so few profiles, chance was not ruled out" } else { "" };
                 bail!(Exit::Check(match function {
                     Some(function) => format!(

@@ -37,7 +37,8 @@ fn matchers(word: &str) -> Result<String, String> {
     if !word.contains(['=', '~']) {
         return Ok(format!("{SERVICE_NAME}={}", quote(word)));
     }
-    let (mut out, mut rest) = (Vec::new(), word);
+    let mut out = Vec::new();
+    let mut rest = word;
     while !rest.is_empty() {
         let wrong = || format!("{rest:?} does not select series: write a service, or LABEL=VALUE");
         let (name, after) = name(rest).ok_or_else(wrong)?;
@@ -87,7 +88,8 @@ fn end_of_value(text: &str) -> usize {
 /// Adds the matchers of `other` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
 pub(crate) fn replace_matchers(selector: &str, other: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
-    let (own, other) = (parse(selector)?, parse(other)?);
+    let own = parse(selector)?;
+    let other = parse(other)?;
     let is_replaced = |matcher: &&Matcher| other.matchers().iter().any(|one| one.name() == matcher.name());
     let kept = own.matchers().iter().filter(|matcher| !is_replaced(matcher));
     Ok(Selector::from_matchers(kept.chain(other.matchers()).cloned().collect()).to_string())

@@ -95,7 +95,9 @@ fn expected_at(before: &[String], current: &str) -> (WordKind, Vec<String>) {
     let mut root = Commands::command();
     root.build();
     let server: Vec<String> = ServerFlags::command().get_arguments().map(|arg| arg.get_id().to_string()).collect();
-    let (mut command, mut positionals, mut flags) = (&root, 0, Vec::new());
+    let mut command = &root;
+    let mut positionals = 0;
+    let mut flags = Vec::new();
     let mut rest = before.iter();
     while let Some(word) = rest.next() {
         if let Some(option) = option(command, word) {

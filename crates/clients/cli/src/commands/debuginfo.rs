@@ -122,7 +122,9 @@ impl Upload {
         let candidates = self.list_candidates();
         let parts = candidates.iter().filter(|it| matches!(it.content, Content::Part));
         let parts = Vec::from_iter(parts.map(|it| it.file.as_path()));
-        let (mut stored, mut skipped, mut refused) = (0, 0, 0);
+        let mut stored = 0;
+        let mut skipped = 0;
+        let mut refused = 0;
         for candidate in &candidates {
             let name = candidate.file.display();
             match self.send(&client, candidate, &parts).await {
@@ -285,7 +287,8 @@ impl List {
             let v1::FileMetadata { gnu_build_id: id, name, .. } = object.file.unwrap_or_default();
             let finished_ms = object.finished_at.map(|at| at.seconds * 1000 + i64::from(at.nanos) / 1_000_000);
             let finished = finished_ms.map(show_time).unwrap_or_default();
-            let (bytes, note) = (object.size_bytes, object.note);
+            let bytes = object.size_bytes;
+            let note = object.note;
             // A server of an earlier release reports neither a use nor a reason.
             let is_used = (object.is_used || !note.is_empty()).then_some(object.is_used);
             let used = is_used.map_or("?", |is_used| if is_used { "yes" } else { "no" });

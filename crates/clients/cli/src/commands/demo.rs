@@ -45,7 +45,8 @@ impl Demo {
 
     async fn serve(self, server: ServerCommand) -> anyhow::Result<()> {
         print(&format!("{BANNER}\nWriting three days of a small shop…\n"))?;
-        let (mut server, clock) = (FileServer::start(server, self.port).await?, SystemClock::shared());
+        let mut server = FileServer::start(server, self.port).await?;
+        let clock = SystemClock::shared();
         let client = Client::new(&ClientOptions { url: server.url.clone(), ..ClientOptions::default() })?;
         client
             .post_json(

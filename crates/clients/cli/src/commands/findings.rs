@@ -91,7 +91,8 @@ impl Findings {
     }
 
     fn draw(&self, list: &FindingList, client: &Client) -> String {
-        let (screen, zone) = (Screen::of_stdout(), Zone::local());
+        let screen = Screen::of_stdout();
+        let zone = Zone::local();
         let draw = |one| finding(one, &self.target.link(client, &evidence_parameters(one)), zone, &screen);
         let mut parts: Vec<String> = list.findings.iter().map(draw).collect();
         if list.total > list.findings.len() {

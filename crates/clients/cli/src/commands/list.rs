@@ -37,7 +37,8 @@ impl List {
             functions: vec![function.clone()],
             ..of.request()
         };
-        let (report, mut before) = (view.fetch_report(queries, &request(queries)).await?, None);
+        let report = view.fetch_report(queries, &request(queries)).await?;
+        let mut before = None;
         if let Some(against) = &self.against {
             let (selector, range) = against.resolve(&queries.selector, queries.range)?;
             let baseline = open_baseline(queries, selector, range).await;
@@ -47,8 +48,8 @@ impl List {
             }
             before = Some(found);
         }
-        let (listing, folder) =
-            (Listing { function, report: &report, before: before.as_ref() }, std::env::current_dir()?);
+        let listing = Listing { function, report: &report, before: before.as_ref() };
+        let folder = std::env::current_dir()?;
         let table = || {
             let table = listing.draw(&view.screen, &|lines| read_source(&folder, function, lines));
             view.with_report_head(queries, &report, &format!("{others}{table}"))

@@ -86,7 +86,8 @@ async fn receive_code(listener: &TcpListener) -> anyhow::Result<String> {
 }
 
 async fn read_request_head(stream: &mut TcpStream) -> String {
-    let (mut head, mut piece) = (Vec::new(), [0; 1024]);
+    let mut head = Vec::new();
+    let mut piece = [0; 1024];
     while head.len() < HEAD_BYTES_MAX && !head.windows(4).any(|end| end == b"\r\n\r\n") {
         match tokio::time::timeout(Duration::from_secs(5), stream.read(&mut piece)).await {
             Ok(Ok(read)) if read > 0 => head.extend_from_slice(&piece[..read]),

@@ -260,7 +260,8 @@ impl RequestParams {
 fn print_dry_run(sources: &[RequestParams]) -> anyhow::Result<()> {
     let mut profiles = 0;
     for source in sources {
-        let (path, labels) = (name(&source.path), source.labels());
+        let path = name(&source.path);
+        let labels = source.labels();
         match source.format().with_context(|| format!("push {path}"))? {
             Some(format) => {
                 profiles += 1;
@@ -279,7 +280,8 @@ fn print_dry_run(sources: &[RequestParams]) -> anyhow::Result<()> {
 }
 
 fn report(sources: &[RequestParams], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
-    let (mut all, mut failed) = (0, Vec::new());
+    let mut all = 0;
+    let mut failed = Vec::new();
     for (source, outcome) in sources.iter().zip(outcomes) {
         let path = name(&source.path);
         match outcome {
@@ -393,7 +395,8 @@ impl Push {
         }
         let client = self.target.client()?;
         let bar = progress(sources.len());
-        let (client_ref, bar_ref) = (&client, &bar);
+        let client_ref = &client;
+        let bar_ref = &bar;
         let outcomes: Vec<_> = stream::iter(&sources)
             .map(|source| async move {
                 let outcome = source.send(client_ref).await.with_context(|| format!("push {}", name(&source.path)));
@@ -541,7 +544,8 @@ fn is_plain_or_gzip(file: &[u8]) -> bool {
 /// Derives `__name__` in the same way as the server's other ingest paths. Go's mutex and block profiles look the same, so `hint`, which is
 /// `--kind` or the file name, decides between them.
 fn profile_name(plain: &[u8], hint: &str) -> anyhow::Result<String> {
-    let (name, hint) = (pprof_name(plain)?, hint.to_ascii_lowercase());
+    let name = pprof_name(plain)?;
+    let hint = hint.to_ascii_lowercase();
     Ok(match name.as_str() {
         "mutex" if hint.contains("block") && !hint.contains("mutex") => "block".to_owned(),
         "" => "profile".to_owned(),

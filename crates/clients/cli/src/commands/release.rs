@@ -63,7 +63,8 @@ enum ReleaseFormat {
 
 impl Release {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
-        let (client, screen) = (self.target.client()?, Screen::of_stdout());
+        let client = self.target.client()?;
+        let screen = Screen::of_stdout();
         // An unset variable in a pipeline must not turn the gate into a list, which always succeeds.
         if self.service.trim().is_empty() || self.version.as_ref().is_some_and(|version| version.trim().is_empty()) {
             bail!(Exit::Usage("the service or the version is empty".to_owned()));
@@ -130,7 +131,8 @@ impl Release {
             let list = client.releases(&self.service, version).await?;
             Ok(list.releases.into_iter().next().context("the server's answer lacks the release")?)
         };
-        let (clock, mut told) = (SystemClock::shared(), String::new());
+        let clock = SystemClock::shared();
+        let mut told = String::new();
         let start_ns = clock.unix_nanos();
         // A wrong address or token fails at once. Later, the wait outlasts a restart of the server.
         let mut latest: Result<_, CallError> = Ok(fetch().await?);

@@ -96,7 +96,8 @@ impl Scrape {
         let clock = SystemClock::shared();
         let end = self.duration.and_then(|duration| clock.monotonic().checked_add(duration));
         let schedule = Schedule { kinds: kinds.collect(), interval: self.interval, clock: clock.clone(), end };
-        let (outbox, opens_browser) = (Outbox::new(clock), Cell::new(opens_browser));
+        let outbox = Outbox::new(clock);
+        let opens_browser = Cell::new(opens_browser);
         let announce = |service: &str| {
             let page = self.target.page_of(&client, service);
             // The profiles matter more than a reader of the output.

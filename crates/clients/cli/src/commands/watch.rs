@@ -54,7 +54,8 @@ pub(crate) struct Watch {
 impl Watch {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let clock = SystemClock::shared();
-        let (client, query) = (self.target.client()?, self.which.selector(&self.query)?);
+        let client = self.target.client()?;
+        let query = self.which.selector(&self.query)?;
         let mut drawn = 0;
         loop {
             let now = clock.unix_nanos() / 1_000_000;

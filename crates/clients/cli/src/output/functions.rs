@@ -36,7 +36,8 @@ pub(crate) fn rows(index: &FunctionList) -> Rows {
 pub(crate) fn table(index: &FunctionList, screen: &Screen, zone: Zone) -> String {
     let mut out = format!("{:<19}  {:<19}  {:<24}  FUNCTION\n", "FIRST", "LAST", "SERVICE");
     for (name, service) in occurrences(index) {
-        let (first, last) = (zone.show(service.first_ms), zone.show(service.last_ms));
+        let first = zone.show(service.first_ms);
+        let last = zone.show(service.last_ms);
         let file = service.files.first().map(|file| format!("  {file}")).unwrap_or_default();
         let service = screen.escape_name(&service.service_name);
         let place = format!("{name}{file}");

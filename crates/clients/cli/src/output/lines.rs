@@ -98,7 +98,8 @@ fn draw_file(out: &mut String, rows: &[LineRow], source: &[String], screen: &Scr
     };
     put("SELF", "TOTAL", "LINE", &rows[0].place.file);
     for number in shown {
-        let (row, text) = (by_line.get(&number), (number as usize).checked_sub(1).and_then(|at| source.get(at)));
+        let row = by_line.get(&number);
+        let text = (number as usize).checked_sub(1).and_then(|at| source.get(at));
         let label = if number > 0 { number.to_string() } else { "?".to_owned() };
         put(&cell(row.map(|row| &row.own)), &cell(row.map(|row| &row.total)), &label, text.map_or("", String::as_str));
         for (name, amount) in row.into_iter().flat_map(|row| &row.inlined) {

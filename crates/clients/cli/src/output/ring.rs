@@ -13,7 +13,8 @@ pub(crate) fn rows(report: &RingReport) -> Rows {
     let columns = ["member", "state", "alive", "zone", "address", "log_url", "tokens", "roles", "registered_at_ms"];
     let mut rows = Rows::new(&columns);
     for row in &report.members {
-        let (state, roles) = (state(row), row.roles.join(","));
+        let state = state(row);
+        let roles = row.roles.join(",");
         rows.push(vec![
             json!(row.id),
             json!(state),

@@ -62,7 +62,8 @@ pub(crate) fn series_rows(report: &Report) -> Rows {
     let mut rows = Rows::new(&["timestamp_ms", "value", "labels", "from_ms", "reading", "reading_unit", "measure"]);
     for Line { labels, reading, values, sums } in lines(report) {
         for (at, start) in report.timestamps.iter().enumerate() {
-            let (value, sum) = (values.get(at).copied().flatten(), sums.get(at).copied().flatten());
+            let value = values.get(at).copied().flatten();
+            let sum = sums.get(at).copied().flatten();
             if value.is_none() && sum.is_none() {
                 continue;
             }

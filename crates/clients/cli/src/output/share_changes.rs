@@ -47,8 +47,8 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
     let mut out =
         format!("{same}  {:>8} {:>8} {:>8}  {:>8} {:>8}  FUNCTION\n", "SHARE", "BEFORE", "AFTER", "TOTAL", "AFTER");
     for FunctionShares { function, own, total, same_work } in found.functions.iter().take(rows) {
-        let ([own, total], points) =
-            ([own, total].map(|shares| shares.map(|share| share * 100.0)), same_work.change * 100.0);
+        let [own, total] = [own, total].map(|shares| shares.map(|share| share * 100.0));
+        let points = same_work.change * 100.0;
         let _ = writeln!(
             out,
             "{}  {:>+7.2}% {:>7.2}% {:>7.2}%  {:>7.2}% {:>7.2}%  {}",

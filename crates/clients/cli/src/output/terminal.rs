@@ -96,9 +96,12 @@ impl Screen {
 
     /// Escapes and indents a text of the server. On a terminal, its lines break between words.
     pub(crate) fn paragraph(&self, text: &str, indent: usize) -> String {
-        let (text, margin) = (self.escape_sentence(text), " ".repeat(indent));
+        let text = self.escape_sentence(text);
+        let margin = " ".repeat(indent);
         let Some((columns, _)) = self.size.filter(|_| self.is_terminal) else { return format!("{margin}{text}\n") };
-        let (mut out, mut used, line_break) = (margin.clone(), 0, format!("\n{margin}"));
+        let mut out = margin.clone();
+        let mut used = 0;
+        let line_break = format!("\n{margin}");
         // A number stays on the line of its percent sign. The escaped text has no NUL of its own.
         for word in text.replace(" %", "\0").split(' ').map(|word| word.replace('\0', " %")) {
             let width = console::measure_text_width(&word);

@@ -14,7 +14,8 @@ use super::terminal::Screen;
 use super::top::{group_rows, groups, top, top_rows};
 
 fn reading(measure: Measure, sum: i64, value: f64, value_unit: &str) -> Reading {
-    let (text, value_unit) = (format_reading(value, value_unit), value_unit.to_owned());
+    let text = format_reading(value, value_unit);
+    let value_unit = value_unit.to_owned();
     Reading { measure, sum, value, text, value_unit, profiles: 2, processes: 1.0, ..Reading::default() }
 }
 
@@ -30,9 +31,13 @@ fn example_in(measure: Measure, unit: &str, factor: f64, value_unit: &str) -> Re
     for (depth, name, own, total) in
         [(0, "total", 0, 307), (1, "a", 0, 303), (2, "d", 300, 300), (2, "b", 2, 3), (3, "c", 1, 1), (1, "e", 4, 4)]
     {
-        let (function, own, total) = (name.to_owned(), amount(own), amount(total));
+        let function = name.to_owned();
+        let own = amount(own);
+        let total = amount(total);
         if depth > 0 {
-            let (function, own, total) = (function.clone(), own.clone(), total.clone());
+            let function = function.clone();
+            let own = own.clone();
+            let total = total.clone();
             report.functions.push(FunctionRow { function, own, total, ..FunctionRow::default() });
         }
         report.callees.push(CallRow { depth, function, own, total, other: false });
@@ -176,13 +181,14 @@ fn groups_are_a_table() {
 fn a_series_is_a_line() {
     let of = |whole: Reading| {
         let mut found = report("count", whole.clone());
-        let (series, sums) = (vec![Some(1.0), Some(8.0), None, Some(4.0)], vec![Some(2), Some(16), None, Some(8)]);
+        let series = vec![Some(1.0), Some(8.0), None, Some(4.0)];
+        let sums = vec![Some(2), Some(16), None, Some(8)];
         found.groups = vec![GroupRow { series, sums, ..group("pod", "a", whole, 1.0) }];
         (found.step_ms, found.timestamps, found.from_ms) = (1000, vec![0, 1000, 2000, 3000], 500);
         found
     };
-    let (sums, states) =
-        (of(reading(Measure::Sum, 13, 13.0, "count")), of(reading(Measure::Average, 26, 13.0 / 3.0, "count")));
+    let sums = of(reading(Measure::Sum, 13, 13.0, "count"));
+    let states = of(reading(Measure::Average, 26, 13.0 / 3.0, "count"));
     let expected = "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC, peak 8\n▂█ ▅        13  {pod=\"a\"}\n";
     let head = "1970-01-01 00:00:00 to 1970-01-01 00:00:04 UTC";
     assert_eq!(series(&sums, 60, head, &PIPE), expected);

@@ -54,7 +54,8 @@ impl Limits {
         // Two pieces that shared an hour would both count its hourly sums.
         let is_hourly = length % HOUR_MS == 0 && HOUR_MS % step_ms.max(1) == 0;
         let step_ms = if is_hourly { HOUR_MS } else { step_ms };
-        let (mut pieces, mut first) = (Vec::new(), start);
+        let mut pieces = Vec::new();
+        let mut first = start;
         while first <= end {
             let latest = first + length;
             let next = Some(latest - latest.rem_euclid(step_ms.max(1))).filter(|next| *next > first).unwrap_or(latest);
@@ -82,7 +83,8 @@ mod tests {
     const HOUR: i64 = 3_600_000;
 
     fn limits(length: &str, lookback: &str) -> Limits {
-        let (max_query_length, max_query_lookback) = (length.to_owned(), lookback.to_owned());
+        let max_query_length = length.to_owned();
+        let max_query_lookback = lookback.to_owned();
         Limits { max_query_length, max_query_lookback, retention_period: "0".to_owned(), ..Limits::default() }
     }
 

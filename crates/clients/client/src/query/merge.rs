@@ -10,7 +10,8 @@ use prost::Message as _;
 pub(super) fn merge_pieces(mut pieces: Vec<Bytes>) -> anyhow::Result<Bytes> {
     const UNREADABLE: &str = "cannot read the server's profile";
     pieces.retain(|piece| !piece.is_empty());
-    let (mut sum, mut first) = (PprofBuilder::new(), Profile::default());
+    let mut sum = PprofBuilder::new();
+    let mut first = Profile::default();
     for piece in pieces.iter().filter(|_| pieces.len() > 1) {
         if first.sample.is_empty() {
             first = Profile::decode(piece.clone()).context(UNREADABLE)?;
@@ -22,7 +23,8 @@ pub(super) fn merge_pieces(mut pieces: Vec<Bytes>) -> anyhow::Result<Bytes> {
     }
     let text = |index: i64| first.string_table.get(index as usize).cloned().unwrap_or_default();
     let names = |of: Option<&ValueType>| of.map(|of| (text(of.r#type), text(of.unit))).unwrap_or_default();
-    let (sample_type, period_type) = (names(first.sample_type.first()), names(first.period_type.as_ref()));
+    let sample_type = names(first.sample_type.first());
+    let period_type = names(first.period_type.as_ref());
     let Coverage { time_nanos, duration_nanos, period } = sum.coverage();
     Ok(sum.encode(Some(&PprofMeta { sample_type, period_type, period, time_nanos, duration_nanos })).into())
 }

@@ -46,7 +46,8 @@ impl ToolCall for CallersAndCallees {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let profiles = self.which.resolve_profiles(context).await?;
         let found = function_name::find(&self.function, &profiles, context).await?;
-        let (name, depth) = (&found.name, limit(self.depth, DEPTH, DEPTH_MAX));
+        let name = &found.name;
+        let depth = limit(self.depth, DEPTH, DEPTH_MAX);
         let request = ReadingsRequest {
             include: vec![Part::Functions, Part::Callers, Part::Callees],
             functions: vec![name.clone()],

@@ -81,7 +81,8 @@ impl ToolCall for Compare {
 
 /// Derives the baseline from the argument `against`.
 fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles, ToolError> {
-    let ([start, end], text) = (after.range, text.trim());
+    let [start, end] = after.range;
+    let text = text.trim();
     let length = end - start;
     if is_labels(text) {
         let labels = replace_matchers(&after.labels, text)?;
@@ -168,7 +169,9 @@ fn untested_row(one: &UntestedFunction, locations: &SourceLocations) -> Row {
 }
 
 fn row(name: &str, shares: [f64; 2], change: &SameWork, interval: &str, locations: &SourceLocations) -> Row {
-    let (before, after, relative) = (escape(&change.before), escape(&change.after), change.format_relative());
+    let before = escape(&change.before);
+    let after = escape(&change.after);
+    let relative = change.format_relative();
     let text = format!(
         "{:+.1}{interval}; {relative}; {before} to {after}; {}{}",
         change.change * 100.0,

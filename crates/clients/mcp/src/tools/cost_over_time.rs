@@ -120,10 +120,14 @@ impl ToolCall for CostOverTime {
 
 fn rows(columns: &[Column], report: &Report) -> Vec<Row> {
     let row = |(at, start): (usize, &i64)| {
-        let (from, until) = (report.from_ms.max(*start), report.until_ms.min(start + report.step_ms));
-        let (mut texts, mut costs, mut readings) = (Vec::new(), Vec::new(), Vec::new());
+        let from = report.from_ms.max(*start);
+        let until = report.until_ms.min(start + report.step_ms);
+        let mut texts = Vec::new();
+        let mut costs = Vec::new();
+        let mut readings = Vec::new();
         for Column { whole, values, sums, .. } in columns {
-            let (value, sum) = (values.get(at).copied().flatten(), sums.get(at).copied().flatten());
+            let value = values.get(at).copied().flatten();
+            let sum = sums.get(at).copied().flatten();
             texts.push(value.map_or_else(|| "-".to_owned(), |value| escape(&format_reading(value, &whole.value_unit))));
             costs.push(value.map_or(Value::Null, |value| cost(whole.measure, sum.unwrap_or(0), value)));
             readings.push(value.map_or(Value::Null, reading));
@@ -141,7 +145,8 @@ fn group_name(group: &GroupRow) -> String {
 
 fn columns(report: &Report, label: Option<&str>) -> Vec<Column> {
     if label.is_none() {
-        let (values, sums) = (report.series.clone(), report.sums.clone());
+        let values = report.series.clone();
+        let sums = report.sums.clone();
         return vec![Column { name: String::new(), whole: report.total.clone(), values, sums }];
     }
     let column = |group: &GroupRow| Column {

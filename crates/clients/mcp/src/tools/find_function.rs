@@ -54,8 +54,10 @@ impl ToolCall for FindFunction {
             return Err(ToolError("name is the function's name, or a part of it".to_owned()));
         }
         let profiles = self.which.resolve_profiles(context).await?;
-        let (limit, pattern) = (limit(self.limit, FUNCTIONS, FUNCTIONS_MAX), substring_pattern(&candidate_names(text)));
-        let (selector, range) = (&profiles.selector, profiles.range);
+        let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
+        let pattern = substring_pattern(&candidate_names(text));
+        let selector = &profiles.selector;
+        let range = profiles.range;
         let search = FunctionSearch { text: &pattern, is_regex: true, limit, selector, range };
         let by_service =
             ReadingsRequest { group_by: vec![SERVICE_NAME.to_owned()], limit: Some(ROWS_MAX), ..profiles.request() };
@@ -133,7 +135,8 @@ fn files(index: &FunctionList) -> BTreeMap<(&str, &str), Option<&str>> {
 }
 
 fn cost_row(place: usize, service: &str, report: &Report, row: &FunctionRow, file: Option<&str>) -> Row {
-    let (FunctionRow { function, own, total, .. }, measure) = (row, report.total.measure);
+    let FunctionRow { function, own, total, .. } = row;
+    let measure = report.total.measure;
     let text = format!(
         "{}: {} with all that it calls ({} of the service), {} by itself; {}{}",
         quote(service),

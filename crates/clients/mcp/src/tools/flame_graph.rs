@@ -65,7 +65,8 @@ impl ToolCall for ExploreFlameGraph {
             None => Link::of("explore", &profiles).with("pane", "flame"),
         };
         let mut page = Page::new(self.max_bytes, link.at(&context.site));
-        let (title, measure) = (profiles.title_of(&report), report.total.measure);
+        let title = profiles.title_of(&report);
+        let measure = report.total.measure;
         let root = report.callees.first().map(|root| root.total.clone()).unwrap_or_default();
         page.line(&match &found {
             Some(found) => format!("{title}, below {}: {}.", quote(&found.name), explain_part(&root, &report.total)),
@@ -106,7 +107,8 @@ impl Listing {
         let last = first + levels - 1;
         let frames = frames_within(tree, last, percent_min / 100.0);
         let row = |frame: &CallRow| {
-            let (depth, total) = (frame.depth - first, &frame.total);
+            let depth = frame.depth - first;
+            let total = &frame.total;
             let name = if frame.other { "smaller ones together".to_owned() } else { quote(&frame.function) };
             let share = percent(share_of_root(frame, tree), 1.0);
             let mut json = json!({

@@ -97,7 +97,8 @@ impl LabelValues {
         ));
         write_facts(&mut page, &report, &context.site);
         let rows = report.groups.iter().map(|group| {
-            let (value, of) = (group.labels.get(label).map_or("", String::as_str), &group.reading);
+            let value = group.labels.get(label).map_or("", String::as_str);
+            let of = &group.reading;
             let name = if value.is_empty() { "(without this label)".to_owned() } else { quote(value) };
             // The averages of different processes do not add up to the total, so they get no share.
             let share =

@@ -39,7 +39,8 @@ impl ToolCall for ListFindings {
         its function, its cost per year, and the profiles that show it.";
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
-        let (service, kind) = (self.service.trim().to_owned(), self.kind.trim().to_ascii_lowercase());
+        let service = self.service.trim().to_owned();
+        let kind = self.kind.trim().to_ascii_lowercase();
         let list =
             context.client.findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX }).await?;
         let mut page = Page::new(self.max_bytes, Link::view("services").at(&context.site));
@@ -65,7 +66,8 @@ fn row(finding: &Finding, site: &Site) -> Row {
     let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
     let link = Link::view("finding").with("service", service).with("finding", id).at(site);
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };
-    let (state_name, since) = (json!(state), show(finding.since_ms));
+    let state_name = json!(state);
+    let since = show(finding.since_ms);
     let mut lines = vec![
         format!(
             "{} ({}) of {}, since {since}{cost}",

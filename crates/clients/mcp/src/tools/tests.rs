@@ -86,8 +86,8 @@ impl Form {
             costs.entry(stack[stack.len() - 1]).or_default()[0] += value;
             stack.iter().for_each(|name| costs.entry(name).or_default()[1] += value);
         }
-        let (named, regex) =
-            (self.all("function"), self.all("regex").pop().map(|text| FunctionRegex::new(text).unwrap()));
+        let named = self.all("function");
+        let regex = self.all("regex").pop().map(|text| FunctionRegex::new(text).unwrap());
         costs.retain(|name, _| {
             (named.is_empty() || named.contains(name)) && regex.as_ref().is_none_or(|it| it.is_match(name))
         });
@@ -134,9 +134,11 @@ fn report(form: &Form) -> Report {
         true => (IN_USE, "bytes", Measure::Average, 1.0 / PROFILES, "bytes"),
         false => (CPU, "nanoseconds", Measure::Rate, 1.0 / (SECONDS * SECOND as f64), "cores"),
     };
-    let (sum, range) = (100 * SECOND, (form.number("from").unwrap(), form.number("until").unwrap()));
+    let sum = 100 * SECOND;
+    let range = (form.number("from").unwrap(), form.number("until").unwrap());
     let value = sum as f64 * factor;
-    let (text, value_unit) = (format_reading(value, value_unit), value_unit.to_owned());
+    let text = format_reading(value, value_unit);
+    let value_unit = value_unit.to_owned();
     let whole = Reading {
         sum,
         profiles: 4,
@@ -160,21 +162,26 @@ fn report(form: &Form) -> Report {
     (report.series, report.sums) = (vec![Some(value); steps], vec![Some(sum); steps]);
     for label in form.all("groupBy") {
         for name in ["shop", BAD] {
-            let (labels, series, sums) =
-                ([(label.to_owned(), name.to_owned())].into(), report.series.clone(), report.sums.clone());
+            let labels = [(label.to_owned(), name.to_owned())].into();
+            let series = report.series.clone();
+            let sums = report.sums.clone();
             report.groups.push(GroupRow { labels, reading: whole.clone(), share: 0.5, series, sums });
         }
     }
     for (name, [own, total]) in form.costs() {
-        let (function, own, total) = (name.to_owned(), amount(own), amount(total));
-        let (total_series, total_sums) = (vec![Some(total.value); steps], vec![Some(total.sum); steps]);
+        let function = name.to_owned();
+        let own = amount(own);
+        let total = amount(total);
+        let total_series = vec![Some(total.value); steps];
+        let total_sums = vec![Some(total.sum); steps];
         report.functions.push(FunctionRow { function, own, total, total_series, total_sums, ..FunctionRow::default() });
     }
     report.functions.sort_by_key(|row| if form.one("by") == "self" { -row.own.sum } else { -row.total.sum });
     (report.groups_found, report.functions_found) = (report.groups.len(), report.functions.len());
     report.functions.truncate(form.number("limit").unwrap_or(100) as usize);
     let root = form.all("function").first().copied().unwrap_or("total");
-    let (mut up, mut down) = (Vec::new(), Vec::new());
+    let mut up = Vec::new();
+    let mut down = Vec::new();
     for (stack, value) in stacks() {
         let stack = [vec!["total"], stack].concat();
         let Some(at) = stack.iter().position(|name| *name == root) else { continue };

@@ -39,7 +39,8 @@ fn until_stopped(
 
 #[tokio::test(start_paused = true)]
 async fn parts_stop_in_reverse_order() {
-    let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+    let mut supervisor = Supervisor::new(SystemClock::shared());
+    let events = EventLog::default();
     supervisor.task("first", SECOND, until_stopped(&events, "first"));
     let hook = events.clone();
     supervisor.on_stop("second", SECOND, async move { hook.record("second") });
@@ -51,7 +52,8 @@ async fn parts_stop_in_reverse_order() {
 #[tokio::test(start_paused = true)]
 #[expect(clippy::disallowed_methods, reason = "the paused clock of the test runtime")]
 async fn a_part_that_is_late_is_cut_off() {
-    let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+    let mut supervisor = Supervisor::new(SystemClock::shared());
+    let events = EventLog::default();
     supervisor.task("first", SECOND, until_stopped(&events, "first"));
     supervisor.task("stuck", SECOND, |_| async { std::future::pending::<Result<(), Infallible>>().await });
     supervisor.on_stop("stuck too", SECOND, std::future::pending());
@@ -70,7 +72,8 @@ async fn a_task_that_is_gone_ends_the_process() {
     async fn outcome<F: Future<Output = Result<(), DiskFull>> + Send + 'static>(
         task: F,
     ) -> (Vec<&'static str>, String) {
-        let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+        let mut supervisor = Supervisor::new(SystemClock::shared());
+        let events = EventLog::default();
         supervisor.task("base", SECOND, until_stopped(&events, "base"));
         supervisor.task("worker", SECOND, |_| task);
         let error = supervisor.run_until(std::future::pending()).await.unwrap_err();
@@ -84,7 +87,8 @@ async fn a_task_that_is_gone_ends_the_process() {
 #[tokio::test(start_paused = true)]
 #[expect(clippy::disallowed_methods, reason = "the paused clock of the test runtime")]
 async fn parts_of_a_stage_stop_together() {
-    let (mut supervisor, events) = (Supervisor::new(SystemClock::shared()), EventLog::default());
+    let mut supervisor = Supervisor::new(SystemClock::shared());
+    let events = EventLog::default();
     for (stage, name) in [(2, "port"), (1, "worker"), (2, "other port")] {
         let events = events.clone();
         supervisor.stage(stage).task(name, SECOND * 9, move |stop| async move {

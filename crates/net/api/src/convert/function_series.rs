@@ -69,7 +69,8 @@ impl TryFrom<partial_result::FunctionSums> for FunctionSums {
 
     fn try_from(columns: partial_result::FunctionSums) -> Result<Self, StatusError> {
         let partial_result::FunctionSums { names, name_lengths, self_values, totals } = columns;
-        let (mut rest, mut rows) = (names.as_str(), Vec::with_capacity(name_lengths.len()));
+        let mut rest = names.as_str();
+        let mut rows = Vec::with_capacity(name_lengths.len());
         if [self_values.len(), totals.len()] != [name_lengths.len(); 2] {
             return Err(malformed_columns());
         }

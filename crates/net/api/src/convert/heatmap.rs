@@ -10,7 +10,8 @@ use crate::flamelake::query::v1;
 impl From<HeatmapDots> for v1::HeatmapDots {
     fn from(HeatmapDots { group, dots }: HeatmapDots) -> Self {
         let value = |value: Option<String>| v1::time_series::Value { value };
-        let (mut labels, mut label_sets) = (Vec::new(), Vec::new());
+        let mut labels = Vec::new();
+        let mut label_sets = Vec::new();
         if dots.iter().any(|dot| !dot.labels.is_empty()) {
             (labels, label_sets) = label_columns(&dots);
         }
@@ -32,7 +33,8 @@ impl From<HeatmapDots> for v1::HeatmapDots {
 
 /// Dictionary-encodes the labels. Returns one index per dot, and the distinct label sets that the indexes refer to.
 fn label_columns(dots: &[Dot]) -> (Vec<u32>, Vec<v1::LabelSet>) {
-    let (mut numbers, mut sets) = (HashMap::<&Labels, u32>::new(), Vec::new());
+    let mut numbers = HashMap::<&Labels, u32>::new();
+    let mut sets = Vec::new();
     let labels = dots.iter().map(|dot| {
         *numbers.entry(&dot.labels).or_insert_with(|| {
             sets.push(v1::LabelSet::from(&dot.labels));

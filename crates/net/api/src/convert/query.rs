@@ -43,7 +43,9 @@ impl From<&PartialQuery> for v1::PartialQuery {
                 (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
             }
             PartialQuery::FunctionSums { selection, filter, functions } => {
-                let (selection, filter, functions) = (selection.clone(), filter.clone(), functions.clone());
+                let selection = selection.clone();
+                let filter = filter.clone();
+                let functions = functions.clone();
                 let series = FunctionSeriesQuery { selection, filter, functions, group_by: Vec::new(), step_ms: 1 };
                 in_one_bucket = series.over_whole_range();
                 sent_selection = &in_one_bucket.selection;
@@ -153,7 +155,8 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             Kind::TimeSeries(series) => {
                 check_step(series.step_ms)?;
                 let exemplars = if series.individual_exemplars { ExemplarKind::Individual } else { ExemplarKind::None };
-                let (group_by, step_ms) = (series.group_by, series.step_ms);
+                let group_by = series.group_by;
+                let step_ms = series.step_ms;
                 Self::TimeSeries(TimeSeriesQuery { selection, filter, group_by, step_ms, exemplars })
             }
             Kind::FunctionSeries(kind::FunctionSeries { functions, as_sums: true, .. }) => Self::FunctionSums {
@@ -177,7 +180,8 @@ impl TryFrom<v1::PartialQuery> for PartialQuery {
             }
             Kind::Coverage(kind::Coverage { group_by, cell_ms, sample_labels, may_pool }) => {
                 check_step(cell_ms)?;
-                let (profile_ids, sample_labels) = (filter.profile_ids, decode_sample_labels(&sample_labels));
+                let profile_ids = filter.profile_ids;
+                let sample_labels = decode_sample_labels(&sample_labels);
                 Self::Coverage(CoverageQuery { selection, profile_ids, group_by, cell_ms, sample_labels, may_pool })
             }
             Kind::TimeSpan(_) => Self::TimeSpan(selection),

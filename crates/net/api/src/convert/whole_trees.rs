@@ -29,7 +29,8 @@ pub(super) fn encode_trees(trees: &[SourceTree], known: &KnownTries) -> partial_
             true => Trie::Known(tree.trie().id().0.to_vec().into()),
             false => Trie::Encoded(tree.trie().encode().into()),
         };
-        let (unit, mut before) = (common_divisor(tree.values().map(|(_, value)| value)), 0);
+        let unit = common_divisor(tree.values().map(|(_, value)| value));
+        let mut before = 0;
         let columns = tree.values().map(|(node, value)| (node - std::mem::replace(&mut before, node), value / unit));
         let (node_distances, values) = columns.unzip();
         v1::TrieValues { trie: Some(trie), node_distances, values, unit }

@@ -53,7 +53,9 @@ impl Meter {
     /// Counts work that is done now.
     pub fn count(&self, now_ms: i64, tenant: &TenantId, service: &str, change: impl FnOnce(&mut Work)) {
         let life = self.lives.current(tenant).to_string();
-        let (mut days, today, service) = (self.days.lock(), now_ms.div_euclid(DAY_MS), Self::shorten(service));
+        let mut days = self.days.lock();
+        let today = now_ms.div_euclid(DAY_MS);
+        let service = Self::shorten(service);
         days.retain(|day, _| *day >= today - 1);
         let (MeteredDay(tenants), entries) = days.entry(today).or_default();
         if let Some(work) = tenants.get_mut(&life).and_then(|services| services.get_mut(service)) {

@@ -68,7 +68,8 @@ pub(super) struct AuthorizationRequest<'a> {
 
 impl Provider {
     pub(super) fn new(config: SignOnConfig, clock: SharedClock) -> anyhow::Result<Self> {
-        let (certificates, needs_tls) = (config.read_ca_certificates()?, config.issuer_url.starts_with("https:"));
+        let certificates = config.read_ca_certificates()?;
+        let needs_tls = config.issuer_url.starts_with("https:");
         let http = HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build().context(
             "set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
         )?;

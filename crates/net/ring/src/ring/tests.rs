@@ -101,7 +101,8 @@ async fn a_restart_keeps_tokens_and_age() {
     cluster.until(|snapshot| healthy(snapshot) == 1 && snapshot.members().len() == 2).await;
     let _again = cluster.ring.join(instance("a", None), State::Active).await.unwrap();
     let after = cluster.until(|snapshot| healthy(snapshot) == 2).await;
-    let (old, new) = (&before.members()[0].member, &after.members()[0].member);
+    let old = &before.members()[0].member;
+    let new = &after.members()[0].member;
     assert_eq!((&old.tokens, old.registered_at_ms), (&new.tokens, new.registered_at_ms));
     assert_ne!(old.incarnation, new.incarnation);
 }
@@ -147,7 +148,8 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     let _a = cluster.ring.join(instance("a", Some("bucket")), State::Active).await.unwrap();
     let _front = cluster.ring.join(instance("front", None), State::Active).await.unwrap();
     // These members use separate rings. Dropping their memberships stops their heartbeats.
-    let (sleeper, gone) = (cluster.another().await, cluster.another().await);
+    let sleeper = cluster.another().await;
+    let gone = cluster.another().await;
     let sleeping = sleeper.join(instance("b", Some("bucket")), State::Active).await.unwrap();
     let without_log = gone.join(instance("c", None), State::Active).await.unwrap();
     let before = cluster.until(|snapshot| healthy(snapshot) == 4).await;
@@ -155,7 +157,8 @@ async fn who_sleeps_while_the_store_is_wiped_stays_a_member() {
     let handle = cluster.ring.handle();
     let seen = std::sync::Arc::new(std::sync::Mutex::new(Vec::new()));
     let watcher = {
-        let (handle, seen) = (handle.clone(), std::sync::Arc::clone(&seen));
+        let handle = handle.clone();
+        let seen = std::sync::Arc::clone(&seen);
         tokio::spawn(async move {
             let mut changed = handle.changed();
             while changed.changed().await.is_ok() {
@@ -238,7 +241,8 @@ async fn many_join_at_once_with_different_tokens() {
 /// accepted.
 #[tokio::test]
 async fn a_list_that_drops_most_is_held_back_for_the_grace() {
-    let (store, clock) = (MemoryStore::new(), FakeClock::default());
+    let store = MemoryStore::new();
+    let clock = FakeClock::default();
     let members = crate::fixtures::cluster(5, &[]);
     let writes = |members: &[Member]| -> Vec<Write> { members.iter().cloned().map(Write::Member).collect() };
     store.commit(Transaction { guards: Vec::new(), writes: writes(&members) }).await.unwrap();
@@ -256,7 +260,8 @@ async fn a_list_that_drops_most_is_held_back_for_the_grace() {
 
 #[tokio::test]
 async fn members_without_log_are_removed_when_gone_and_those_with_one_are_told() {
-    let (store, clock) = (MemoryStore::new(), FakeClock::default());
+    let store = MemoryStore::new();
+    let clock = FakeClock::default();
     let ring = ring_over(&store, clock.shared()).await;
     let _me = ring.join(instance("me", None), State::Active).await.unwrap();
     let _you = ring.join(instance("you", None), State::Active).await.unwrap();
@@ -343,7 +348,8 @@ async fn guards_are_all_or_nothing() {
 
 #[tokio::test(start_paused = true)]
 async fn a_snapshot_is_complete_only_while_the_lease_is_alive() {
-    let (store, clock) = (MemoryStore::new(), FakeClock::default());
+    let store = MemoryStore::new();
+    let clock = FakeClock::default();
     let ring = ring_over(&store, clock.shared()).await;
     let handle = ring.handle();
     assert!(handle.complete_snapshot().is_none(), "nobody waits for a process that has not joined");

@@ -55,7 +55,8 @@ proptest! {
         let mut shuffled = members.clone();
         shuffled.sort_by_key(|member| xxhash_rust::xxh3::xxh3_64_with_seed(member.id.as_str().as_bytes(), seed));
         shuffled.sort_by(|a, b| a.id.cmp(&b.id));
-        let (one, other) = (ring(&members), ring(&shuffled));
+        let one = ring(&members);
+        let other = ring(&shuffled);
         prop_assert_eq!(one.neighbours(RingKey(key), 5, |_| true), other.neighbours(RingKey(key), 5, |_| true));
     }
 
@@ -63,7 +64,8 @@ proptest! {
     #[test]
     fn only_the_keys_of_a_dead_member_move(size in 2_usize..12, dead in 0_usize..12, keys in prop::collection::vec(any::<u32>(), 200)) {
         let members = cluster(size, &[]);
-        let (ring, dead) = (ring(&members), dead % size);
+        let ring = ring(&members);
+        let dead = dead % size;
         for key in keys {
             let owner = ring.first(RingKey(key), |_| true).unwrap();
             let now = ring.first(RingKey(key), |member| member != dead).unwrap();

@@ -80,7 +80,8 @@ fn tokens_are_kept_trimmed_and_filled_up() {
     let others: Vec<&Member> = others.iter().collect();
     let again = |count| choose_tokens("ingester-3", &last.tokens, count, &others);
     assert_eq!(again(128), last.tokens);
-    let (fewer, more) = (again(64), again(256));
+    let fewer = again(64);
+    let more = again(256);
     assert_eq!((fewer.len(), more.len()), (64, 256));
     assert!(fewer.iter().all(|token| last.tokens.contains(token)));
     assert!(last.tokens.iter().all(|token| more.contains(token)));
@@ -106,10 +107,12 @@ proptest! {
         let mut after = before.clone();
         join(&mut after, &name, count);
         let keys: Vec<u32> = (0..20_000_u32).map(|index| index.wrapping_mul(0x9e37_79b9)).collect();
-        let (old, new) = (owners_of(&before, &keys), owners_of(&after, &keys));
+        let old = owners_of(&before, &keys);
+        let new = owners_of(&after, &keys);
         let moved: Vec<_> = old.iter().zip(&new).filter(|(old, new)| old != new).collect();
         prop_assert!(moved.iter().all(|(_, new)| **new == name), "a key moved between two others");
-        let (share, fair) = (moved.len() as f64 / keys.len() as f64, 1.0 / (size + 1) as f64);
+        let share = moved.len() as f64 / keys.len() as f64;
+        let fair = 1.0 / (size + 1) as f64;
         prop_assert!((share - fair).abs() < 0.15 * fair + 0.01, "{share} of the keys moved, fair is {fair}");
         // Leaving reverses joining.
         after.pop();

@@ -65,8 +65,10 @@ async fn without_tokens(
 #[tokio::test]
 async fn without_tokens_only_this_machine_operates() {
     let guard = |operators| Guard::without_tokens(operators, access, &Registry::new());
-    let (local, open) = (guard(Operators::Local), guard(Operators::Everybody));
-    let (here, there) = ("127.0.0.1:5", "192.0.2.1:5");
+    let local = guard(Operators::Local);
+    let open = guard(Operators::Everybody);
+    let here = "127.0.0.1:5";
+    let there = "192.0.2.1:5";
     for path in ["/open", "/push", "/query", "/settings"] {
         assert_eq!(without_tokens(&local, there, Method::POST, path, None).await, (200, false), "{path}");
         assert_eq!(without_tokens(&local, here, Method::POST, path, None).await, (200, true), "{path}");

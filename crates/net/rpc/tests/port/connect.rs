@@ -65,7 +65,8 @@ async fn gzip_follows_the_request_or_the_offer() {
 
 #[tokio::test]
 async fn a_large_reply_is_compressed() {
-    let (server, message) = (server().await, echo(&"a".repeat(600)));
+    let server = server().await;
+    let message = echo(&"a".repeat(600));
     let answer = server.send(TestRequest::json(ECHO, &serde_json::to_string(&message).unwrap()).gzipped()).await;
     assert!(answer.body.len() < 100, "{} bytes", answer.body.len());
     assert_eq!(serde_json::from_slice::<Echo>(&gunzip(&answer.body)).unwrap(), message);

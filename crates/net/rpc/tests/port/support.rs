@@ -131,7 +131,8 @@ impl TestServer {
         let app = App::new().rpc(echo_service()).plain(plain_routes()).health(&health);
         let app = app.reflection(tonic_health::pb::FILE_DESCRIPTOR_SET).build(&config, tenancy, &metrics).unwrap();
         let server = Server::bind("127.0.0.1:0", config, metrics).await.unwrap().with_tls(tls);
-        let (address, shutdown) = (server.local_addr(), CancellationToken::new());
+        let address = server.local_addr();
+        let shutdown = CancellationToken::new();
         let running = tokio::spawn(server.run(app, shutdown.clone()));
         Self { address, health, shutdown, registry, running }
     }

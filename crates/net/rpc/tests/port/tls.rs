@@ -89,7 +89,9 @@ async fn https_and_http2_are_offered_and_wrong_authorities_refused() {
 #[tokio::test]
 async fn certificates_of_clients_are_asked_for_as_configured() {
     let (Some(authority), Some(other)) = (Authority::new("tls port"), Authority::new("tls port")) else { return };
-    let (own, good, bad) = (authority.issue("port"), authority.issue("good"), other.issue("bad"));
+    let own = authority.issue("port");
+    let good = authority.issue("good");
+    let bad = other.issue("bad");
     for (mode, without) in [("request", true), ("require", false)] {
         let server = TestServer::start_with_tls(Tenancy::Single, listen(&own, Some(&authority), mode)).await;
         let comes_in =
@@ -172,7 +174,8 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
         let channel = peers.channel(&server.address.to_string()).unwrap();
         HealthClient::new(channel).check(HealthCheckRequest::default()).await.map(drop)
     };
-    let (good, bad) = (authority.issue("good"), other.issue("bad"));
+    let good = authority.issue("good");
+    let bad = other.issue("bad");
     check(files(&authority, &good)).await.unwrap();
     check(PeerTlsConfig { server_name: "localhost".to_owned(), ..files(&authority, &good) }).await.unwrap();
     // The server does not trust this client certificate.

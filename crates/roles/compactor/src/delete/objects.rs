@@ -210,7 +210,8 @@ impl Folder {
 
     pub(super) async fn status(&self) -> Result<Option<DeleteStatus>, DeleteError> {
         let Some(request) = self.request().await? else { return Ok(None) };
-        let (fence, rewritten) = (self.fence().await?, self.rewritten().await?);
+        let fence = self.fence().await?;
+        let rewritten = self.rewritten().await?;
         let receipt = self.get::<Receipt>().await?;
         let state = match (&receipt, &rewritten, &fence) {
             (Some(_), _, _) => DeleteState::Done,

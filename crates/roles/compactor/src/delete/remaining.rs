@@ -44,7 +44,8 @@ impl Compactor {
         fence: &Fence,
         predicate: &DeletePredicate,
     ) -> Result<Option<Remaining>, MergeError> {
-        let (mut kept, services) = (KeptSums::default(), NamedServices::of(&predicate.selector));
+        let mut kept = KeptSums::default();
+        let services = NamedServices::of(&predicate.selector);
         let sums = Vec::from_iter(state.blocks.values().filter(|meta| meta.is_hourly && fence.holds(&meta.log_ranges)));
         for meta in sums {
             let (from, to) = times_of_sums(predicate);
@@ -75,8 +76,10 @@ impl Compactor {
         let admitted = reader.meta().partitions.iter();
         let admitted = admitted.filter(|part| predicate.selector.admits(label_name::SERVICE_NAME, &part.service_name));
         let parts = Vec::from_iter(admitted.map(|part| part.part));
-        let (needs, (from, to)) = (Needs { profiles: true, ..Needs::default() }, times_of_sums(predicate));
-        let (start, end) = (predicate.range.start().0, predicate.range.end().0);
+        let needs = Needs { profiles: true, ..Needs::default() };
+        let (from, to) = times_of_sums(predicate);
+        let start = predicate.range.start().0;
+        let end = predicate.range.end().0;
         for run in reader.runs_to_read_ahead(&parts, needs)? {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {

@@ -29,7 +29,8 @@ impl DeleteRequest {
         if selector.trim().is_empty() {
             return Err(StatusError::invalid_argument("selector is empty: write {} to delete everything"));
         }
-        let (start, end) = (start.unwrap_or(TimestampMs(i64::MIN)), end.unwrap_or(TimestampMs(i64::MAX)));
+        let start = start.unwrap_or(TimestampMs(i64::MIN));
+        let end = end.unwrap_or(TimestampMs(i64::MAX));
         Ok(Self {
             selector: selector.to_owned(),
             predicate: DeletePredicate::parse(selector, profile_type, start, end)?,

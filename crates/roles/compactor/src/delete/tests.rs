@@ -31,7 +31,8 @@ fn requests_are_checked() {
 #[test]
 fn a_row_goes_by_labels_and_type() {
     let labels = |kind: &str| Labels::from_pairs([("service_name", "a"), ("__profile_type__", kind)]);
-    let (cpu, memory) = ("process_cpu:cpu:nanoseconds:cpu:nanoseconds", "memory:inuse_space:bytes:space:bytes");
+    let cpu = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
+    let memory = "memory:inuse_space:bytes:space:bytes";
     let takes = |selector: &str, kind: Option<&str>| {
         DeleteRequest::parse(selector, kind, None, None)
             .unwrap()

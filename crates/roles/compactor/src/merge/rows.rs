@@ -98,7 +98,8 @@ impl<'a> RowsMerger<'a> {
         let keeps_all = series.iter().all(|one| matches!(one.filter, RowFilter::All));
         let mut used = UsedStacks { stacks: unmarked_stacks(symbols), samples: 0 };
         for (at, input) in self.inputs.iter().enumerate() {
-            let (reader, wanted) = (&self.readers[input.source], find_in_input(series.iter().copied(), at));
+            let reader = &self.readers[input.source];
+            let wanted = find_in_input(series.iter().copied(), at);
             let stored = &reader.meta().partitions[usize::from(input.part)];
             let is_inside = period.first_ns <= stored.min_time_ns && stored.max_time_ns <= period.last_ns;
             // A stored partition has only used symbols, so one that is copied whole need not be read twice.
@@ -119,7 +120,8 @@ impl<'a> RowsMerger<'a> {
                     used.samples += row_samples(row);
                 }
             };
-            let (from, to) = (TimestampNs(period.first_ns), TimestampNs(period.last_ns));
+            let from = TimestampNs(period.first_ns);
+            let to = TimestampNs(period.last_ns);
             // With the columns of `read`, the reader caches nothing.
             let ids = Vec::from_iter(wanted.keys().copied());
             let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
@@ -161,7 +163,8 @@ fn find_in_input<'a>(series: impl Iterator<Item = &'a MergedSeries>, input: usiz
 
 impl<'a> SeriesBuilder<'a> {
     fn new(series: &MergedSeries, repeated: &'a HashSet<(usize, ProfileId)>, bytes_max: u64) -> Self {
-        let (mut stacks, mut values) = (Vec::new(), Vec::new());
+        let mut stacks = Vec::new();
+        let mut values = Vec::new();
         // If the series is read whole, reserve all its samples now, to avoid repeated reallocation.
         if series.bytes <= bytes_max {
             stacks.reserve(series.samples as usize);
@@ -212,7 +215,8 @@ impl<'a> SeriesBuilder<'a> {
 
 /// Appends consecutive profiles of a batch. Returns `None` if the sample offsets would overflow 32 bits.
 fn copy(rows: &mut SeriesRows, batch: &SampleBatch<'_>, run: &[ProfileRow], stacks: Option<&[u32]>) -> Option<()> {
-    let (first, last) = (run.first()?, run.last()?);
+    let first = run.first()?;
+    let last = run.last()?;
     let range = first.samples_start as usize..last.samples_end as usize;
     let start = u32::try_from(rows.stacks.len()).ok()?;
     let end = u32::try_from(rows.stacks.len() + range.len()).ok()?;

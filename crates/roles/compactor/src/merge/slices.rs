@@ -58,7 +58,8 @@ pub(super) async fn slices(
 
 /// Groups the slices that become one partition. Each further partition would repeat the symbols, and have sums of its own.
 pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Slice>> {
-    let (mut partitions, mut room) = (Vec::<Vec<Slice>>::new(), None::<u64>);
+    let mut partitions = Vec::<Vec<Slice>>::new();
+    let mut room = None::<u64>;
     for slice in slices {
         let kept = |one: &MergedSeries| one.profiles * KEPT_PROFILE_BYTES + one.samples * KEPT_SAMPLE_BYTES;
         // The pieces of one series stay apart, because a partition has each set of labels once.
@@ -127,7 +128,8 @@ async fn split_by_time(
 /// Finds the profiles that an earlier source also has. The entries must be grouped by source. Duplicates within one source are kept,
 /// because they were pushed twice.
 fn repeated(entries: &[ProfileEntry]) -> HashSet<(usize, ProfileId)> {
-    let (mut ids, mut out) = (HashSet::new(), HashSet::new());
+    let mut ids = HashSet::new();
+    let mut out = HashSet::new();
     for source in entries.chunk_by(|a, b| a.source == b.source) {
         let both = source.iter().filter(|row| ids.contains(&row.id));
         out.extend(both.map(|row| (row.source, row.id)));
@@ -139,7 +141,8 @@ fn repeated(entries: &[ProfileEntry]) -> HashSet<(usize, ProfileId)> {
 /// The start time of each slice. The first is `i64::MIN`.
 fn starts(entries: &mut [ProfileEntry], bytes_max: u64) -> Vec<i64> {
     entries.sort_unstable_by_key(|row| row.time_ns);
-    let (mut starts, mut bytes) = (vec![i64::MIN], 0);
+    let mut starts = vec![i64::MIN];
+    let mut bytes = 0;
     for instant in entries.chunk_by(|a, b| a.time_ns == b.time_ns) {
         let more: u64 = instant.iter().map(|row| row.bytes).sum();
         if bytes > 0 && bytes + more > bytes_max {

@@ -25,7 +25,8 @@ pub(super) fn take_across_days(
     let is_complete = |day: &i64| now_ns >= limits.completion_ns(*day, day_ns);
     let is_due = |days: RangeInclusive<i64>| limits.may_cut && days.start() < days.end() && is_complete(days.start());
     let due: Vec<_> = blocks.extract_if(.., |block| is_due(windows_of(block, day_ns))).collect();
-    let (mut tasks, mut taken) = (Vec::new(), BTreeSet::new());
+    let mut tasks = Vec::new();
+    let mut taken = BTreeSet::new();
     for block in &due {
         let days = windows_of(block, day_ns);
         let mut task = Task { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
@@ -80,7 +81,9 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
         groups.map(|blocks| Task::from(Job { level, blocks })).collect::<Vec<_>>()
     };
     let is_resting = |block: &&BlockMeta| rest_ends_ns(block, limits).is_some_and(|end_ns| end_ns > now_ns);
-    let (mut tasks, mut overlapping, mut end_ns) = (Vec::new(), BTreeSet::new(), i64::MIN);
+    let mut tasks = Vec::new();
+    let mut overlapping = BTreeSet::new();
+    let mut end_ns = i64::MIN;
     let chains = blocks.chunk_by(|block, next| {
         end_ns = end_ns.max(block.max_time_ns);
         next.min_time_ns <= end_ns

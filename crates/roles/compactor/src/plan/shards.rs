@@ -40,7 +40,8 @@ pub fn plan_shards<'a>(
     blocks.sort_by_key(|block| (block.min_time_ns, block.ulid));
     let mut by_week = weeks::take(&mut blocks, limits, now_ns);
     let (by_day, days_to_cut) = cuts::take_across_days(&mut blocks, limits, now_ns);
-    let (mut tasks, mut busy_days) = (cuts::take_across_windows(&mut blocks, limits, now_ns), BTreeSet::new());
+    let mut tasks = cuts::take_across_windows(&mut blocks, limits, now_ns);
+    let mut busy_days = BTreeSet::new();
     for window in windows(blocks.iter().copied().filter(|block| block.level < 2), 1, limits, now_ns) {
         let own = window.tasks(limits, compactors, now_ns);
         if !own.is_empty() {
@@ -59,7 +60,8 @@ pub fn plan_shards<'a>(
         tasks.extend(own);
     }
     let taken = |tasks: &[Task]| tasks.iter().flat_map(|task| task.job.blocks.clone()).collect::<BTreeSet<_>>();
-    let (in_days, in_weeks) = (taken(&tasks), taken(&by_week));
+    let in_days = taken(&tasks);
+    let in_weeks = taken(&by_week);
     by_week.retain(|task| days_to_cut.is_empty() && !task.job.blocks.iter().any(|block| in_days.contains(block)));
     tasks.extend(by_week);
     unsummed.retain(|block| !in_weeks.contains(&block.ulid));
@@ -117,7 +119,8 @@ fn windows<'a>(
 
 impl Window<'_> {
     fn tasks(&self, limits: &PlanLimits, compactors: usize, now_ns: i64) -> Vec<Task> {
-        let (bits, mut tasks) = (self.bits(limits), Vec::new());
+        let bits = self.bits(limits);
+        let mut tasks = Vec::new();
         for (shard, blocks) in &self.shards {
             // Consecutive shards and windows go to different compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);

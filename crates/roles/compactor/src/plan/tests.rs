@@ -123,7 +123,8 @@ proptest! {
 #[test]
 fn the_plan_can_change_only_when_a_window_becomes_complete() {
     let next = |level, now_ns| next_completion_ns([&block(1, level, 0, 3 * HOUR, 1)], &LIMITS, now_ns);
-    let (first, second) = (4 * HOUR + HOUR / 2, 24 * HOUR + HOUR / 2);
+    let first = 4 * HOUR + HOUR / 2;
+    let second = 24 * HOUR + HOUR / 2;
     assert_eq!([next(0, first - 1), next(0, first), next(0, second)], [first, second, i64::MAX]);
     assert_eq!([next(1, 0), next(2, 0)], [second, i64::MAX]);
 }

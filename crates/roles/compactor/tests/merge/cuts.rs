@@ -41,7 +41,8 @@ async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lo
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_delete_that_empties_one_period_spares_the_others() {
     let blocks = blocks("a_delete_that_empties_one_period", 2);
-    let (whole, world) = (world_of(&blocks).await, world_of(&blocks).await);
+    let whole = world_of(&blocks).await;
+    let world = world_of(&blocks).await;
     assert!(cut(&world).await);
     let request = DeleteRequest::parse("{}", None, None, Some(TimestampMs(START_MS + 25_000))).unwrap();
     for world in [&whole, &world] {

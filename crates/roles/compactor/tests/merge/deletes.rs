@@ -32,7 +32,8 @@ pub(crate) fn request() -> DeleteRequest {
 /// Returns random blocks, the answers of a tenant that never had the matching rows, and the numbers of profiles and samples to delete.
 async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>, (u64, u64)) {
     let blocks: Vec<Vec<Rows>> = (0..count).map(|_| random_block(rng)).collect();
-    let (rest, mut gone) = (World::new(1 << 30), (0, 0));
+    let rest = World::new(1 << 30);
+    let mut gone = (0, 0);
     for block in &blocks {
         let (stays, profiles, samples) = without(block, KIND, POD, &range());
         gone = (gone.0 + profiles, gone.1 + samples);
@@ -272,7 +273,8 @@ async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_o
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_blocks_that_are_restored_alone_give_back_only_what_was_not_deleted() {
     let (blocks, expected, _) = blocks(&mut seeded_rng("old_blocks_that_are_restored"), 4).await;
-    let (world, mut old) = (World::new(1 << 30), Vec::new());
+    let world = World::new(1 << 30);
+    let mut old = Vec::new();
     for block in blocks {
         world.add(block, 0).await;
     }

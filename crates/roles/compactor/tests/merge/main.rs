@@ -23,7 +23,8 @@ use crate::world::{World, block_of_many, random_block};
 #[track_caller]
 fn check(now: &[String], before: &[String], when: &str) {
     let missing = |from: &[String], all: &[String]| from.iter().filter(|line| !all.contains(line)).cloned().collect();
-    let (new, gone): (Vec<String>, Vec<String>) = (missing(now, before), missing(before, now));
+    let new: Vec<String> = missing(now, before);
+    let gone: Vec<String> = missing(before, now);
     assert_eq!((new, gone), (Vec::new(), Vec::new()), "new and gone answers {when}");
     assert_eq!(now.len(), before.len(), "{when}");
 }
@@ -61,9 +62,11 @@ async fn any_merges_give_the_same_answers() {
 #[tokio::test]
 async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() {
     const ROWS_BYTES_MAX: u64 = 12_000;
-    let (mut rng, world) = (seeded_rng("a_service_with_more_rows"), World::new(8 * ROWS_BYTES_MAX));
+    let mut rng = seeded_rng("a_service_with_more_rows");
+    let world = World::new(8 * ROWS_BYTES_MAX);
     // Rows take 80 bytes per profile and 24 per sample.
-    let (mut bytes, mut blocks) = (0, Vec::new());
+    let mut bytes = 0;
+    let mut blocks = Vec::new();
     while bytes <= 2 * ROWS_BYTES_MAX {
         world.add(block_of_many(&["api"], &mut rng), 0).await;
         let state = world.state().await;
@@ -71,7 +74,8 @@ async fn a_service_with_more_rows_than_fit_into_memory_is_still_one_partition() 
         let partitions = state.blocks.values().flat_map(|block| block.partitions.clone());
         bytes = partitions.map(|partition| 80 * partition.profiles + 24 * partition.samples).sum();
     }
-    let (before, state) = (world.answers().await, world.state().await);
+    let before = world.answers().await;
+    let state = world.state().await;
     assert!(world.compactor.run_job(&world.tenant, &state, &Job { level: 1, blocks }).await.unwrap());
     let state = world.state().await;
     assert_eq!(Vec::from_iter(state.blocks.values().map(|block| block.partitions.len())), [1]);
@@ -101,7 +105,9 @@ async fn a_merge_asks_the_bucket_as_often_whatever_the_number_of_services() {
 #[tokio::test]
 async fn what_two_ingesters_stored_is_kept_once() {
     let mut rng = seeded_rng("what_two_ingesters_stored_is_kept_once");
-    let (one, two, three) = (random_block(&mut rng), random_block(&mut rng), random_block(&mut rng));
+    let one = random_block(&mut rng);
+    let two = random_block(&mut rng);
+    let three = random_block(&mut rng);
     let world = World::new(1 << 30);
     world.add(one.clone(), 0).await;
     world.add(two.clone(), 0).await;
@@ -227,9 +233,11 @@ async fn tenants_are_never_mixed() {
 #[tokio::test]
 async fn a_block_is_a_duplicate_by_its_profiles_and_not_only_by_its_ranges() {
     let mut rng = seeded_rng("a_block_is_a_duplicate_by_its_profiles");
-    let (world, rows) = (World::new(1 << 30), random_block(&mut rng));
+    let world = World::new(1 << 30);
+    let rows = random_block(&mut rng);
     world.add(rows.clone(), 0).await;
-    let (same, other) = (world.upload(&rows, 0, 0).await.ulid, world.upload(&random_block(&mut rng), 0, 0).await.ulid);
+    let same = world.upload(&rows, 0, 0).await.ulid;
+    let other = world.upload(&random_block(&mut rng), 0, 0).await.ulid;
     for _ in 0..3 {
         world.sweep_after(Duration::from_secs(25 * 3600)).await;
     }

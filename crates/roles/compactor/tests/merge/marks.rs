@@ -52,7 +52,8 @@ async fn watermarks_stay_while_the_record_of_an_emptied_block_is_damaged() {
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
-    let (folder, id) = (delete_objects::folder(&world.tenant), Ulid::from_parts(1, 1));
+    let folder = delete_objects::folder(&world.tenant);
+    let id = Ulid::from_parts(1, 1);
     world.bucket.put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED), "{".into()).await.unwrap();
     world.catalog.drop_old_watermarks(&world.tenant, &*world.state().await, &["one"].into(), i64::MAX).await.unwrap();
     assert_eq!(world.state().await.watermark("gone/A"), 5);
@@ -63,7 +64,8 @@ async fn the_watermark_of_an_emptied_block_stays_until_its_rows_would_have_expir
     let world = World::new(1 << 30);
     let covered = [("gone/A".to_owned(), (0, 5))].into();
     world.catalog.commit(&world.tenant, Commit { covered, ..Commit::default() }).await.unwrap();
-    let (folder, id) = (delete_objects::folder(&world.tenant), Ulid::from_parts(1000, 1));
+    let folder = delete_objects::folder(&world.tenant);
+    let id = Ulid::from_parts(1000, 1);
     let block = BlockMeta { log_ranges: vec![LogRange::new("gone/A", 0, 5)].into(), ..BlockMeta::default() };
     let record = with_checksum(&serde_json::to_vec(&delete_objects::EmptiedBlock::new(&block, id)).unwrap());
     world.bucket.put(&format!("{folder}{id}/{}{id}.json", delete_objects::EMPTIED), record.into()).await.unwrap();

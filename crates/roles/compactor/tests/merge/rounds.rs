@@ -59,7 +59,8 @@ struct Owner {
 
 impl Owner {
     async fn of_one_block(seed: &str) -> Self {
-        let (world, switches) = (World::new(1 << 30), Arc::new(Switches::default()));
+        let world = World::new(1 << 30);
+        let switches = Arc::new(Switches::default());
         world.add(random_block(&mut seeded_rng(seed)), 0).await;
         let compactor =
             world.another_compactor(CompactorConfig::default(), Arc::clone(&switches) as _, Arc::clone(&switches) as _);

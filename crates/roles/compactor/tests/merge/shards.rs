@@ -65,11 +65,13 @@ pub(crate) async fn expect_no_garbage(world: &World) {
 
 #[tokio::test]
 async fn the_format_switches_when_all_members_have_been_new_for_the_delay() {
-    let (world, format) = (World::new(1 << 30), Arc::new(AtomicU32::new(1)));
+    let world = World::new(1 << 30);
+    let format = Arc::new(AtomicU32::new(1));
     for block in blocks("the_format_switches", 2) {
         world.add(block, 0).await;
     }
-    let (compactor, before) = (world.compactor_among(&format), world.some_answers().await);
+    let compactor = world.compactor_among(&format);
+    let before = world.some_answers().await;
     // A rollback of one member starts the delay again.
     for (common, minutes, expected) in
         [(1, 0, 1), (1, 90, 1), (2, 1, 1), (2, 50, 1), (1, 1, 1), (2, 50, 1), (2, 59, 1), (2, 2, 2), (1, 1, 2)]
@@ -157,7 +159,8 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
         [0, 9, 10, 19].map(|skip| (Operation::Put, skip)).into_iter().chain([(Operation::Create, 0)])
     {
         let world = world_of(&blocks).await;
-        let (state, before) = (world.state().await, world.some_answers().await);
+        let state = world.state().await;
+        let before = world.some_answers().await;
         world.faults.plan(operation, "", skip, if operation == Operation::Put { 1 } else { 5 }, Fault::Fail);
         assert!(
             world.compactor.run_task(&world.tenant, &state, &split(&state, 1)).await.is_err(),
@@ -183,7 +186,8 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
     let world = World::new(1 << 30);
     world.add(block_of_many(&SERVICES[..2], &mut seeded_rng("empty_shards")), 0).await;
     world.upgrade().await;
-    let (state, before) = (world.state().await, world.answers().await);
+    let state = world.state().await;
+    let before = world.answers().await;
     assert!(world.compactor.run_task(&world.tenant, &state, &split(&state, 2)).await.unwrap());
     for when in ["beside their source", "alone"] {
         world.lose_catalog().await;
@@ -228,7 +232,8 @@ async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     let world = world_of(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
     assert!(world.compactor.run_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
-    let (first, second) = (Shard::new(1, 0).unwrap(), Shard::new(1, 1).unwrap());
+    let first = Shard::new(1, 0).unwrap();
+    let second = Shard::new(1, 1).unwrap();
     let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::of_service(name))).collect();
     let request = DeleteRequest::parse(&format!("{{service_name=~{:?}}}", names.join("|")), None, None, None).unwrap();
     let status = world.compactor.create_delete(&world.tenant, &request).await.unwrap();

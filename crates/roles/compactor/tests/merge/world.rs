@@ -120,7 +120,9 @@ struct Profile {
 
 /// Removes the rows that match a type, a pod and a range. Returns the remaining rows, and the numbers of profiles and samples removed.
 pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) -> (Vec<Rows>, u64, u64) {
-    let (mut rest, mut profiles, mut samples) = (Vec::new(), 0, 0);
+    let mut rest = Vec::new();
+    let mut profiles = 0;
+    let mut samples = 0;
     for rows in block {
         let goes = |profile: &Profile| {
             profile.labels.get("pod") == Some(pod)
@@ -140,9 +142,11 @@ pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) 
 
 impl World {
     pub(crate) fn new(memory_bytes_max: u64) -> Self {
-        let (faults, clock, ingester): (_, _, Arc<FakeIngester>) =
-            (Faults::default(), OffsetClock { by: Arc::default(), system: SystemClock::shared() }, Arc::default());
-        let (store, registry) = (FaultyStore::new(Arc::new(InMemory::new()), faults.clone()), Registry::new());
+        let faults: _ = Faults::default();
+        let clock: _ = OffsetClock { by: Arc::default(), system: SystemClock::shared() };
+        let ingester: Arc<FakeIngester> = Arc::default();
+        let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
+        let registry = Registry::new();
         let bucket =
             Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::new(SystemClock::shared(), &registry))
                 .with_soft_delete();
@@ -363,7 +367,8 @@ pub(crate) fn block_of_many(services: &[&'static str], rng: &mut StdRng) -> Vec<
 fn random_profiles(service: &str, rng: &mut StdRng) -> Vec<Profile> {
     let mut profiles = Vec::new();
     for _ in 0..rng.random_range(1..20) {
-        let (pod, kind) = (format!("p{}", rng.random_range(0..4)), TYPES[rng.random_range(0..2)]);
+        let pod = format!("p{}", rng.random_range(0..4));
+        let kind = TYPES[rng.random_range(0..2)];
         let labels = Labels::from_pairs([("service_name", service), ("pod", pod.as_str()), ("__profile_type__", kind)]);
         let scale = [1, 10_000_000][rng.random_range(0..2)];
         let samples = (0..rng.random_range(0..8)).map(|_| {
@@ -386,7 +391,8 @@ fn partition(rows: &Rows) -> PartitionRows {
         frame = frame.stack(stack, &[1]);
     }
     let frame = frame.build();
-    let (mut table, mut ids) = (SymbolTable::new(), Vec::new());
+    let mut table = SymbolTable::new();
+    let mut ids = Vec::new();
     table.intern(&frame, &mut ids);
     let stack_names = |stack: u32| {
         let locations = frame.stack(stack).iter().rev();

@@ -55,7 +55,8 @@ fn the_service_name_is_mandatory() {
 
 #[test]
 fn name_length() {
-    let (fits, too_long) = ("n".repeat(1024), "n".repeat(1025));
+    let fits = "n".repeat(1024);
+    let too_long = "n".repeat(1025);
     check(&with(&[(&fits, "v")]), LIMITS).unwrap();
     let labels = with(&[(&too_long, "v")]);
     let text = format!("profile with labels '{}' has label name too long: '{too_long}'", show(&labels));
@@ -64,7 +65,8 @@ fn name_length() {
 
 #[test]
 fn value_length() {
-    let (fits, too_long) = ("v".repeat(2048), "v".repeat(2049));
+    let fits = "v".repeat(2048);
+    let too_long = "v".repeat(2049);
     check(&with(&[("n", &fits)]), LIMITS).unwrap();
     let labels = with(&[("n", &too_long)]);
     let text = format!("profile with labels '{}' has label value too long: '{too_long}'", show(&labels));

@@ -75,10 +75,13 @@ impl Harness {
         configure: impl FnOnce(&mut DistributorConfig),
         ingester: Ingester,
     ) -> Self {
-        let (mut limits, mut config) = (Limits::default(), DistributorConfig::default());
+        let mut limits = Limits::default();
+        let mut config = DistributorConfig::default();
         change(&mut limits);
         configure(&mut config);
-        let (clock, registry, ingester) = (FakeClock::at_unix_nanos(NOW), Registry::new(), Arc::new(ingester));
+        let clock = FakeClock::at_unix_nanos(NOW);
+        let registry = Registry::new();
+        let ingester = Arc::new(ingester);
         let deps = DistributorDeps {
             source_maps: None,
             clock: clock.shared(),

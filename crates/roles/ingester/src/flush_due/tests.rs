@@ -26,7 +26,8 @@ struct World {
 
 impl World {
     async fn new(head_bytes_max: u64, log_bytes_max: u64) -> Self {
-        let (bucket, registry) = (Bucket::in_memory(), Registry::new());
+        let bucket = Bucket::in_memory();
+        let registry = Registry::new();
         // This is 00:06 in UTC, just after the day of small heads has begun.
         let clock = FakeClock::at_unix_nanos(1_700_006_760_000_000_000);
         let journal = JournalConfig {

@@ -205,7 +205,8 @@ impl Scratch {
         let value = |at: &u64| frame.sample_values[sample(at) * columns + column];
         // The loop is branch-free, because the zeros of a heap profile are unpredictable.
         self.kept.resize(self.order.len(), 0);
-        let (kept, mut count) = (&mut self.kept[..], 0);
+        let kept = &mut self.kept[..];
+        let mut count = 0;
         for at in &self.order {
             kept[count] = *at;
             count += usize::from(value(at) != 0);

@@ -30,7 +30,8 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
 /// Appends the samples that one call of [`pack`] has written.
 pub(super) fn unpack(bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
     let mut bytes = Reader::new(bytes);
-    let (unit, mut stack) = (bytes.varint().unwrap_or(1) as i64, 0_u32);
+    let unit = bytes.varint().unwrap_or(1) as i64;
+    let mut stack = 0_u32;
     while let (Ok(distance), Ok(value)) = (bytes.varint(), bytes.varint()) {
         stack = stack.wrapping_add(distance as u32);
         stacks.push(stack);
@@ -43,7 +44,8 @@ mod tests {
     use super::*;
 
     fn round_trip(stacks: &[u32], values: &[i64]) -> usize {
-        let (mut bytes, mut found) = (Vec::new(), (Vec::new(), Vec::new()));
+        let mut bytes = Vec::new();
+        let mut found = (Vec::new(), Vec::new());
         pack(stacks, values, &mut bytes);
         unpack(&bytes, &mut found.0, &mut found.1);
         assert_eq!((&found.0[..], &found.1[..]), (stacks, values));

@@ -136,7 +136,8 @@ impl ProfileSource for HeadSnapshot {
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
         let partition = self.partition(part)?;
-        let (mut unpacked, mut since_pause) = (Unpacked::default(), 0);
+        let mut unpacked = Unpacked::default();
+        let mut since_pause = 0;
         for one in series.chunks(1) {
             partition.runs(one, from, to, |series, chunk, run| {
                 let batch = batch(series, chunk, run, columns, &mut unpacked);

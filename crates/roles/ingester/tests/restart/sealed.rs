@@ -103,7 +103,8 @@ impl Clock for JumpingClock {
 /// so the log no longer shows that the push is stored. Found by the simulation.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
-    let (store, faults) = (Arc::new(InMemory::new()), Faults::default());
+    let store = Arc::new(InMemory::new());
+    let faults = Faults::default();
     let clock =
         Arc::new(JumpingClock { clock: SystemClock::shared(), store: Arc::clone(&store), object: Mutex::default() });
     let bucket = Bucket::from_store(Arc::clone(&store) as _, RetryPolicy::once(), BucketDeps::default());

@@ -17,7 +17,8 @@ use crate::process::{Process, logs_by, tenant};
 
 /// Two handles of one bucket. Through the second, the first such request on a key that contains `key_part` takes 10 seconds.
 fn plain_and_slow(operation: Operation, key_part: &str) -> (Bucket, Bucket) {
-    let (store, faults) = (Arc::new(InMemory::new()), Faults::default());
+    let store = Arc::new(InMemory::new());
+    let faults = Faults::default();
     faults.plan(operation, key_part, 0, 1, Fault::Delay(Duration::from_secs(10)));
     let slow = Arc::new(FaultyStore::new(Arc::clone(&store) as _, faults));
     let bucket = |store| Bucket::from_store(store, RetryPolicy::once(), BucketDeps::default());
@@ -61,7 +62,8 @@ async fn the_watermark_of_a_log_that_begins_during_the_start_stays() {
 
 #[tokio::test]
 async fn rows_of_a_deleted_log_count_once_after_its_watermark_is_dropped() {
-    let (bucket, folder) = (Bucket::in_memory(), tempfile::tempdir().unwrap());
+    let bucket = Bucket::in_memory();
+    let folder = tempfile::tempdir().unwrap();
     let config = JournalConfig { url: format!("file://{}", folder.path().display()), ..JournalConfig::default() };
     let logs = open_log_store(&config, &bucket, SystemClock::shared(), &Registry::new()).unwrap();
     let first = Process::start_with_logs(&bucket, Arc::clone(&logs)).await;
@@ -101,7 +103,8 @@ async fn a_flush_of_several_logs_notices_a_lost_commit() {
 
 #[tokio::test(start_paused = true)]
 async fn an_ingester_without_pushes_deletes_old_tombstones() {
-    let (bucket, clock) = (Bucket::in_memory(), SystemClock::shared());
+    let bucket = Bucket::in_memory();
+    let clock = SystemClock::shared();
     let old = Process::start(&bucket).await;
     old.push(0).await.unwrap();
     old.ingester.flush(None).await.unwrap();

@@ -334,7 +334,8 @@ fn spans_and_traces_exclude_each_other_before_the_range() {
 
 #[test]
 fn diffs_look_at_both_types_first() {
-    let (good, bad) = (stacktraces(CPU, "{}"), StacktracesInput { start: 0, ..stacktraces("bad", "{}") });
+    let good = stacktraces(CPU, "{}");
+    let bad = StacktracesInput { start: 0, ..stacktraces("bad", "{}") };
     assert!(invalid(Checker::diff_types(&good, &bad)).contains("profile-type"));
     assert!(Checker::diff_types(&good, &stacktraces("a:b:c:d:e", "{}")).is_ok(), "they need not be equal");
     let asked = |nodes| StacktracesInput { max_nodes: nodes, ..stacktraces(CPU, "{}") };
@@ -343,15 +344,18 @@ fn diffs_look_at_both_types_first() {
 }
 
 fn heatmap_input() -> HeatmapInput {
-    let (start, end) = (NOW - 1_000, NOW);
-    let (profile_type, label_selector) = (CPU.to_owned(), "{}".to_owned());
+    let start = NOW - 1_000;
+    let end = NOW;
+    let profile_type = CPU.to_owned();
+    let label_selector = "{}".to_owned();
     HeatmapInput { profile_type, label_selector, start, end, step: 15.0, query_type: 1, ..HeatmapInput::default() }
 }
 
 #[test]
 fn heatmaps_are_checked_in_order() {
     let input = heatmap_input();
-    let (start, end) = (input.start, input.end);
+    let start = input.start;
+    let end = input.end;
     for (input, message) in [
         (HeatmapInput { step: 0.0, limit: -1, ..input.clone() }, "step must be >= 1ms"),
         (HeatmapInput { limit: -1, start: end, ..input.clone() }, "limit must not be negative"),

@@ -107,7 +107,8 @@ impl<'a> SideReader<'a> {
     }
 
     async fn read_range_coverage(&mut self, range: &FunctionSeriesInput) -> Result<Option<Report>, StatusError> {
-        let (querier, caller) = (self.querier, self.caller);
+        let querier = self.querier;
+        let caller = self.caller;
         let untyped = FunctionSeriesInput { profile_type: ANY_TYPE.to_owned(), ..range.clone() };
         let Some(query) = querier.check_functions(caller, &untyped).await? else { return Ok(None) };
         let StoredSelections { selections, notes, .. } =
@@ -118,7 +119,8 @@ impl<'a> SideReader<'a> {
         self.profile_types = selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
         let (mut selection, readings) =
             ResolvedSelection::resolve((querier, caller), &selections, &query, None, Detail::Processes).await?;
-        let (total, id) = (readings.total(), profile_type.to_string());
+        let total = readings.total();
+        let id = profile_type.to_string();
         // The ranges are weighted as `join_reports` weights their values.
         let weight = if total.measure == Measure::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
@@ -229,8 +231,8 @@ impl<'a> SideReader<'a> {
         for fingerprint in chosen {
             // Whole days let the longest rollups answer.
             let (first_ms, last_ms) = self.lives[&fingerprint];
-            let (from_ms, to_ms) =
-                (first_ms.div_euclid(DAY_MS) * DAY_MS, (last_ms.div_euclid(DAY_MS) + 1) * DAY_MS - 1);
+            let from_ms = first_ms.div_euclid(DAY_MS) * DAY_MS;
+            let to_ms = (last_ms.div_euclid(DAY_MS) + 1) * DAY_MS - 1;
             rows.push((self.selection.of_process(fingerprint).within(from_ms, to_ms), 0));
         }
         self.add_rows(table, row, &rows).await

@@ -178,7 +178,8 @@ async fn ask_on(
 
 #[tokio::test]
 async fn both_sides_are_asked_on_one_version() {
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::steady("block");
     let found = ask("t", &ingesters, &gateways, &everything()).await.unwrap();
     assert_eq!(found, ["block", "head"]);
     assert_eq!(ingesters.asked(), ["t v1 ingester-0/e=10"]);
@@ -187,7 +188,8 @@ async fn both_sides_are_asked_on_one_version() {
 
 #[tokio::test]
 async fn the_state_seen_last_is_asked_on_while_the_catalog_confirms_it() {
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::steady("block");
     let state = Arc::new(state(1));
     let seen = CachedCatalog { known: Arc::clone(&state), newest: state };
     assert_eq!(ask_on(seen, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
@@ -198,8 +200,8 @@ async fn the_state_seen_last_is_asked_on_while_the_catalog_confirms_it() {
 #[tokio::test]
 async fn an_older_state_answers_nothing() {
     for failures in [0, 1] {
-        let (ingesters, gateways) =
-            (FakeSource::new("head", failures, ErrorCode::FailedPrecondition), FakeSource::steady("block"));
+        let ingesters = FakeSource::new("head", failures, ErrorCode::FailedPrecondition);
+        let gateways = FakeSource::steady("block");
         let seen = CachedCatalog { known: Arc::new(state(1)), newest: Arc::new(state(2)) };
         assert_eq!(ask_on(seen, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
         assert_eq!(ingesters.asked().last().unwrap(), "t v2 ingester-0/e=20", "{failures} failures");
@@ -210,20 +212,22 @@ async fn an_older_state_answers_nothing() {
 #[tokio::test]
 async fn blocks_that_cannot_match_are_not_asked() {
     for (selector, start, end) in [("{}", 2000, 3000), ("{service_name=\"b\"}", 1, 1000)] {
-        let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
+        let ingesters = FakeSource::steady("head");
+        let gateways = FakeSource::steady("block");
         let found = ask("t", &ingesters, &gateways, &query(selector, start, end)).await.unwrap();
         assert_eq!(found, ["head"]);
         assert!(gateways.asked().is_empty(), "{selector}");
     }
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::steady("block");
     let found = ask("t", &ingesters, &gateways, &query("{service_name=~\"a|b\"}", 1, 1)).await.unwrap();
     assert_eq!(found, ["block", "head"]);
 }
 
 #[tokio::test]
 async fn a_dropped_row_is_asked_for_on_the_next_version() {
-    let (ingesters, gateways) =
-        (FakeSource::new("head", 1, ErrorCode::FailedPrecondition), FakeSource::steady("block"));
+    let ingesters = FakeSource::new("head", 1, ErrorCode::FailedPrecondition);
+    let gateways = FakeSource::steady("block");
     let found = ask("t", &ingesters, &gateways, &everything()).await.unwrap();
     assert_eq!(found, ["block", "head"]);
     assert_eq!(ingesters.asked(), ["t v1 ingester-0/e=10", "t v2 ingester-0/e=20"]);
@@ -232,7 +236,8 @@ async fn a_dropped_row_is_asked_for_on_the_next_version() {
 
 #[tokio::test]
 async fn a_missing_block_is_planned_around() {
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 3, ErrorCode::NotFound));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::new("block", 3, ErrorCode::NotFound);
     assert_eq!(ask("t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
     assert_eq!(gateways.asked().len(), 4);
 }
@@ -240,7 +245,8 @@ async fn a_missing_block_is_planned_around() {
 /// The catalog version has not changed, so the block cannot have been moved.
 #[tokio::test]
 async fn a_block_that_stays_missing_is_excluded() {
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 2, ErrorCode::NotFound));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::new("block", 2, ErrorCode::NotFound);
     let versions = AdvancingCatalog { given: AtomicUsize::new(0), last: 2 };
     assert_eq!(ask_on(versions, "t", &ingesters, &gateways, &everything()).await.unwrap(), ["block", "head"]);
     assert_eq!(
@@ -251,7 +257,8 @@ async fn a_block_that_stays_missing_is_excluded() {
 
 #[tokio::test]
 async fn after_three_times_more_it_is_unavailable() {
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::new("block", 99, ErrorCode::NotFound));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::new("block", 99, ErrorCode::NotFound);
     let error = ask("t", &ingesters, &gateways, &everything()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable);
     assert!(error.message.contains("block cannot"), "{}", error.message);
@@ -260,7 +267,8 @@ async fn after_three_times_more_it_is_unavailable() {
 
 #[tokio::test]
 async fn other_errors_are_told_at_once() {
-    let (ingesters, gateways) = (FakeSource::new("head", 1, ErrorCode::Internal), FakeSource::steady("block"));
+    let ingesters = FakeSource::new("head", 1, ErrorCode::Internal);
+    let gateways = FakeSource::steady("block");
     let error = ask("t", &ingesters, &gateways, &everything()).await.unwrap_err();
     assert_eq!(error, StatusError::internal("head cannot"));
     assert_eq!(ingesters.asked().len(), 1);
@@ -268,7 +276,8 @@ async fn other_errors_are_told_at_once() {
 
 #[tokio::test]
 async fn several_tenants_are_a_union() {
-    let (ingesters, gateways) = (FakeSource::steady("head"), FakeSource::steady("block"));
+    let ingesters = FakeSource::steady("head");
+    let gateways = FakeSource::steady("block");
     ask("b|a", &ingesters, &gateways, &everything()).await.unwrap();
     let asked: BTreeSet<String> = ingesters.asked().iter().map(|asked| asked[..1].to_owned()).collect();
     assert_eq!(asked.into_iter().collect::<String>(), "ab");
@@ -382,7 +391,8 @@ struct Services(std::ops::Range<usize>);
 
 impl Services {
     fn answer(&self) -> PartialAnswer {
-        let (no_files, at) = (BTreeSet::new(), TimestampNs(0));
+        let no_files = BTreeSet::new();
+        let at = TimestampNs(0);
         let place = FunctionOccurrence { profile_types: no_files.clone(), files: no_files, first: at, last: at };
         let mut index = FunctionIndex::new(10);
         self.0.clone().for_each(|service| index.add("main", &service.to_string(), place.clone()));

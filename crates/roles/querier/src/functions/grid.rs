@@ -19,7 +19,8 @@ pub(crate) struct Grid {
 impl Grid {
     /// Builds the grid of a query. Fails with `resource_exhausted` if it has too many points.
     pub(crate) fn of(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
-        let (start, step_ms) = (query.selection.range.start().0, query.step_ms.max(1));
+        let start = query.selection.range.start().0;
+        let step_ms = query.step_ms.max(1);
         let points = (i128::from(query.last_point().0) - i128::from(start)) / i128::from(step_ms) + 1;
         check_points(points)?;
         Ok(Self { start, step_ms, points: points as usize })

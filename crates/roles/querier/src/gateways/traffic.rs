@@ -62,7 +62,8 @@ impl Traffic {
             candidates.retain(is_responsive);
         }
         let work_of = |member: &&Member<T>| self.work_by_gateway.get(&member.name).copied().unwrap_or(0);
-        let (owner, idlest) = (candidates.first()?, candidates.iter().min_by_key(work_of)?);
+        let owner = candidates.first()?;
+        let idlest = candidates.iter().min_by_key(work_of)?;
         let used = self.blocks.entry(block.to_owned()).or_insert(BlockUse { queries: 0, work: BLOCK_WORK });
         used.queries = used.queries.saturating_add(1);
         let is_uneven = work_of(&owner) / IMBALANCE >= work_of(&idlest).saturating_add(used.work);

@@ -25,7 +25,8 @@ pub(super) fn write_lines(tree: &Tree) -> Body {
     let names = Vec::from_iter(tree.names().map(|name| name.replace(';', ":").replace(['\n', '\r'], " ")));
     let nodes = Vec::from_iter(tree.iter_ids());
     let lines = (1..=nodes.len()).filter_map(move |mut node| {
-        let (value, mut frames) = (Some(nodes[node - 1].2).filter(|value| *value != 0)?, Vec::new());
+        let value = Some(nodes[node - 1].2).filter(|value| *value != 0)?;
+        let mut frames = Vec::new();
         while let Some((parent, name, _)) = node.checked_sub(1).map(|at| nodes[at]) {
             frames.push(names[name as usize].as_str());
             node = parent as usize;

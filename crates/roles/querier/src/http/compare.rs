@@ -37,7 +37,9 @@ pub(super) async fn compare(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
     let form = form(params.get("format"))?;
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| {
         StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
@@ -186,7 +188,8 @@ mod tests {
         let ranges = |more: &[(u64, u64)]| {
             let range =
                 |(from, until): &(u64, u64)| TimeRange { from: Moment::Number(*from), until: Moment::Number(*until) };
-            let (from, until) = (Moment::Number(1), Some(Moment::Number(2)));
+            let from = Moment::Number(1);
+            let until = Some(Moment::Number(2));
             let side = SideRequest {
                 query: String::new(),
                 profile_type: None,

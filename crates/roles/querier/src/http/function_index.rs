@@ -34,8 +34,9 @@ pub(super) async fn list(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) =
-        (routes.caller(&headers)?, Params::new(query).read::<FunctionSearchParameters>(), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query).read::<FunctionSearchParameters>();
+    let querier = &routes.querier;
     let (profile_type, label_selector) = split("query", &params.query)?;
     let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], LENGTH_MS, querier.now().0)?;
     let with_shares = matches!(&*params.shares, "1" | "true");

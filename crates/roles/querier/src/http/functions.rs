@@ -30,8 +30,11 @@ pub(super) async fn series(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
-    let (filter, params) = (params.stack_filter(), params.read::<ReadingsParameters>());
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
+    let filter = params.stack_filter();
+    let params = params.read::<ReadingsParameters>();
     let query = TypedSelector::parse("query", &params.query)?;
     let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, querier.now().0)?;
     let input = FunctionSeriesInput {
@@ -44,7 +47,8 @@ pub(super) async fn series(
         filter,
         functions: functions(&params)?,
     };
-    let (by, limit) = (by(&params.by)?, limit(&params.limit, LIMIT, LIMIT_MAX)?);
+    let by = by(&params.by)?;
+    let limit = limit(&params.limit, LIMIT, LIMIT_MAX)?;
     let top = querier.run(&caller, "functions-series", querier.top_functions(&caller, &input, by, limit)).await?;
     let unit = query.profile_type.sample_unit;
     json(top.map(|top| move || document(top, unit))).await
@@ -52,7 +56,10 @@ pub(super) async fn series(
 
 fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline, StatusError> {
     let Some(TopFunctions { query, functions, totals, found, shift_ms }) = top else {
-        let (timestamps, totals, groups, functions) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
+        let timestamps = Vec::new();
+        let totals = Vec::new();
+        let groups = Vec::new();
+        let functions = Vec::new();
         return Ok(FunctionTimeline { unit, step_ms: 0, timestamps, totals, groups, functions, found: 0 });
     };
     let grid = Grid::of(&query)?;
@@ -140,7 +147,8 @@ mod tests {
             Ok(FunctionsInput::Names(names)) if names == ["a", "b()"]));
         assert!(matches!(functions(&params("regex=a.*")), Ok(FunctionsInput::Regex(regex)) if regex == "a.*"));
         assert!(functions(&params("function=a&regex=b")).is_err());
-        let (from, until) = (TimestampMs(0), TimestampMs(3_600_000));
+        let from = TimestampMs(0);
+        let until = TimestampMs(3_600_000);
         let steps = ["", "5", "0.5", "1m", "x"].map(|text| step(text, from, until).ok());
         assert_eq!(steps, [Some(20.0), Some(5.0), Some(0.5), Some(60.0), None]);
         assert_eq!([by(""), by("total")].map(Result::unwrap), [FunctionValue::Own, FunctionValue::Total]);

@@ -32,7 +32,9 @@ pub(super) async fn go(
     headers: HeaderMap,
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, Params::new(query), &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = Params::new(query);
+    let querier = &routes.querier;
     let (start, end) = params.range(["from", "until"], LENGTH_MS, querier.now().0)?;
     if !params.stack_filter().stacks.is_empty() {
         return Err(StatusError::invalid_argument(

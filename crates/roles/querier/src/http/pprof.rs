@@ -27,7 +27,9 @@ pub(super) async fn export(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let (caller, params, querier) = (routes.caller(&headers)?, with_form(query, body).await?, &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let params = with_form(query, body).await?;
+    let querier = &routes.querier;
     let query = TypedSelector::parse("query", params.get("query"))?;
     let mut input = stacktraces(&query, params.range(["from", "until"], HOUR_MS, querier.now().0)?, &params);
     let labels = params.all("label").take(GROUP_BY_MAX).map(str::to_owned).collect();

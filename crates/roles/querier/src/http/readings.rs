@@ -30,7 +30,8 @@ pub(super) async fn readings(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let (caller, querier) = (routes.caller(&headers)?, &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let querier = &routes.querier;
     let input = input(&with_form(query, body).await?, querier.now().0)?;
     let report = Box::pin(querier.run(&caller, "readings", querier.readings(&caller, &input))).await?;
     json(report.map(|report| move || Ok(report))).await
@@ -42,7 +43,8 @@ pub(super) async fn types(
     RawQuery(query): RawQuery,
     body: Body,
 ) -> Result<Response, HttpError> {
-    let (caller, querier) = (routes.caller(&headers)?, &routes.querier);
+    let caller = routes.caller(&headers)?;
+    let querier = &routes.querier;
     let params = with_form(query, body).await?;
     let (_, selector) = split("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
@@ -65,7 +67,8 @@ pub(super) async fn with_form(query: Option<String>, body: Body) -> Result<Param
 }
 
 fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError> {
-    let (filter, params) = (params.sample_filter(), &params.read::<ReadingsParameters>());
+    let filter = params.sample_filter();
+    let params = &params.read::<ReadingsParameters>();
     let (profile_type, label_selector) = split("query", &params.query)?;
     let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], HOUR_MS, now)?;
     let query = FunctionSeriesInput {

@@ -196,8 +196,8 @@ async fn a_query_waits_for_the_first_gateway() {
 async fn ask_marked(marked: MarkedIngesters) -> String {
     let request =
         IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks: Vec::new(), query: query() };
-    let (members, marking) =
-        (members([("a", &[]), ("b", &[]), ("old", &[])]).ingesters(), ["a".to_owned(), "b".to_owned()].into());
+    let members = members([("a", &[]), ("b", &[]), ("old", &[])]).ingesters();
+    let marking = ["a".to_owned(), "b".to_owned()].into();
     found(AllIngesters { members, marking, partial: false, failover: None }.query(&request, &marked).await.unwrap()).0
 }
 

@@ -33,7 +33,8 @@ impl Plan {
 
     /// Adds the rows of the summarised blocks, unless even all their rows are within the limit. It stops as soon as the limit is exceeded.
     async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
-        let (filter, tenant) = (BlockFilter::new(query), &self.ingesters.tenant);
+        let filter = BlockFilter::new(query);
+        let tenant = &self.ingesters.tenant;
         let all = self.summarised.iter().map(|block| filter.work.rows(block.profiles(), block.samples()));
         if samples_max == 0 || all.fold(self.rows, u64::saturating_add) <= samples_max {
             return;
@@ -46,8 +47,8 @@ impl Plan {
             && let Some(partition_list) = partition_lists.next().await
         {
             for part in partition_list.as_deref().unwrap_or_default() {
-                let (Service { name, profile_types }, own) =
-                    (&*part.service, filter.work.rows(part.profiles, part.samples));
+                let Service { name, profile_types } = &*part.service;
+                let own = filter.work.rows(part.profiles, part.samples);
                 rows += filter.rows_in(name, profile_types, (part.min_time_ns, part.max_time_ns), own);
             }
         }
@@ -61,11 +62,14 @@ impl Plan {
         query: &PartialQuery,
         names: &[String],
     ) -> Result<(), StatusError> {
-        let (filter, tenant) = (BlockFilter::new(query), &self.ingesters.tenant);
+        let filter = BlockFilter::new(query);
+        let tenant = &self.ingesters.tenant;
         let read = |blocks: Vec<Ulid>| async move { (catalog.partition_list(tenant, blocks[0]).await, blocks) };
         let mut partition_lists =
             stream::iter(self.blocks_with_equal_lists(&filter)).map(read).buffered(LISTS_CONCURRENT);
-        let (mut services, mut addresses, mut answered) = (HashSet::new(), HashSet::new(), HashSet::new());
+        let mut services = HashSet::new();
+        let mut addresses = HashSet::new();
+        let mut answered = HashSet::new();
         while let Some((partition_list, blocks)) = partition_lists.next().await {
             let Some(partition_list) = partition_list else { continue };
             for part in partition_list.iter().filter(|part| filter.overlaps(part.min_time_ns, part.max_time_ns)) {
@@ -79,7 +83,8 @@ impl Plan {
             flamelake_runtime::pause().await;
         }
         drop(partition_lists);
-        let (names, wants_values) = (names.to_vec(), matches!(query, PartialQuery::LabelValues { .. }));
+        let names = names.to_vec();
+        let wants_values = matches!(query, PartialQuery::LabelValues { .. });
         let result = off_reactor(move || list(&services, &names, wants_values)).await??;
         self.known = Some(PartialAnswer { result, stats: QueryStats::default() });
         self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
@@ -90,7 +95,8 @@ impl Plan {
     /// Groups the summarised blocks so that one partition list stands for each group: they have the same services, and are within the
     /// range.
     fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
-        let (mut inside, mut cut): (BTreeMap<&str, Vec<Ulid>>, _) = (BTreeMap::new(), Vec::new());
+        let mut inside: BTreeMap<&str, Vec<Ulid>> = BTreeMap::new();
+        let mut cut: _ = Vec::new();
         for block in &self.summarised {
             match &block.summary {
                 Some(summary) if filter.from.0 <= block.min_time_ns && block.max_time_ns <= filter.to.0 => {

@@ -85,7 +85,8 @@ fn named(query: &Query, found: Vec<promql::Sample>) -> Result<Samples, StatusErr
 
 /// Writes the text exposition format. Unless the scraper accepts UTF-8 names, invalid characters in names become underscores.
 fn text(samples: &Samples, utf8: bool) -> Result<String, fmt::Error> {
-    let (mut out, mut last) = (String::new(), None);
+    let mut out = String::new();
+    let mut last = None;
     for ((name, labels), (value, time)) in samples {
         let plain = plain_name(name, utf8, true);
         if last != Some(name) {

@@ -196,7 +196,8 @@ async fn metadata(
     RawQuery(query_string): RawQuery,
 ) -> Result<Response, ApiError> {
     let call = state.call(&headers, query_string.as_deref(), &[])?;
-    let (limit, wanted) = (call.params.limit()?, call.params.get("metric"));
+    let limit = call.params.limit()?;
+    let wanted = call.params.get("metric");
     let metrics = Metric::ALL.into_iter().filter(|metric| wanted.is_empty() || metric.name() == wanted).take(limit);
     let texts: Vec<String> = metrics
         .map(|metric| {

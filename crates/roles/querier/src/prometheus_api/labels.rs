@@ -153,7 +153,8 @@ async fn load_function_series(
     labels: LabelProjection,
 ) -> Result<Vec<RangeSeries>, StatusError> {
     // Loading reads one extra bucket before the range. Several short buckets keep that overhead small.
-    let (start, end) = (range.start().0, range.end().0);
+    let start = range.start().0;
+    let end = range.end().0;
     let bucket_ms = (end - start) / BUCKETS + 1;
     let load = LoadRequest {
         matchers: Vec::new(),

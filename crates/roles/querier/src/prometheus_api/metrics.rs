@@ -133,7 +133,8 @@ pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<SelectedMetric>, Status
 }
 
 fn select_metric(matchers: &[Matcher], metric: Metric) -> Result<SelectedMetric, StatusError> {
-    let (mut stored, mut function) = (Vec::new(), Vec::new());
+    let mut stored = Vec::new();
+    let mut function = Vec::new();
     for matcher in matchers {
         match matcher.name() {
             label_name::NAME => {}

@@ -60,7 +60,8 @@ impl Params {
             "" => Err(invalid(name, "cannot parse \"\" to a valid timestamp")),
             _ => self.time(name, TimestampMs(0)),
         };
-        let (start, end) = (wanted("start")?, wanted("end")?);
+        let start = wanted("start")?;
+        let end = wanted("end")?;
         if end < start {
             return Err(invalid("end", "end timestamp must not be before start time"));
         }

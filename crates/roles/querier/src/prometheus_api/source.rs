@@ -40,7 +40,8 @@ impl SeriesSource for ProfileSource<'_> {
         let margin = rates::margin_ms(load).saturating_add(HOUR_MS);
         let mut has_sums = false;
         if let Some(range) = self.visible_range(load.after.saturating_sub(margin), load.until.saturating_add(margin)) {
-            let (start, end) = (range.start().0, range.end().0);
+            let start = range.start().0;
+            let end = range.end().0;
             has_sums = self.querier.hourly_sums(self.caller, start).await?.overlap(start, end);
         }
         for mut selected in select(&load.matchers)? {

@@ -112,13 +112,15 @@ impl<'a> TableReader<'a> {
         steps_per_round: usize,
     ) -> Result<(), StatusError> {
         let input = self.checked.input;
-        let (with_functions, with_packages) =
-            (input.has(Part::Functions) || input.has(Part::FunctionSeries), input.has(Part::Packages));
+        let with_functions = input.has(Part::Functions) || input.has(Part::FunctionSeries);
+        let with_packages = input.has(Part::Packages);
         if !with_functions && !with_packages {
             return Ok(());
         }
-        let (which, by, limit, total) =
-            (self.checked.query.functions.clone(), input.by, input.limit, report.total.clone());
+        let which = self.checked.query.functions.clone();
+        let by = input.by;
+        let limit = input.limit;
+        let total = report.total.clone();
         let (table, _charge) =
             self.read_table(Rows::Functions, if with_packages { &FunctionMatch::All } else { &which }).await?;
         let rank = move || {
@@ -166,11 +168,12 @@ impl<'a> TableReader<'a> {
                 all.merge(part);
                 all.functions.len() * FUNCTION_BYTES
             };
-            let (some, group_by) = (self.unweighted.of_services(services)?, [label_name::SERVICE_NAME.to_owned()]);
+            let some = self.unweighted.of_services(services)?;
+            let group_by = [label_name::SERVICE_NAME.to_owned()];
             let (sums, _charge) =
                 some.fold_series((functions.clone(), &group_by, None), FunctionSeries::default(), add).await?;
-            let (mut functions, mut packages) =
-                (std::mem::take(&mut report.functions), std::mem::take(&mut report.packages));
+            let mut functions = std::mem::take(&mut report.functions);
+            let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = off_reactor(move || {
                 count_services(&sums, &mut functions, &mut packages);
                 (functions, packages)
@@ -193,7 +196,9 @@ impl<'a> TableReader<'a> {
         }
         let through = self.checked.focus.as_ref().filter(|_| !with_tree);
         let (tree, charge) = self.selection.refilter(|filter| filter.through = through.cloned()).tree().await?;
-        let (focus, limits, total) = (self.checked.focus.clone(), self.checked.call_limits(), report.total.clone());
+        let focus = self.checked.focus.clone();
+        let limits = self.checked.call_limits();
+        let total = report.total.clone();
         let list = move || {
             let callers =
                 focus.as_deref().filter(|_| with_callers).map(|function| tree.callers(function, limits, &total));
@@ -226,8 +231,8 @@ impl<'a> TableReader<'a> {
             report.notes.extend(note);
         }
         if self.checked.input.has(Part::Places) {
-            let ((table, _charge), limit) =
-                (self.read_table(Rows::Positions, &FunctionMatch::All).await?, self.checked.input.limit);
+            let (table, _charge) = self.read_table(Rows::Positions, &FunctionMatch::All).await?;
+            let limit = self.checked.input.limit;
             report.places = off_reactor(move || table.places(limit)).await?;
         }
         Ok(())

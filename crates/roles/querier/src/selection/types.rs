@@ -89,11 +89,13 @@ impl Querier {
             let notes = (!kinds.is_empty()).then(|| Note::new("other_types", text())).into_iter().collect();
             return Ok(StoredSelections { selections: vec![typed(presumed_type(&name)?)], is_stored: false, notes });
         }
-        let (mut selections, mut notes) = (Vec::new(), Vec::from_iter(stored.left_out(&ids)));
+        let mut selections = Vec::new();
+        let mut notes = Vec::from_iter(stored.left_out(&ids));
         notes.extend(warn_of_allocations(&name, &ids).map(|text| Note::new("other_types", text)));
         notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(Note::of_estimated_stacks));
         for id in &ids {
-            let (whole, mut repeated) = (typed(presumed_type(id)?), BTreeSet::new());
+            let whole = typed(presumed_type(id)?);
+            let mut repeated = BTreeSet::new();
             for preferred in ids.iter().filter(|preferred| supersedes(preferred, id)) {
                 let has_both = |service: &&String| stored.services[preferred].contains(*service);
                 let services: Vec<&String> = stored.services_of(id).filter(has_both).collect();
@@ -183,7 +185,8 @@ impl Querier {
         both: [&Selection; 2],
         services: &[&String],
     ) -> Result<BTreeSet<String>, StatusError> {
-        let (mut twice, mut lives) = (BTreeSet::new(), HashMap::new());
+        let mut twice = BTreeSet::new();
+        let mut lives = HashMap::new();
         if services.is_empty() {
             return Ok(twice);
         }
@@ -191,7 +194,8 @@ impl Querier {
             let weighted = self.read_coverage_of(caller, of_services(selection, MatchOp::Matches, services)?).await?;
             for process in weighted.processes() {
                 let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
-                let (first_ms, last_ms) = (first.first_ms, last.last_ms);
+                let first_ms = first.first_ms;
+                let last_ms = last.last_ms;
                 if side == 0 {
                     lives.insert(process.labels.clone(), (first_ms, last_ms));
                 } else if lives.get(&process.labels).is_some_and(|life| life.0 <= last_ms && first_ms <= life.1) {

@@ -171,7 +171,8 @@ impl Querier {
     ) -> Result<v1::FlameGraphDiff, StatusError> {
         let check = |checker: &Checker<'_>| {
             Checker::diff_types(left, right)?;
-            let (mut left, mut right) = (left.clone(), right.clone());
+            let mut left = left.clone();
+            let mut right = right.clone();
             if (&left.profile_type, &left.label_selector) == (&right.profile_type, &right.label_selector) {
                 checker.sums.separate([(&mut left.start, &mut left.end), (&mut right.start, &mut right.end)])?;
             }

@@ -58,7 +58,8 @@ impl Querier {
         let Some(checked) = checked else { return Ok(Default::default()) };
         let max_nodes = checked.max_nodes.0.unwrap_or(DOT_NODES_DEFAULT);
         in_budget(|| async {
-            let (kind, source_nodes) = (checked.profile_type.clone(), max_nodes.max(DOT_SOURCE_NODES));
+            let kind = checked.profile_type.clone();
+            let source_nodes = max_nodes.max(DOT_SOURCE_NODES);
             let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
             let draw =
                 move |(cut, _charge)| flamelake_pprof::dot(&cut, &kind.to_string(), &kind.sample_unit, max_nodes);

@@ -59,7 +59,8 @@ mod tests {
     use super::*;
 
     fn answer(name: &str, is_received: bool) -> TreeSet {
-        let (mut tree, mut trees) = (Tree::new(), TreeSet::default());
+        let mut tree = Tree::new();
+        let mut trees = TreeSet::default();
         tree.add(std::iter::repeat_n(name, 2000), 1);
         let own = SourceTree::from(&tree);
         let received = Arc::new(CallTrie::decode(&own.trie().encode()).unwrap());

@@ -14,7 +14,8 @@ impl Querier {
     /// Returns the sums for a range that begins at `start`. It waits for the catalog only if such a range can have any, so that queries of
     /// recent data need no further round trip to the bucket.
     pub(crate) async fn hourly_sums(&self, caller: &Caller, start: i64) -> Result<HourlySums, StatusError> {
-        let (catalog, now) = (&self.fan_out().catalog, self.now());
+        let catalog = &self.fan_out().catalog;
+        let now = self.now();
         let read = caller.tenants.iter().map(|tenant| async move {
             let known = catalog.known(tenant);
             let can_have_sums = match &known {

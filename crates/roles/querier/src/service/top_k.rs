@@ -45,7 +45,8 @@ impl Querier {
         }
         let mut demand = Demand::first(max_nodes);
         for _ in 0..ROUNDS_MAX {
-            let (mut tree_sets, mut charges) = (Vec::new(), Vec::new());
+            let mut tree_sets = Vec::new();
+            let mut charges = Vec::new();
             let parts = || (0..SIDES).flat_map(|side| sides[side].iter().map(move |part| (side, part)));
             let asked: Vec<_> = parts().map(|(_, part)| self.charged_part(caller, part, &demand, max_nodes)).collect();
             for ((answer, charge), (side, (.., weight))) in try_join_all(asked).await?.into_iter().zip(parts()) {

@@ -22,8 +22,8 @@ impl Querier {
         };
         let selection =
             Selection { profile_type: Some(query.profile_type.clone()), selector: query.selector.clone(), range };
-        let (group_by, functions) =
-            (query.group_by.clone(), FunctionMatch::Names(query.function.iter().cloned().collect()));
+        let group_by = query.group_by.clone();
+        let functions = FunctionMatch::Names(query.function.iter().cloned().collect());
         let asked = FunctionSeriesQuery { selection, filter: SampleFilter::default(), functions, group_by, step_ms: 1 };
         let selections = std::slice::from_ref(&asked.selection);
         let (selection, readings) =

@@ -118,7 +118,8 @@ struct Returned;
 #[async_trait]
 impl Catalog for Returned {
     async fn load(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        let (ulid, time_ns) = (flamelake_catalog::Ulid::from_parts(1, 1), 10_000_000_000_i64);
+        let ulid = flamelake_catalog::Ulid::from_parts(1, 1);
+        let time_ns = 10_000_000_000_i64;
         let block = serde_json::json!({
             "version": 1, "ulid": ulid.to_string(), "tenant": tenant.as_str(), "min_time_ns": time_ns, "max_time_ns": time_ns,
             "bytes": 1, "level": 0, "log_ranges": [], "sources": [], "partitions": [], "files": [],
@@ -163,7 +164,8 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     );
     let cases = [(1, true, true), (9, false, true), (9, true, false), (19, false, false), (30, true, false)];
     for (second, is_confirmed, is_silent) in cases {
-        let (tenant, start_ms) = (TenantId::parse("a").unwrap(), second * 1000);
+        let tenant = TenantId::parse("a").unwrap();
+        let start_ms = second * 1000;
         let query = SilenceQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
         assert_eq!(querier.is_silent(query).await, is_silent, "after second {second}, confirmed: {is_confirmed}");
     }

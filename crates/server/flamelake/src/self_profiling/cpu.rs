@@ -35,7 +35,9 @@ pub(crate) struct CpuProfiler {
 
 impl CpuProfiler {
     pub(crate) fn new(clock: SharedClock) -> Self {
-        let (turn, requests, request_waiting) = (Mutex::new(()), Semaphore::new(REQUESTS_MAX), Notify::new());
+        let turn = Mutex::new(());
+        let requests = Semaphore::new(REQUESTS_MAX);
+        let request_waiting = Notify::new();
         Self { clock, turn, requests, request_waiting, symbols: Arc::default() }
     }
 
@@ -67,7 +69,8 @@ impl CpuProfiler {
     async fn sample(&self, until: impl Future<Output = ()>) -> Result<CpuProfile, StatusError> {
         let failed =
             |what: &str, error: String| StatusError::internal(format!("{what} a CPU profile of this process: {error}"));
-        let (time_nanos, began) = (self.clock.unix_nanos(), self.clock.monotonic());
+        let time_nanos = self.clock.unix_nanos();
+        let began = self.clock.monotonic();
         let start =
             || pprof::ProfilerGuardBuilder::default().frequency(SAMPLES_PER_SECOND).blocklist(&NOT_UNWOUND).build();
         let guard = spawn_blocking(start).await.map_err(|error| failed("begin", error.to_string()))?;

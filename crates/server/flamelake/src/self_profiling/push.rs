@@ -60,7 +60,8 @@ impl Pusher {
         )
         .exported_to(registry);
         let client = PushClient::new(&config.push_url, &config.push_tenant, &config.push_token)?;
-        let (interval, last_error) = (config.interval(), String::new());
+        let interval = config.interval();
+        let last_error = String::new();
         Ok(Some(Self { client, interval, origin, cpu, clock, pushed, last_error }))
     }
 

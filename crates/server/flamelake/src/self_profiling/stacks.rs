@@ -39,7 +39,8 @@ pub(super) struct Stacks {
 
 impl Stacks {
     pub(super) fn new(measures: &[Measure], period: Measure) -> Self {
-        let (profile, strings) = (pprof::Profile::default(), HashMap::new());
+        let profile = pprof::Profile::default();
+        let strings = HashMap::new();
         let mut stacks = Self { profile, strings, functions: HashMap::new(), locations: HashMap::new() };
         stacks.string("");
         for measure in measures {
@@ -100,7 +101,8 @@ impl Stacks {
     }
 
     fn function(&mut self, name: &str, file: &str) -> u64 {
-        let (name, filename) = (self.string(name), self.string(file));
+        let name = self.string(name);
+        let filename = self.string(file);
         if let Some(id) = self.functions.get(&(name, filename)) {
             return *id;
         }

@@ -24,7 +24,8 @@ impl LogDisk {
         if let Some(id) = read_id(&folder) {
             return Ok(Self { folder, id });
         }
-        let (id, path) = (format!("{:032x}", clock.random()), folder.join(ID_FILE));
+        let id = format!("{:032x}", clock.random());
+        let path = folder.join(ID_FILE);
         let write = || {
             let mut file = File::create(&path)?;
             file.write_all(id.as_bytes())?;

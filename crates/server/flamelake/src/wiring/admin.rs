@@ -22,7 +22,9 @@ pub(super) async fn build(
     ingester: Option<Arc<Ingester>>,
     (token_file, meters): (Option<Arc<Tokens>>, Vec<Arc<Meter>>),
 ) -> (Arc<Admin>, Contribution) {
-    let (members, ring, has_peers) = (deps.cluster.members(), deps.cluster.handle(), !deps.cluster.is_alone());
+    let members = deps.cluster.members();
+    let ring = deps.cluster.handle();
+    let has_peers = !deps.cluster.is_alone();
     let owns = move |tenant: &TenantId| !has_peers || members.merges_blocks_of(tenant);
     let admin = Admin::new(AdminDeps {
         directory: Arc::clone(&store.directory),

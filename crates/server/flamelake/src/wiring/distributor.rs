@@ -42,7 +42,8 @@ pub(super) fn uploads(deps: &Deps<'_>, store: &Store) -> Contribution {
     if !config.enabled || !deps.roles.has(Role::Distributor) {
         return Contribution::default();
     }
-    let (clock, symboliser) = (Arc::clone(deps.clock), store.symboliser.clone());
+    let clock = Arc::clone(deps.clock);
+    let symboliser = store.symboliser.clone();
     let uploads = Uploads::new(config.clone(), store.bucket.clone(), clock, symboliser);
     let public = App::new().rpc(uploads.rpc()).plain(uploads.http(deps.settings.tenancy()));
     Contribution { public, ..Contribution::default() }

@@ -34,7 +34,8 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let api = deps.cluster.admit(ownership.as_ref().map_or(Arc::clone(&api), |ownership| ownership.guard(api)));
     let service = ingester_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: App::new().grpc(service), ..Contribution::default() };
-    let (running, cluster) = (Arc::clone(&ingester), Arc::clone(deps.cluster));
+    let running = Arc::clone(&ingester);
+    let cluster = Arc::clone(deps.cluster);
     Ok((
         Some(LocalIngester { ingester, api, ownership }),
         contribution.on_start(move |life| life.ingester(&running, &cluster)),

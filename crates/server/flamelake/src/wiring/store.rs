@@ -36,7 +36,8 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
         (true, _) => catalog.with_members(|| Some(FORMAT_MAX), drop),
         (false, members) => {
             // The members lead to the local ingester, and so back to this catalog.
-            let (asked, told) = (Arc::downgrade(&members), Arc::downgrade(&members));
+            let asked = Arc::downgrade(&members);
+            let told = Arc::downgrade(&members);
             let announce = move |format| told.upgrade().iter().for_each(|members| members.announce_format(format));
             catalog.with_members(move || asked.upgrade()?.storage_format(), announce)
         }

@@ -66,9 +66,11 @@ async fn local_cache(deps: &Deps<'_>) -> anyhow::Result<Option<LocalCache>> {
     if local_cache_dir.is_empty() {
         return Ok(None);
     }
-    let (bytes_max, age_max) = (local_cache_bytes_max.0, *local_cache_age_max);
+    let bytes_max = local_cache_bytes_max.0;
+    let age_max = *local_cache_age_max;
     let config = LocalCacheConfig { dir: local_cache_dir.into(), bytes_max, age_max };
-    let (clock, registry) = (Arc::clone(deps.clock), deps.registry.clone());
+    let clock = Arc::clone(deps.clock);
+    let registry = deps.registry.clone();
     let open = move || LocalCache::open(&config, clock, &registry);
     let opened = flamelake_runtime::spawn_blocking(open).await?;
     opened.map(Some).with_context(|| format!("open the local cache {local_cache_dir} (store-gateway.local-cache-dir)"))

@@ -26,7 +26,8 @@ fn write_runs(folder: &Path, speeds: &[usize], parse: usize, library: &str) {
 #[test]
 fn a_gate_has_three_outcomes() {
     let folder = tempfile::tempdir().unwrap();
-    let (quiet, noisy) = ([100, 101, 99, 100, 101, 99], [100, 130, 90, 120, 80, 110]);
+    let quiet = [100, 101, 99, 100, 101, 99];
+    let noisy = [100, 130, 90, 120, 80, 110];
     for (name, speeds, parse, library) in [
         ("old", &quiet[..], 300, "yaml2.Load"),
         ("moved", &quiet, 300, "yaml3.Load"),

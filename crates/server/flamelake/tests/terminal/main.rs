@@ -98,7 +98,8 @@ const TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 #[test]
 fn what_is_pushed_can_be_seen_before_and_after_a_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let (data, file) = (folder.path().join("data"), folder.path().join("cpu.pb"));
+    let data = folder.path().join("data");
+    let file = folder.path().join("cpu.pb");
     std::fs::write(&file, profile()).unwrap();
     let file = file.to_str().unwrap();
 
@@ -266,7 +267,8 @@ fn push(server: &Server, service: &str, kind: &str, stacks: &str) {
     let folder = tempfile::tempdir().unwrap();
     let file = folder.path().join("stacks");
     std::fs::write(&file, stacks).unwrap();
-    let (label, kind) = (format!("--label=service_name={service}"), format!("--kind={kind}"));
+    let label = format!("--label=service_name={service}");
+    let kind = format!("--kind={kind}");
     server.run(&["push", file.to_str().unwrap(), "--format=folded", &label, &kind]);
 }
 
@@ -352,9 +354,11 @@ fn names_do_not_steer_a_terminal() {
 #[test]
 fn an_import_copies_another_server_once() {
     let folder = tempfile::tempdir().unwrap();
-    let (file, state) = (folder.path().join("cpu.pb"), folder.path().join("state.jsonl"));
+    let file = folder.path().join("cpu.pb");
+    let state = folder.path().join("state.jsonl");
     std::fs::write(&file, profile()).unwrap();
-    let (from, to) = (Server::start(&folder.path().join("from")), Server::start(&folder.path().join("to")));
+    let from = Server::start(&folder.path().join("from"));
+    let to = Server::start(&folder.path().join("to"));
     for service in ["shop", "shop", "till"] {
         let label = format!("service_name={service}");
         from.run(&["push", file.to_str().unwrap(), "--label", &label, "--now"]);
@@ -392,7 +396,8 @@ fn an_import_copies_another_server_once() {
 #[test]
 fn an_import_from_another_folder_counts_nothing_twice() {
     let folder = tempfile::tempdir().unwrap();
-    let (from, to) = (Server::start(&folder.path().join("from")), Server::start(&folder.path().join("to")));
+    let from = Server::start(&folder.path().join("from"));
+    let to = Server::start(&folder.path().join("to"));
     push(&from, "shop", "cpu", "main;work 3\n");
     let until = (SystemClock::shared().unix_nanos() / 1_000_000_000 + 2).to_string();
     let import = |here: &str| {

@@ -14,13 +14,15 @@ use super::Server;
 #[expect(clippy::disallowed_methods, reason = "the scripted program runs beside the test until its process ends")]
 fn program(answer: fn(&str) -> (u16, Vec<u8>)) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, (sender, paths)) = (listener.local_addr().unwrap().to_string(), channel());
+    let address = listener.local_addr().unwrap().to_string();
+    let (sender, paths) = channel();
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let head: String =
                 BufReader::new(&stream).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
             let path = head.split(' ').nth(1).unwrap_or_default();
-            let (_, (status, body)) = (sender.send(path.to_owned()), answer(path));
+            let _ = sender.send(path.to_owned());
+            let (status, body) = answer(path);
             // The pause is the timeout of the proxy. An error that comes at once does not count as one.
             if status == 504 {
                 std::thread::sleep(Duration::from_millis(1100));
@@ -116,7 +118,8 @@ fn a_self_signed_certificate_is_trusted_only_for_itself_and_its_name() {
     ];
     let flags = files.map(|(key, file)| format!("--server.http-tls-{key}={}", file.display()));
     let target = Server::start_with(&folder.path().join("data"), &flags.each_ref().map(String::as_str));
-    let (client, port) = (authority.issue("client"), target.url.rsplit(':').next().unwrap());
+    let client = authority.issue("client");
+    let port = target.url.rsplit(':').next().unwrap();
     let identity =
         format!(" --target-tls-cert {} --target-tls-key {}", client.certificate.display(), client.key.display());
     for (host, trusted, identity, passes) in [

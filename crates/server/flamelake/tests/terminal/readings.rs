@@ -17,7 +17,8 @@ const DAY: i64 = 86_400 * SECOND;
 
 /// Pushes profiles with these labels. Each comes with its age.
 fn push_aged(server: &Server, labels: &[&str], profiles: impl IntoIterator<Item = (i64, ProfileBuilder)>) {
-    let (folder, now) = (tempfile::tempdir().unwrap(), SystemClock::shared().unix_nanos());
+    let folder = tempfile::tempdir().unwrap();
+    let now = SystemClock::shared().unix_nanos();
     let mut arguments = vec!["push".to_owned()];
     for (number, (age, profile)) in profiles.into_iter().enumerate() {
         let file = folder.path().join(format!("{number}.pb.gz"));

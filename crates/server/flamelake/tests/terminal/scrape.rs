@@ -19,9 +19,11 @@ const ALLOCATED: [i64; 4] = [100, 110, 130, 5];
 #[expect(clippy::disallowed_methods, reason = "the scripted program runs beside the test until its process ends")]
 fn program() -> (String, Receiver<usize>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, (sender, heaps)) = (listener.local_addr().unwrap().to_string(), channel());
+    let address = listener.local_addr().unwrap().to_string();
+    let (sender, heaps) = channel();
     std::thread::spawn(move || {
-        let (mut heap, mut cpu) = (0, 0);
+        let mut heap = 0;
+        let mut cpu = 0;
         for mut stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let head = lines.take_while(|line| !line.is_empty()).collect::<Vec<_>>().join("\n");
@@ -61,7 +63,8 @@ fn own_cost(server: &Server, selector: &str, kind: &str) -> Value {
 #[test]
 fn a_program_is_scraped_through_its_restart() {
     let folder = tempfile::tempdir().unwrap();
-    let (server, (address, heaps)) = (Server::start(folder.path()), program());
+    let server = Server::start(folder.path());
+    let (address, heaps) = program();
     let scrape = Command::new(env!("CARGO_BIN_EXE_flamelake"))
         .args(["scrape", &address, "--interval", "1s", "--target-token", "secret", "--url", &server.url])
         .stdout(Stdio::piped())
@@ -90,7 +93,8 @@ fn a_program_is_scraped_through_its_restart() {
 #[test]
 fn push_takes_one_profile_and_never_sends_the_token_of_the_server() {
     let folder = tempfile::tempdir().unwrap();
-    let (server, (address, _)) = (Server::start(folder.path()), program());
+    let server = Server::start(folder.path());
+    let (address, _) = program();
     let (code, said) = failure(&server, &["push", &address, "--kind", "goroutine", "--token", "secret"]);
     assert!(code == Some(1) && said.contains("--target-token-file"), "{said}");
     let said = server.run(&["push", &address, "--kind", "goroutine", "--target-token", "secret", "--now"]);

@@ -166,7 +166,8 @@ fn long_ranges_are_merged_and_states_averaged() {
         std::fs::write(&file, heap.folded("main;cache 4096").time_ns(at_ms * 1_000_000).gzip()).unwrap();
         server.run(&["push", file.to_str().unwrap(), "--label=service_name=edge"]);
     }
-    let (from, until) = (now_ms.to_string(), (now_ms + 1000).to_string());
+    let from = now_ms.to_string();
+    let until = (now_ms + 1000).to_string();
     let top = server.run(&["query", "top", "edge", "-t", "memory", "--from", &from, "--until", &until]);
     assert!(top.starts_with("total 4.00KiB\n"), "{top}");
     // Four profiles are in the range, and five are just before it.

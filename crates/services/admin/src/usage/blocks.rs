@@ -62,7 +62,8 @@ impl BlockCounter<'_> {
         blocks: &[&BlockMeta],
         day: i64,
     ) -> Result<ProfileCounts, StatusError> {
-        let (mut counts, mut shards) = (BTreeMap::<String, u64>::new(), BTreeMap::<_, Vec<&BlockMeta>>::new());
+        let mut counts = BTreeMap::<String, u64>::new();
+        let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
         for block in blocks {
             let largest =
@@ -135,7 +136,8 @@ impl BlockCounter<'_> {
     ) -> Result<BTreeMap<String, u64>, StatusError> {
         let mut sizes = BTreeMap::<String, u64>::new();
         for block in state.blocks.values() {
-            let (mut bytes, mut rows) = (block.bytes, block.samples() + block.profiles());
+            let mut bytes = block.bytes;
+            let mut rows = block.samples() + block.profiles();
             for ServiceRows { service, samples, profiles } in self.list_services(tenant, block).await? {
                 let own_rows = rows.min(samples + profiles);
                 let own = (u128::from(bytes) * u128::from(own_rows) / u128::from(rows.max(1))) as u64;
@@ -159,13 +161,14 @@ pub(super) async fn read_ids(
     let mut ids = BTreeMap::<String, Ids>::new();
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
     let parts = reader.meta().partitions.iter().filter(|it| it.min_time_ns <= to.0 && from.0 <= it.max_time_ns);
-    let (parts, needs) = (Vec::from_iter(parts.map(|it| it.part)), Needs { profiles: true, ..Needs::default() });
+    let parts = Vec::from_iter(parts.map(|it| it.part));
+    let needs = Needs { profiles: true, ..Needs::default() };
     for run in reader.runs_to_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {
             let partition = &reader.meta().partitions[usize::from(part)];
-            let (own, series) =
-                (ids.entry(partition.service_name.clone()).or_default(), Vec::from_iter(0..partition.series as u32));
+            let own = ids.entry(partition.service_name.clone()).or_default();
+            let series = Vec::from_iter(0..partition.series as u32);
             reader
                 .profiles(part, &series, from, to, &mut |_, rows: &[ProfileRow]| {
                     own.extend(rows.iter().map(|row| row.id))

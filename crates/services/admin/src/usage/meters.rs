@@ -62,7 +62,9 @@ impl Admin {
         days: RangeInclusive<i64>,
         tenant: Option<&TenantId>,
     ) -> Result<Meters, StatusError> {
-        let (tenant, mut all, mut answered) = (tenant.map(TenantId::as_str), Meters::new(), BTreeSet::new());
+        let tenant = tenant.map(TenantId::as_str);
+        let mut all = Meters::new();
+        let mut answered = BTreeSet::new();
         for (run_id, own) in self.ask::<(String, Meters)>(MemberRequest::Meters(tenant.map(str::to_owned))).await {
             for (day, own) in own.iter().filter(|(day, _)| days.contains(day) && answered.insert(key(**day, &run_id))) {
                 all.entry(*day).or_default().add(own, None);
@@ -81,7 +83,8 @@ impl Admin {
     }
 
     async fn add_up_saved(&self, day: i64, objects: Vec<(String, i64)>) -> Result<Arc<MeteredDay>, StatusError> {
-        let (mut sums, mut sum) = (self.meter_sums.lock().await, MeteredDay::default());
+        let mut sums = self.meter_sums.lock().await;
+        let mut sum = MeteredDay::default();
         if sums.get(&day).is_none_or(|known| known.0 != objects) {
             for some in objects.chunks(READS_AT_ONCE) {
                 for (bytes, (key, _)) in try_join_all(some.iter().map(|it| self.bucket.get(&it.0)))

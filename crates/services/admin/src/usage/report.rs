@@ -41,7 +41,8 @@ impl Admin {
         let directory = &self.deps.directory;
         // Without the directory, it is unknown which life is the current one.
         directory.state.read().check()?;
-        let (meters, mut rows) = (self.read_meters(month.days(), only).await?, Vec::new());
+        let meters = self.read_meters(month.days(), only).await?;
+        let mut rows = Vec::new();
         let lives: BTreeSet<TenantLife> = match only.map(|tenant| directory.life_of(tenant)) {
             Some(current) if reader == Reader::Tenant => [current].into(),
             Some(current) => (0..=current.number).map(|number| TenantLife { number, ..current.clone() }).collect(),
@@ -58,8 +59,8 @@ impl Admin {
             for (life, statement) in
                 some.iter().zip(try_join_all(some.iter().map(|life| self.read_statement(month, life))).await?)
             {
-                let (is_damaged, is_earlier_life) =
-                    (statement.is_none(), life.number < directory.life_of(&life.tenant).number);
+                let is_damaged = statement.is_none();
+                let is_earlier_life = life.number < directory.life_of(&life.tenant).number;
                 let mut own = to_rows(life, month, statement.unwrap_or_default(), &meters, grouping);
                 // A tenant must not vanish from the bill without a trace.
                 own.extend((is_damaged && own.is_empty()).then(UsageRow::default));
@@ -101,7 +102,8 @@ fn to_rows(
     grouping: Grouping,
 ) -> Vec<UsageRow> {
     let last_counted = statement.days.iter().rfind(|(_, usage)| usage.has_stored_bytes).map(|(date, _)| date.clone());
-    let (mut rows, key) = (BTreeMap::<_, UsageRow>::new(), life.to_string());
+    let mut rows = BTreeMap::<_, UsageRow>::new();
+    let key = life.to_string();
     for (day, date) in month.days().map(|day| (day, to_date(day).to_string())) {
         let counted = statement.days.remove(&date).unwrap_or_default();
         let mut usage = counted.clone();

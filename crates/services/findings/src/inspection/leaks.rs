@@ -59,7 +59,8 @@ impl Inspection<'_> {
         profiled: &ProfiledFleet,
         changes: &mut Vec<Change>,
     ) -> Result<LeakCoverage, StatusError> {
-        let (fleet, subject) = (profiled.fleet.clone(), profiled.subject);
+        let fleet = profiled.fleet.clone();
+        let subject = profiled.subject;
         let plan = match compute(move || LeakPlan::new(&fleet, subject)).await? {
             Ok(plan) => plan,
             Err(coverage) => return Ok(coverage),
@@ -72,7 +73,8 @@ impl Inspection<'_> {
             }
             probes.push(sites);
         }
-        let (known, mut functions) = (self.known_leaks(profiled, plan.window.until_ms), plan.choose_suspects(&probes));
+        let known = self.known_leaks(profiled, plan.window.until_ms);
+        let mut functions = plan.choose_suspects(&probes);
         functions.retain(|function| known.iter().all(|old| old.function != *function));
         functions.splice(0..0, known.iter().map(|old| old.function.clone()));
         let mut sums = Vec::new();
@@ -135,7 +137,8 @@ impl Inspection<'_> {
             .into_iter()
             .filter(|old| sites.iter().all(|it| it.function != old.function));
         changes.extend(gone.map(|old| Change::Gone(old.id.clone(), window.until_ms)));
-        let (processes, versions) = (profiled.fleet.usage(hour.span).processes, profiled.fleet.versions());
+        let processes = profiled.fleet.usage(hour.span).processes;
+        let versions = profiled.fleet.versions();
         for site in sites {
             let count = (site.own * processes).round().max(1.0);
             let blocked =

@@ -14,8 +14,8 @@ const LOOK_BACK_MS: i64 = 5 * HOUR_MS / 2;
 impl Inspection<'_> {
     pub(super) async fn find_outliers(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(Subject::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
-        let (fleet, until_ms) =
-            (profiled.fleet.clone(), profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms));
+        let fleet = profiled.fleet.clone();
+        let until_ms = profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms);
         let outliers =
             self.reader.with_stacks(&profiled.profile_type, move |stacks| find_outliers(&fleet, stacks)).await?;
         let findings =

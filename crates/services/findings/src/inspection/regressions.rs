@@ -32,7 +32,8 @@ impl Inspection<'_> {
             let mut open = self.unresolved(FindingKind::Regression);
             self.is_due(HOUR_MS) && open.any(|stored| Subject::of(&stored.finding.profile_type) == Some(subject))
         };
-        let (selector, until_ms) = (select_service(self.service), self.span.until_ms);
+        let selector = select_service(self.service);
+        let until_ms = self.span.until_ms;
         let is_daily = self.occasion == Occasion::Round && self.is_due(DAY_MS);
         let window = Span::new(
             self.find_oldest_pending_ms() - if is_daily { DRIFT_LOOK_BACK_MS } else { LOOK_BACK_MS },
@@ -95,8 +96,8 @@ impl Inspection<'_> {
                 } else {
                     String::new()
                 };
-                let (key, profile_type) =
-                    ((rollout.version.clone(), rollout.environment.clone()), profiled.profile_type.to_string());
+                let key = (rollout.version.clone(), rollout.environment.clone());
+                let profile_type = profiled.profile_type.to_string();
                 due.entry(key).or_default().push(Judged { subject, profile_type, rollout, summary });
             }
             changes
@@ -124,7 +125,8 @@ impl Inspection<'_> {
         known: Option<&StoredFinding>,
     ) -> StoredFinding {
         let mut stored = known.cloned().unwrap_or_else(|| self.begin_finding(profiled, regression));
-        let (finding, ProfiledFleet { subject, fleet, .. }) = (&mut stored.finding, profiled);
+        let finding = &mut stored.finding;
+        let ProfiledFleet { subject, fleet, .. } = profiled;
         // Judging an earlier range again says nothing about the present.
         if regression.courses.is_empty() || finding.seen_ms > self.span.until_ms {
             return stored;
@@ -152,11 +154,10 @@ impl Inspection<'_> {
             Cause::Release => (version.clone(), format!("{} {version}", self.service), [&*previous, &version]),
             _ => (format!("{function} {}", since_ms / SEARCH_EVERY_MS), self.service.to_owned(), ["before", "after"]),
         };
-        let (baseline, candidate) = (Some(to_scope(names[0], &sides[0])), to_scope(names[1], &sides[1]));
-        let (evidence, new) = (
-            Evidence { baseline, candidate, basis, ..Evidence::default() },
-            self.new_finding(FindingKind::Regression, &subject, profiled),
-        );
+        let baseline = Some(to_scope(names[0], &sides[0]));
+        let candidate = to_scope(names[1], &sides[1]);
+        let evidence = Evidence { baseline, candidate, basis, ..Evidence::default() };
+        let new = self.new_finding(FindingKind::Regression, &subject, profiled);
         let finding = Finding { version, title, function, other_functions: others, since_ms, evidence, ..new };
         StoredFinding { finding, onset, ..StoredFinding::default() }
     }

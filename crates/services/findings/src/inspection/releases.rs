@@ -80,10 +80,8 @@ impl Inspection<'_> {
                 since_ms: since_ms.unwrap_or(self.span.from_ms),
                 ..to_verdict(judged)
             };
-            let (now_ms, is_aborted) = (
-                self.span.until_ms,
-                judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(Obstacle::TooShort)),
-            );
+            let now_ms = self.span.until_ms;
+            let is_aborted = judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(Obstacle::TooShort));
             // Looks become rarer with age, so that there are few of them.
             let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + JUDGED_AFTER_MS);
             if let Some(error) = failure.filter(|_| new.verdict != Verdict::Fail) {
@@ -123,7 +121,8 @@ impl Inspection<'_> {
 /// Combines the subjects of one environment.
 fn to_verdict(judged: &[Judged]) -> EnvironmentVerdict {
     let verdict = |verdict, reason| EnvironmentVerdict { verdict, reason, ..EnvironmentVerdict::default() };
-    let (mut passed, mut open) = (Vec::new(), None);
+    let mut passed = Vec::new();
+    let mut open = None;
     for Judged { subject, rollout, summary, .. } in judged {
         let name = match subject {
             Subject::Cpu => "CPU time",
@@ -164,7 +163,8 @@ fn set_evidence(release: &mut Release, judged: &[Judged]) {
     let mut compared: Vec<_> = judged.iter().filter_map(|it| Some((it, it.rollout.compared.as_ref()?))).collect();
     compared.sort_by_key(|(it, _)| !matches!(it.rollout.outcome, RolloutOutcome::Fail(_)));
     let Some((_, (previous, sides))) = compared.first() else { return };
-    let (baseline, candidate) = (Some(to_scope(previous, &sides[0])), to_scope(&release.version, &sides[1]));
+    let baseline = Some(to_scope(previous, &sides[0]));
+    let candidate = to_scope(&release.version, &sides[1]);
     (release.previous_version, release.evidence) =
         (previous.clone(), Some(Evidence { baseline, candidate, ..Evidence::default() }));
     release.profile_types = compared.iter().map(|(it, _)| it.profile_type.clone()).collect();

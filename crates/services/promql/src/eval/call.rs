@@ -47,7 +47,8 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Resu
             absent(evaluator, argument(0)?, any)?
         }
         Body::Clamp => {
-            let (least, most) = (scalar(1)?, scalar(2)?);
+            let least = scalar(1)?;
+            let most = scalar(2)?;
             let clamp =
                 |at: usize, value: f64| (least[at] <= most[at]).then(|| maximum(minimum(value, most[at]), least[at]));
             evaluator.map_with_step(vector()?, |at, value| {
@@ -147,7 +148,8 @@ fn sort(evaluator: &Evaluator<'_>, vector: Vector, descending: bool) -> Result<V
     let Vector { mut series, .. } = vector;
     let key = |series: &Series| series.values.first().copied().flatten().unwrap_or(f64::NAN);
     series.sort_by(|one, other| {
-        let (one, other) = (key(one), key(other));
+        let one = key(one);
+        let other = key(other);
         let order = if descending { other.total_cmp(&one) } else { one.total_cmp(&other) };
         one.is_nan().cmp(&other.is_nan()).then(order)
     });

@@ -178,7 +178,8 @@ impl<'a> Lexer<'a> {
 
     /// Reads a duration such as `1h30m`. Each unit may appear once, from the longest to the shortest.
     fn duration(&mut self, start: usize) -> Result<Token, StatusError> {
-        let (mut sum, mut smallest) = (0_i64, i64::MAX);
+        let mut sum = 0_i64;
+        let mut smallest = i64::MAX;
         loop {
             let digits = self.take_while(|char| char.is_ascii_digit());
             let found = unit(self.rest()).filter(|(_, ms)| *ms < smallest);

@@ -66,7 +66,8 @@ proptest! {
         let question = |push_down| QueryRequest {
             query: parse(&query).unwrap(), steps, instant, lookback_ms: LOOKBACK_MS, samples_max: 1_000_000, range_ms_max: 0, push_down,
         };
-        let (plain, pushed) = (run(&memory, question(false)).unwrap(), run(&memory, question(true)).unwrap());
+        let plain = run(&memory, question(false)).unwrap();
+        let pushed = run(&memory, question(true)).unwrap();
         prop_assert!(same(&plain, &pushed), "{query} at {steps:?}:\nplain  {plain:?}\npushed {pushed:?}");
         if !query.contains("rate") && !query.contains('/') {
             prop_assert_eq!(plain, pushed);

@@ -86,7 +86,8 @@ fn case(line: usize, text: &str) -> Case {
     let mut words = text.split_whitespace().peekable();
     let fails = words.next() == Some("fail");
     let mut flag = |flag: &str| words.next_if(|word| *word == flag).is_some();
-    let (ours, ordered) = (flag("ours"), flag("ordered"));
+    let ours = flag("ours");
+    let ordered = flag("ordered");
     let mut word = || words.next().expect("a word");
     let instant = word() == "instant";
     let steps = if instant {

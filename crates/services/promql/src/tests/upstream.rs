@@ -98,7 +98,8 @@ fn rows(case: &Case, answer: QueryResult) -> Rows {
 fn play(store: &Store, case: &Case) -> Result<Rows, StatusError> {
     let Case { steps, instant, .. } = *case;
     let query = parse(&case.query)?;
-    let (lookback_ms, samples_max) = (LOOKBACK_MS, 1_000_000);
+    let lookback_ms = LOOKBACK_MS;
+    let samples_max = 1_000_000;
     // Push-down is exact for whole numbers only, and these files add up 1 and 1e100. `laws` covers it.
     let question = QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
@@ -112,7 +113,8 @@ fn difference(case: &Case, found: &Result<Rows, StatusError>) -> Option<String> 
         (Expected::Failure, Err(_)) => None,
         (_, Err(error)) => Some(error.message.clone()),
         (Expected::Series(expected), Ok(found)) => {
-            let (mut expected, mut found) = (expected.clone(), found.clone());
+            let mut expected = expected.clone();
+            let mut found = found.clone();
             // The files omit missing values at the end of a row.
             for (_, values) in expected.iter_mut().chain(&mut found) {
                 values.truncate(values.iter().rposition(Option::is_some).map_or(0, |last| last + 1));
@@ -200,7 +202,8 @@ fn prometheus_own_tests_pass_but_for_what_differs_on_purpose() {
         flamelake_testkit::skip(WHO, flamelake_testkit::SkipKind::SharedData, "the shared folder has no promql/*.test");
         return;
     }
-    let (mut counts, mut wrong) = (Counts::new(), Vec::new());
+    let mut counts = Counts::new();
+    let mut wrong = Vec::new();
     for file in &files {
         play_file(file, &mut counts, &mut wrong);
     }

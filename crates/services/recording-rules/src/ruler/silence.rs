@@ -44,7 +44,8 @@ impl Ruler {
         if !limits.recording_rules.iter().all(|(id, _)| silence.static_ids.iter().any(|known| known == id)) {
             return None;
         }
-        let (interval_ms, end_ms) = (self.schedule.interval_ms, self.schedule.newest_due_ms(self.now_ms()));
+        let interval_ms = self.schedule.interval_ms;
+        let end_ms = self.schedule.newest_due_ms(self.now_ms());
         if end_ms > silence.presumed_ms {
             // The next check must still find these windows within the catch-up period.
             let age_ms = end_ms - silence.confirmed_ms;

@@ -33,7 +33,8 @@ async fn empty_windows_are_not_stored_and_not_reported_as_skipped() {
 #[tokio::test]
 async fn a_silent_tenant_is_not_queried_and_has_its_next_value_on_time() {
     let world = silent_world();
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 32).await;
@@ -49,7 +50,8 @@ async fn a_silent_tenant_is_not_queried_and_has_its_next_value_on_time() {
 #[tokio::test]
 async fn profiles_that_only_the_newest_catalog_shows_are_not_lost() {
     let world = silent_world();
-    let (rules, start) = (world.rules(), world.now_ms());
+    let rules = world.rules();
+    let start = world.now_ms();
     rules.upsert(&tenant("a"), rule("m", "some")).await.unwrap();
     let _task = run(&rules);
     world.pass(MINUTE * 2).await;

@@ -15,7 +15,8 @@ async fn code(answer: impl Future<Output = Result<v1::UpsertRecordingRuleRespons
 async fn rules_are_kept_by_tenant_and_changed_by_generation() {
     let world = World::new(RecordingRulesConfig::default());
     let rules = world.rules();
-    let (a, b) = (tenant("a"), tenant("b"));
+    let a = tenant("a");
+    let b = tenant("b");
     assert_eq!(shown(&rules, "a").await, Vec::<String>::new());
     let created = rules.upsert(&a, rule("m", "some")).await.unwrap().rule.unwrap();
     assert_eq!((created.generation, created.provisioned), (1, false));
@@ -45,7 +46,8 @@ async fn rules_are_kept_by_tenant_and_changed_by_generation() {
 #[tokio::test]
 async fn what_is_stored_is_read_for_ever() {
     let world = World::new(RecordingRulesConfig::default());
-    let (rules, a) = (world.rules(), tenant("a"));
+    let rules = world.rules();
+    let a = tenant("a");
     let first = r#"{"format":1,"writer":"00","rules":{"01KAW0Z3ZSXQ8G7X7G2Z0Q3K4M":{"id":"01KAW0Z3ZSXQ8G7X7G2Z0Q3K4M","metric_name":"m",
         "matchers":["{__profile_type__=\"a:b:c:d:e\"}"],"group_by":["pod"],"external_labels":{"x":"y"},"function":"main.work","generation":3,
         "created_at_ms":1795359600000}}}"#;

@@ -39,7 +39,8 @@ pub(super) fn build(
     clock: &SharedClock,
 ) -> Result<Vec<TypeTree>, StatusError> {
     let mut out: Vec<TypeTree> = Vec::new();
-    let (mut decoder, deadline) = (Decoder::new(), clock.monotonic() + FILTER_TIME_MAX);
+    let mut decoder = Decoder::new();
+    let deadline = clock.monotonic() + FILTER_TIME_MAX;
     let limits = ProfileLimits {
         max_profile_size_bytes: FILE_BYTES_MAX,
         max_samples: 0,
@@ -77,7 +78,8 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Res
     let columns = frame.sample_types.len();
     let mut path = Vec::new();
     for (column, value_type) in frame.sample_types.iter().enumerate() {
-        let ((sample_type, sample_unit), (period_type, period_unit)) = (pair(*value_type), pair(frame.period_type));
+        let (sample_type, sample_unit) = pair(*value_type);
+        let (period_type, period_unit) = pair(frame.period_type);
         let profile_type = ProfileType { name: name.to_owned(), sample_type, sample_unit, period_type, period_unit };
         let at = out.iter().position(|one| one.profile_type == profile_type).unwrap_or_else(|| {
             out.push(TypeTree { api_name: String::new(), profile_type, tree: Tree::new(), is_estimated: false });
@@ -110,7 +112,9 @@ struct Names {
 
 impl Names {
     fn of(frame: &Frame, filter: &StackFilter, is_late: &dyn Fn() -> bool) -> Result<Self, StatusError> {
-        let (memory, mut table, mut stack_ids) = (RequestMemory::current(), SymbolTable::new(), Vec::new());
+        let memory = RequestMemory::current();
+        let mut table = SymbolTable::new();
+        let mut stack_ids = Vec::new();
         let bytes = count_nodes(frame) * (NODE_BYTES + LocationMatcher::STACK_BYTES);
         memory.take(bytes)?;
         table.intern(frame, &mut stack_ids);

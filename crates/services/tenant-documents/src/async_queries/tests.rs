@@ -57,7 +57,8 @@ impl World {
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
         // Start at the real time, because the in-memory store uses the system clock.
         let now = SystemClock::shared().unix_nanos();
-        let (clock, querier) = (FakeClock::at_unix_nanos(now), Arc::new(GatedQuerier(Semaphore::new(0))));
+        let clock = FakeClock::at_unix_nanos(now);
+        let querier = Arc::new(GatedQuerier(Semaphore::new(0)));
         let queries = Self::another(concurrency, result_bytes_max, &bucket, &clock, &querier);
         Self { queries, querier, clock, bucket, faults }
     }
@@ -280,7 +281,8 @@ async fn results_are_kept_for_half_an_hour() {
 #[tokio::test]
 async fn what_is_stored_is_read_for_ever() {
     let world = World::new();
-    let (a, id) = (TenantId::parse("a").unwrap(), "01KAW0Z3ZSXQ8G7X7G2Z0Q3K4M");
+    let a = TenantId::parse("a").unwrap();
+    let id = "01KAW0Z3ZSXQ8G7X7G2Z0Q3K4M";
     let put = async |suffix: &str, bytes: &[u8]| {
         world.bucket.put(&format!("async-queries/a/{id}{suffix}"), bytes.to_vec().into()).await.unwrap();
     };

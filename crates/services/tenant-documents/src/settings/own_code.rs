@@ -22,7 +22,8 @@ pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantLife, (Duration, Cor
 #[async_trait]
 impl OwnCodeCorrections for Settings {
     async fn corrections(&self, tenant: &TenantId) -> Result<Corrections, StatusError> {
-        let (now, life) = (self.clock.monotonic(), self.lives.current(tenant));
+        let now = self.clock.monotonic();
+        let life = self.lives.current(tenant);
         if let Some((_, known)) = self.corrections.lock().get(&life).filter(|(until, _)| now < *until) {
             return Ok(Arc::clone(known));
         }
@@ -30,7 +31,8 @@ impl OwnCodeCorrections for Settings {
         let parsed = self.load(tenant).await?.into_iter().filter_map(|(name, stored)| {
             Some((name.strip_prefix(OWN_CODE_SETTING)?.to_owned(), StackFilter::parse_correction(&stored.value).ok()?))
         });
-        let (found, mut recent) = (Arc::new(parsed.collect()), self.corrections.lock());
+        let found = Arc::new(parsed.collect());
+        let mut recent = self.corrections.lock();
         recent.retain(|_, (until, _)| now < *until);
         recent.insert(life, (now + KEPT_FOR, Arc::clone(&found)));
         Ok(found)

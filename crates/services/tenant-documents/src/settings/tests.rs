@@ -36,7 +36,8 @@ fn pairs(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
 #[tokio::test]
 async fn what_is_set_is_there_for_its_tenant_alone_until_it_is_deleted() {
     let (settings, _) = service();
-    let (a, b) = (tenant("a"), tenant("b"));
+    let a = tenant("a");
+    let b = tenant("b");
     assert_eq!(shown(&settings, &a).await, []);
     settings.set(&a, set("y", "1", 0)).await.unwrap();
     settings.set(&a, set("x", "2", 0)).await.unwrap();
@@ -83,7 +84,8 @@ async fn changes_at_the_same_time_and_lost_answers_lose_nothing() {
     let a = tenant("a");
     faults.plan(Operation::Create, "", 3, 2, Fault::LoseAnswer);
     let changes = (0..8).map(|number| {
-        let (settings, a) = (settings.clone(), a.clone());
+        let settings = settings.clone();
+        let a = a.clone();
         async move { (number, settings.set(&a, set(&format!("s{number}"), "v", 0)).await.is_ok()) }
     });
     let acknowledged = futures::future::join_all(changes).await;

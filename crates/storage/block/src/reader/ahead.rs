@@ -111,7 +111,8 @@ impl BlockReader {
     /// Splits partitions into runs that are small enough to be prefetched at once. Usually there is only one run.
     pub fn runs_to_read_ahead<'p>(&self, parts: &'p [u16], needs: Needs) -> Result<Vec<&'p [u16]>, ReadError> {
         let mut runs = Vec::new();
-        let (mut start, mut bytes) = (0, 0_u64);
+        let mut start = 0;
+        let mut bytes = 0_u64;
         for (at, part) in parts.iter().enumerate() {
             let more = self.bytes_ahead(*part, needs)?;
             if at > start && bytes.saturating_add(more) > AHEAD_BYTES_MAX {
@@ -297,7 +298,9 @@ impl BlockReader {
 
     /// The rows of `pushes` that a query needs and that are not cached.
     fn missing_pushes(&self, part: u16, needs: Needs) -> Result<Vec<Range<u64>>, ReadError> {
-        let (partition, kept, mut missing) = (self.partition(part)?, self.kept(part)?.pushes.get(), Vec::new());
+        let partition = self.partition(part)?;
+        let kept = self.kept(part)?.pushes.get();
+        let mut missing = Vec::new();
         for section in needs.sums.into_iter().flat_map(|sums| sums.plan(partition).0) {
             let (at, rows) = self.find_section(part, section)?;
             missing.extend(kept.is_none_or(|kept| !kept[at].initialized()).then_some(rows));

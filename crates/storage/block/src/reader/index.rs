@@ -198,7 +198,8 @@ fn decode_ids(columns: &Columns<'_>) -> Result<Vec<ProfileId>, ReadError> {
 }
 
 fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
-    let (mut out, mut texts) = (Vec::with_capacity(columns.rows()), LabelTexts::default());
+    let mut out = Vec::with_capacity(columns.rows());
+    let mut texts = LabelTexts::default();
     for part in columns.parts::<MapArray>("labels")? {
         for at in 0..part.len() {
             let entries = part.value(at);

@@ -107,7 +107,8 @@ impl PieceCache {
             return;
         }
         let samples = Samples { stacks: stacks.to_vec(), values: values.to_vec(), ..Samples::default() };
-        let (key, used_at) = ((origin, rows.start), state.now);
+        let key = (origin, rows.start);
+        let used_at = state.now;
         state.entries.insert(key, Entry { cached: Arc::new(CachedRows { rows, samples }), used_at });
         state.bytes += bytes;
     }

@@ -69,7 +69,9 @@ impl Rollups {
             let (Some(end), Some(end_ns), Some(first)) = (end, end_ns, first) else {
                 return Err(columns.damaged(format!("rollup {at} has samples that are not its own, or no time")));
             };
-            let (series, step_s, time_ns) = (series[at], steps[at], times[at]);
+            let series = series[at];
+            let step_s = steps[at];
+            let time_ns = times[at];
             rows.push(Rollup { series, step_s, time_ns, end_ns, first, count: counts[at] });
             next = end;
         }
@@ -146,7 +148,8 @@ impl<'a> SumSources<'a> {
         from: TimestampNs,
         to: TimestampNs,
     ) -> Self {
-        let (mut sums, mut rest) = (Vec::new(), Vec::new());
+        let mut sums = Vec::new();
+        let mut rest = Vec::new();
         for series in sorted_distinct(series) {
             let cover = rollups.cover(series, from.0, to.0);
             sums.extend(cover.rollups.into_iter().map(|rollup| (series, rollup)));

@@ -57,7 +57,9 @@ impl SamplePlan {
         bytes_max: u64,
     ) -> Result<&'p [u16], ReadError> {
         // A binary search that tries all partitions first, because they usually fit.
-        let (mut least, mut most, mut count) = (parts.len().min(1), parts.len(), parts.len());
+        let mut least = parts.len().min(1);
+        let mut most = parts.len();
+        let mut count = parts.len();
         while least < most {
             match reader.bytes_to_fetch(&self.table_rows(reader, &parts[..count]).await?).await? <= bytes_max {
                 true => least = count,
@@ -75,7 +77,9 @@ impl SamplePlan {
     }
 
     async fn table_rows(&self, reader: &BlockReader, parts: &[u16]) -> Result<Vec<TableRows>, ReadError> {
-        let (mut samples, mut sums, mut of_service) = (Vec::new(), Vec::new(), Vec::new());
+        let mut samples = Vec::new();
+        let mut sums = Vec::new();
+        let mut of_service = Vec::new();
         for missing in self.partitions.iter().filter(|missing| parts.binary_search(&missing.part).is_ok()) {
             for (table, rows, in_file) in [
                 (Table::Samples, &missing.samples, &mut samples),
@@ -144,8 +148,10 @@ impl BlockReader {
     pub async fn plan_services(&self, wanted: &[(u16, &[u32])], cells: Cells) -> Result<SamplePlan, ReadError> {
         let mut plan = SamplePlan { room: self.sample_room(), ..SamplePlan::default() };
         for &(part, series) in wanted.iter().filter(|(_, series)| !series.is_empty()) {
-            let (mut missing, room) = (MissingRows { part, ..MissingRows::default() }, plan.room);
-            let (is_cached, mut left) = (self.kept(part)?.samples.is_complete(), room);
+            let mut missing = MissingRows { part, ..MissingRows::default() };
+            let room = plan.room;
+            let is_cached = self.kept(part)?.samples.is_complete();
+            let mut left = room;
             for cell in cells.each(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
@@ -182,8 +188,10 @@ impl BlockReader {
         needs: SampleNeeds,
         plan: &mut SamplePlan,
     ) -> Result<MissingRows, ReadError> {
-        let (kept, index) = (self.kept(part)?, self.index(part).await?);
-        let (mut samples, mut sums) = (Vec::new(), Vec::new());
+        let kept = self.kept(part)?;
+        let index = self.index(part).await?;
+        let mut samples = Vec::new();
+        let mut sums = Vec::new();
         let (singles, keep) = if needs == SampleNeeds::Summed && self.has_rollups(part)? {
             let rollups = self.rollups(part).await?;
             let cover = SumSources::new(index, rollups, series, from, to);

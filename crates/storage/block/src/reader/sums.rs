@@ -21,7 +21,8 @@ impl BlockReader {
     pub async fn pushes(&self, part: u16, section: Section) -> Result<&[PushRow], ReadError> {
         let (at, rows) = self.find_section(part, section)?;
         let read = || async {
-            let (series, rows) = (0..self.series_index(part).await?.entries.len() as i64, [rows]);
+            let series = 0..self.series_index(part).await?.entries.len() as i64;
+            let rows = [rows];
             let read = self.table(Table::Pushes).await?.read(&PUSH_COLUMNS, &rows).await?;
             let columns: Vec<Vec<i64>> =
                 PUSH_COLUMNS.iter().map(|name| read.numbers::<Int64Type>(name)).collect::<Result<_, _>>()?;
@@ -37,7 +38,8 @@ impl BlockReader {
 
     /// Returns the position of a section, and its rows in the file.
     pub(super) fn find_section(&self, part: u16, section: Section) -> Result<(usize, Range<u64>), ReadError> {
-        let (tables, at) = (&self.partition(part)?.tables, SECTIONS.iter().position(|it| *it == section));
+        let tables = &self.partition(part)?.tables;
+        let at = SECTIONS.iter().position(|it| *it == section);
         let at = at.ok_or_else(|| self.damaged_meta(format!("no section {section:?}")))?;
         let first = tables.pushes.first + tables.push_sections[..at].iter().copied().map(u64::from).sum::<u64>();
         Ok((at, first..first + u64::from(tables.push_sections[at])))
@@ -94,8 +96,9 @@ impl BlockReader {
 
 fn decode(row: [i64; 9], pushers: Pushers, known: &Range<i64>) -> Option<PushRow> {
     let [series, owner, first_ms, spread_ms, tail_ms, pushes, timed_pushes, duration_ns, total] = row;
-    let (last_ms, pushes, timed_pushes) =
-        (first_ms.checked_add(spread_ms)?, pushes.try_into().ok()?, timed_pushes.try_into().ok()?);
+    let last_ms = first_ms.checked_add(spread_ms)?;
+    let pushes = pushes.try_into().ok()?;
+    let timed_pushes = timed_pushes.try_into().ok()?;
     let summary =
         PushSummary { first_ms, last_ms, end_ms: last_ms.checked_add(tail_ms)?, pushes, timed_pushes, duration_ns };
     let is_valid = pushes > 0

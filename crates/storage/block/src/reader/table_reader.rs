@@ -207,7 +207,8 @@ impl TableReader {
         let mut selected = Vec::new();
         let mut total = 0_usize;
         for group in 0..metadata.num_row_groups() {
-            let (start, end) = (self.group_starts[group], self.group_starts[group + 1]);
+            let start = self.group_starts[group];
+            let end = self.group_starts[group + 1];
             let local: Vec<Range<usize>> = rows[rows.partition_point(|range| range.end <= start)..]
                 .iter()
                 .take_while(|range| range.start < end)

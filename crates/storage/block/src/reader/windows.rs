@@ -72,7 +72,8 @@ impl Windows {
 impl Window {
     /// Returns some of the window's rows without copying them.
     pub(super) fn slice(&self, rows: &Range<u64>) -> Vec<RecordBatch> {
-        let (mut skip, mut rest) = ((rows.start - self.rows.start) as usize, (rows.end - rows.start) as usize);
+        let mut skip = (rows.start - self.rows.start) as usize;
+        let mut rest = (rows.end - rows.start) as usize;
         let mut found = Vec::new();
         for batch in &self.batches {
             let start = skip.min(batch.num_rows());

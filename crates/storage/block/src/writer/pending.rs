@@ -131,7 +131,8 @@ fn join_ids(arrays: &[ArrayRef], width: i32) -> Result<ArrayRef> {
 fn join_labels(arrays: &[ArrayRef]) -> Result<ArrayRef> {
     let mut builder = labels_builder();
     for map in arrays.iter().map(|array| array.as_map()) {
-        let (names, values) = (map.keys().as_string::<i32>(), map.values().as_string::<i32>());
+        let names = map.keys().as_string::<i32>();
+        let values = map.values().as_string::<i32>();
         for ends in map.value_offsets().windows(2) {
             for at in ends[0] as usize..ends[1] as usize {
                 builder.keys().append_value(names.value(at));

@@ -41,9 +41,11 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     series.first().filter(|(labels, _)| !hourly::is_hourly(labels))?;
     let pushes = Pushes { series, owners: find_owners(series) };
     let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
-    let (mut members, mut of_pools) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut of_pools = Vec::new();
     for pool in pushes.find_pools() {
-        let (first, weight) = (pool.processes[0][0], (pool.weighted_cost / pool.cost * POOL_UNIT).round() as i64);
+        let first = pool.processes[0][0];
+        let weight = (pool.weighted_cost / pool.cost * POOL_UNIT).round() as i64;
         let rows = pushes.summarise_pool(&pool);
         if rows.len() as i64 * MINUTE_MS >= POOL_MS_MIN {
             of_pools.extend(rows);
@@ -59,7 +61,8 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         }
     }
     members.sort_unstable_by_key(|row| row.series);
-    let (all, pooled) = (count(&mut (0..series.len() as u32)), count(&mut members.iter().map(|row| row.series)));
+    let all = count(&mut (0..series.len() as u32));
+    let pooled = count(&mut members.iter().map(|row| row.series));
     let short: Vec<PushRow> =
         (0..series.len() as u32).flat_map(|at| join(pushes.rows_of(at).collect(), 5 * MINUTE_MS)).collect();
     let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
@@ -141,7 +144,8 @@ impl Pushes<'_> {
 
     /// Groups the series that share a push, or that differ only in being empty.
     fn find_processes(&self) -> impl Iterator<Item = Vec<u32>> {
-        let (mut roots, mut by_labels): (Vec<u32>, _) = ((0..self.series.len() as u32).collect(), BTreeMap::new());
+        let mut roots: Vec<u32> = (0..self.series.len() as u32).collect();
+        let mut by_labels: _ = BTreeMap::new();
         let find = |roots: &mut [u32], mut at: u32| {
             while roots[at as usize] != at {
                 roots[at as usize] = roots[roots[at as usize] as usize];
@@ -152,7 +156,8 @@ impl Pushes<'_> {
         for (at, ((labels, _), owners)) in (0..).zip(self.series.iter().zip(&self.owners)) {
             let twin = *by_labels.entry(empty_profile::unmark(labels)).or_insert(at);
             for other in owners.chunk_by(u32::eq).map(|same| same[0]).chain([twin]) {
-                let (one, other) = (find(&mut roots, at), find(&mut roots, other));
+                let one = find(&mut roots, at);
+                let other = find(&mut roots, other);
                 roots[one.max(other) as usize] = one.min(other);
             }
         }
@@ -204,7 +209,9 @@ impl Pushes<'_> {
 
     /// One row for each minute.
     fn summarise_pool(&self, pool: &Pool) -> Vec<PushRow> {
-        let (first, mut all, mut joined) = (pool.processes[0][0], Vec::new(), 0);
+        let first = pool.processes[0][0];
+        let mut all = Vec::new();
+        let mut joined = 0;
         let to_pool = |row: PushRow| {
             let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
             PushRow {

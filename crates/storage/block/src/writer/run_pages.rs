@@ -31,14 +31,17 @@ pub(super) fn encode_runs(column: &ColumnDescPtr, runs: impl Iterator<Item = Run
     let mut chunk = ChunkWriter::new(Type::INT32);
     chunk.write_dictionary(dictionary, entries.len() as u32)?;
     let width = width_of(entries.len());
-    let (mut least, mut greatest) = (u32::MAX, 0);
+    let mut least = u32::MAX;
+    let mut greatest = 0;
     for page in pages(runs) {
         let mut body = vec![width as u8];
         for run in &page {
             put_run(&mut body, run.rows, entries[&run.value], width);
         }
-        let (low, high) = (page.iter().map(|run| run.value).min(), page.iter().map(|run| run.value).max());
-        let (low, high) = (low.unwrap_or_default(), high.unwrap_or_default());
+        let low = page.iter().map(|run| run.value).min();
+        let high = page.iter().map(|run| run.value).max();
+        let low = low.unwrap_or_default();
+        let high = high.unwrap_or_default();
         (least, greatest) = (least.min(low), greatest.max(high));
         chunk.index_values(low.to_le_bytes(), high.to_le_bytes());
         chunk.write_data(body, rows_of(&page), Encoding::RLE_DICTIONARY)?;
@@ -83,7 +86,8 @@ fn pages(runs: impl Iterator<Item = Run>) -> impl Iterator<Item = Vec<Run>> {
     let mut runs = runs.filter(|run| run.rows > 0);
     let mut rest: Option<Run> = None;
     std::iter::from_fn(move || {
-        let (mut page, mut room) = (Vec::new(), PAGE_ROWS_MAX);
+        let mut page = Vec::new();
+        let mut room = PAGE_ROWS_MAX;
         while room > 0 {
             let Some(run) = rest.take().or_else(|| runs.next()) else { break };
             let taken = run.rows.min(room);

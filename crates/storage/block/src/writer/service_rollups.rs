@@ -76,7 +76,8 @@ impl ServiceRollups {
             |steps: usize| (0..steps).filter(|at| is_stored(*at, steps)).map(|at| levels[at].1).sum::<usize>();
         let steps = (1..=levels.len()).rev().find(|steps| rows_of(*steps) <= self.rows_max(*steps))?;
         let levels = Vec::from_iter((0..steps).zip(levels).filter(|(at, _)| is_stored(*at, steps)).map(|(_, it)| it));
-        let (shortest_s, mut rows) = (levels.last()?.0, Rows::default());
+        let shortest_s = levels.last()?.0;
+        let mut rows = Rows::default();
         let mut all: Vec<_> =
             levels.into_iter().flat_map(|(step_s, _, own)| own.into_iter().map(move |it| (step_s, it))).collect();
         all.sort_by_key(|(_, ((series, _), _))| *series);

@@ -129,9 +129,12 @@ impl<'a> UsedSymbols<'a> {
 
     /// Returns one row per line of each location. A location without lines gets one row with a null function.
     pub(super) fn frame_columns(&self, part: u16) -> Vec<Column> {
-        let (mut ids, mut inline_indexes) = (Vec::new(), Vec::new());
-        let (mut functions, mut lines) = (UInt32Builder::new(), Int64Builder::new());
-        let (mut addresses, mut folded) = (Vec::new(), Vec::new());
+        let mut ids = Vec::new();
+        let mut inline_indexes = Vec::new();
+        let mut functions = UInt32Builder::new();
+        let mut lines = Int64Builder::new();
+        let mut addresses = Vec::new();
+        let mut folded = Vec::new();
         let mut mappings = Vec::new();
         for (new, old) in self.location_order.iter().enumerate() {
             let location = self.source.location(*old);
@@ -203,7 +206,8 @@ impl<'a> Functions<'a> {
             bare.into_iter().map(|name| (FunctionView { name, system_name: name, filename: "", start_line: 0 }, None)),
         );
         rows.sort_by(|(a, _), (b, _)| key(a).cmp(&key(b)));
-        let (mut new_of_old, mut first_rows) = (NewIds::default(), HashMap::with_capacity(rows.len()));
+        let mut new_of_old = NewIds::default();
+        let mut first_rows = HashMap::with_capacity(rows.len());
         for (new, (row, old)) in rows.iter().enumerate() {
             first_rows.entry(row.name).or_insert(new);
             if let Some(old) = old {

@@ -118,7 +118,8 @@ impl TableWriter {
         let footer_start = self.file.bytes_written() as u64;
         self.file.finish()?;
         let (bytes, crc32c, rest) = std::mem::take(self.file.inner_mut()).finish();
-        let (name, rows) = (self.table.file_name(), self.rows);
+        let name = self.table.file_name();
+        let rows = self.rows;
         let meta = FileMeta { name, bytes, rows, footer_start, checksum_chunk_bytes: CHUNK_BYTES, crc32c };
         Ok((meta, rest))
     }
@@ -153,7 +154,8 @@ impl TableWriter {
             return Ok(fixed_encoding(*coding));
         }
         let sample = middle_rows(pieces);
-        let (mut chosen, mut best) = (None, usize::MAX);
+        let mut chosen = None;
+        let mut best = usize::MAX;
         for candidate in CANDIDATES {
             let size = self.trial_size(at, name, candidate, &sample)?;
             if size < best {

@@ -59,7 +59,8 @@ fn check(shapes: &[Shape]) {
     let expected = expected(&rows(file(&block, "profiles.parquet")));
     assert_eq!(found(&rows(file(&block, "samples.parquet"))), expected, "{shapes:?}");
     // Reading rows from the middle exercises the offset index.
-    let (start, end) = (expected.len() / 3, expected.len() / 3 + expected.len() / 2);
+    let start = expected.len() / 3;
+    let end = expected.len() / 3 + expected.len() / 2;
     let some = RowSelection::from_consecutive_ranges(std::iter::once(start..end), expected.len());
     assert_eq!(found(&rows(file(&block, "samples.parquet").with_row_selection(some))), expected[start..end]);
 }

@@ -57,7 +57,8 @@ async fn damage_on_this_machines_disk_is_healed_from_the_bucket() {
     let shape = Shape { series: 2, profiles: 2, samples: 8, spans: true };
     let block = write(vec![partition("a", 1, shape)]);
     let folder = tempfile::tempdir().unwrap();
-    let (dir, hour) = (folder.path().to_owned(), Duration::from_secs(3600));
+    let dir = folder.path().to_owned();
+    let hour = Duration::from_secs(3600);
     let config = LocalCacheConfig { dir: dir.clone(), bytes_max: 1 << 30, age_max: hour };
     let cache = LocalCache::open(&config, SystemClock::shared(), &Registry::new()).unwrap();
     let bucket = store(&block.files).await.with_local_cache(cache);

@@ -28,7 +28,8 @@ async fn sums(reader: &BlockReader) -> BTreeMap<(String, String, String), i64> {
                 *sums.entry(key).or_insert(0) += value;
             }
         };
-        let (from, to) = (TimestampNs(i64::MIN), TimestampNs(i64::MAX));
+        let from = TimestampNs(i64::MIN);
+        let to = TimestampNs(i64::MAX);
         reader.samples(partition.part, &all, from, to, SampleColumns::default(), &mut sink).await.unwrap();
     }
     sums

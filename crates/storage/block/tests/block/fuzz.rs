@@ -30,7 +30,8 @@ fn small_block() -> FinishedBlock {
         }
         writer.write_partition(rows).unwrap();
     }
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     let identity = BlockIdentity { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources };
     let block = writer.finish(identity).unwrap();
     assert!(block.meta.partitions.iter().any(|partition| !partition.tables.rollups.is_empty()), "there are rollups");
@@ -64,7 +65,8 @@ fn with_file(meta: &BlockMeta, name: &str, bytes: &[u8]) -> BlockMeta {
 /// Reads everything that a query could request, as text. Unlike `rows_read`, it makes no assumptions about the content.
 async fn read_everything(reader: &BlockReader) -> Result<Vec<String>, ReadError> {
     let mut out = Vec::new();
-    let (from, to) = (TimestampNs(i64::MIN), TimestampNs(i64::MAX));
+    let from = TimestampNs(i64::MIN);
+    let to = TimestampNs(i64::MAX);
     for partition in &reader.meta().partitions {
         let part = partition.part;
         let series = reader.series(part).await?;

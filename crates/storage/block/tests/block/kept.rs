@@ -21,7 +21,8 @@ async fn sums(reader: &BlockReader, series: &[u32], rolled: bool) -> Sums {
             *sums.entry((batch.series, *stack)).or_default() += value;
         }
     };
-    let (from, to) = (TimestampNs(0), TimestampNs(i64::MAX));
+    let from = TimestampNs(0);
+    let to = TimestampNs(i64::MAX);
     match rolled {
         true => reader.summed(0, series, from, to, &mut sink).await.unwrap(),
         false => reader.samples(0, series, from, to, SampleColumns::default(), &mut sink).await.unwrap(),
@@ -41,7 +42,8 @@ async fn a_type_is_kept_without_the_others() {
             let is_wanted = |at: &u32| all[*at as usize].labels.value_or_empty("__profile_type__").starts_with(wanted);
             (0..all.len() as u32).filter(is_wanted).collect()
         };
-        let (cpu, memory) = (of_type("process_cpu"), of_type("memory"));
+        let cpu = of_type("process_cpu");
+        let memory = of_type("memory");
         assert!(!cpu.is_empty() && !memory.is_empty());
         let mut found = sums(&reader, &cpu, rolled).await;
         let with_cpu = reader.memory_bytes();

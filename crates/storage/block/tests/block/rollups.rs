@@ -19,7 +19,8 @@ pub(crate) fn with_rollups(rows: Vec<PartitionRows>) -> FinishedBlock {
 
 fn finish(mut writer: BlockWriter, rows: Vec<PartitionRows>) -> FinishedBlock {
     rows.into_iter().for_each(|rows| writer.write_partition(rows).unwrap());
-    let (log_ranges, sources) = (Vec::new(), Vec::new());
+    let log_ranges = Vec::new();
+    let sources = Vec::new();
     writer.finish(BlockIdentity { ulid: ULID, tenant: tenant(), level: 1, log_ranges, sources }).unwrap()
 }
 
@@ -37,7 +38,8 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
             }
         }
     };
-    let (from, to) = (TimestampNs(from), TimestampNs(to));
+    let from = TimestampNs(from);
+    let to = TimestampNs(to);
     if rolled {
         reader.summed(0, &series, from, to, &mut sink).await.unwrap();
     } else {
@@ -83,8 +85,10 @@ proptest! {
             let bucket = store(&block.files).await;
             for (from, length, shift) in ranges {
                 // Covers a fresh reader, and a reader that has already cached decoded data.
-                let (rolled, single) = (open(&bucket).await.unwrap(), open(&bucket).await.unwrap());
-                let (from, to) = (from * MINUTE - shift, (from + length) * MINUTE + shift - 1);
+                let rolled = open(&bucket).await.unwrap();
+                let single = open(&bucket).await.unwrap();
+                let to = (from + length) * MINUTE + shift - 1;
+        let from = from * MINUTE - shift;
                 assert_eq!(sums(&rolled, from, to, true).await.0, sums(&single, from, to, false).await.0);
                 assert_eq!(sums(&single, from, to, true).await.0, sums(&single, from, to, false).await.0);
             }
@@ -103,9 +107,11 @@ proptest! {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let bucket = store(&block.files).await;
-            let (cached, single) = (open(&bucket).await.unwrap().with_sample_cache(1 << cache_bits), open(&bucket).await.unwrap());
+            let cached = open(&bucket).await.unwrap().with_sample_cache(1 << cache_bits);
+            let single = open(&bucket).await.unwrap();
             for (from, length) in ranges {
-                let (from, to) = (from * MINUTE, (from + length) * MINUTE);
+                let to = (from + length) * MINUTE;
+        let from = from * MINUTE;
                 // Entries are evicted only during planning.
                 cached.plan_samples(&[(0, &[0, 1, 2])], TimestampNs(from), TimestampNs(to), SampleNeeds::Summed).await.unwrap();
                 assert_eq!(sums(&cached, from, to, true).await.0, sums(&single, from, to, false).await.0);
@@ -117,12 +123,17 @@ proptest! {
 #[tokio::test]
 async fn whole_hours_are_read_from_fewer_rows_and_blocks_without_rollups_as_before() {
     let shape = Shape { series: 2, profiles: 600, samples: 20, spans: false };
-    let (with, without) = (with_rollups(vec![rows(7, shape, false)]), write(vec![rows(7, shape, false)]));
+    let with = with_rollups(vec![rows(7, shape, false)]);
+    let without = write(vec![rows(7, shape, false)]);
     assert_eq!((with.files.len(), without.files.len()), (10, 8));
-    let (with, without) = (store(&with.files).await, store(&without.files).await);
-    let (with, without) = (open(&with).await.unwrap(), open(&without).await.unwrap());
-    let (from, to) = (60 * MINUTE, 240 * MINUTE - 1);
-    let ((one, few), (other, many)) = (sums(&with, from, to, true).await, sums(&without, from, to, true).await);
+    let with = store(&with.files).await;
+    let without = store(&without.files).await;
+    let with = open(&with).await.unwrap();
+    let without = open(&without).await.unwrap();
+    let from = 60 * MINUTE;
+    let to = 240 * MINUTE - 1;
+    let (one, few) = sums(&with, from, to, true).await;
+    let (other, many) = sums(&without, from, to, true).await;
     assert_eq!(one, other);
     assert!(few * 5 < many, "{few} of {many} rows");
 }
@@ -138,10 +149,13 @@ async fn days_are_read_from_long_rollups_with_the_same_sums() {
         vec![rows]
     };
     let long = finish(BlockWriter::new(ULID).unwrap().with_rollups().unwrap().with_long_rollups(), over_two_days());
-    let (long, short) = (store(&long.files).await, store(&with_rollups(over_two_days()).files).await);
-    let (long, short) = (open(&long).await.unwrap(), open(&short).await.unwrap());
+    let long = store(&long.files).await;
+    let short = store(&with_rollups(over_two_days()).files).await;
+    let long = open(&long).await.unwrap();
+    let short = open(&short).await.unwrap();
     for (from, to) in [(0, 24 * HOUR - 1), (1, 48 * HOUR), (5 * HOUR + 7, 37 * HOUR), (i64::MIN, i64::MAX)] {
-        let (from_long, from_short) = (sums(&long, from, to, true).await, sums(&short, from, to, true).await);
+        let from_long = sums(&long, from, to, true).await;
+        let from_short = sums(&short, from, to, true).await;
         assert_eq!(from_long.0, sums(&short, from, to, false).await.0);
         assert!(from_long.1 * 2 < from_short.1, "{} and {} rows from {from} to {to}", from_long.1, from_short.1);
     }

@@ -188,7 +188,8 @@ fn profile_text(labels: &Labels, row: &ProfileRow) -> String {
 
 /// Like `rows_written`, but reads from a block. Reads the samples twice, with and without spans, and checks that both agree.
 pub(crate) async fn rows_read(reader: &BlockReader, part: u16, from: i64, to: i64) -> Result<Vec<String>, ReadError> {
-    let (from, to) = (TimestampNs(from), TimestampNs(to));
+    let from = TimestampNs(from);
+    let to = TimestampNs(to);
     let series = reader.series(part).await?;
     let all: Vec<u32> = (0..series.len() as u32).collect();
     let symbols = reader.symbols(part, SymbolDetail::Locations).await?;

@@ -31,7 +31,8 @@ impl CatalogStore {
 
 /// Returns the rows of a late flush that are above the watermarks, and nothing for any other block.
 fn rows_to_flush_again(evidence: &Evidence<'_>, meta: &BlockMeta) -> Vec<LogRange> {
-    let (state, live) = (evidence.state, || evidence.state.blocks.values().map(Arc::as_ref));
+    let state = evidence.state;
+    let live = || evidence.state.blocks.values().map(Arc::as_ref);
     let is_in_time = state.accepts_flush(meta) && !live().any(|other| share_rows(meta, other));
     if !meta.sources.is_empty() || is_in_time || is_part_of_a_flush(meta) {
         return Vec::new();

@@ -122,7 +122,8 @@ fn the_blocks_of_one_flush_are_no_rivals() {
         };
         Arc::new(BlockMeta { partitions: services.map(partition).collect(), ..BlockMeta::clone(&block(text)) })
     };
-    let (first, rest) = (0..PARTITIONS_MAX, PARTITIONS_MAX..PARTITIONS_MAX + 9);
+    let first = 0..PARTITIONS_MAX;
+    let rest = PARTITIONS_MAX..PARTITIONS_MAX + 9;
     let failed = [part("1: 0-5", first.clone()), part("2: 0-5", rest.clone())];
     let repeated = [part("3: 0-7", first), part("4: 0-7", rest)];
     assert!(select(&[], &[failed, repeated.clone()].concat(), &Erasures::default()) == repeated);
@@ -177,7 +178,8 @@ fn a_split_that_raced_with_a_delete_is_not_its_rewrite() {
 
 #[test]
 fn an_emptied_shard_erases_its_sources_and_not_its_neighbour() {
-    let (gone, neighbour) = (shard(1, 0, "2: 0-5 of 1"), shard(1, 1, "3: 0-5 of 1"));
+    let gone = shard(1, 0, "2: 0-5 of 1");
+    let neighbour = shard(1, 1, "3: 0-5 of 1");
     let erasures = Erasures { emptied: Rows::of(&gone), ..deleted_from(&[1, 2]) };
     assert_eq!(select(&[], &[block("1: 0-5"), gone, Arc::clone(&neighbour)], &erasures), [neighbour]);
 }
@@ -190,7 +192,9 @@ proptest! {
         destroyed in 0..12_usize,
     ) {
         let mut live: Vec<_> = (1..=5).map(|number| block(&format!("{number}: {}-{number}", number - 1))).collect();
-        let (mut removed, mut orphans, mut next) = (Vec::new(), Vec::new(), 100);
+        let mut removed = Vec::new();
+        let mut orphans = Vec::new();
+        let mut next = 100;
         for (first, others, more, stops_after) in jobs {
             let first = Arc::clone(&live[usize::from(first) % live.len()]);
             let same = live.iter().filter(|meta| meta.shard == first.shard).enumerate();

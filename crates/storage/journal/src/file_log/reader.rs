@@ -88,12 +88,14 @@ impl OldFileLog {
 #[async_trait]
 impl OldLog for OldFileLog {
     async fn seal(&self) -> Result<u64, JournalError> {
-        let (shared, id) = (Arc::clone(&self.shared), self.id.clone());
+        let shared = Arc::clone(&self.shared);
+        let id = self.id.clone();
         blocking(move || seal(&shared, &id)).await
     }
 
     async fn segments(&self, after: u64) -> Result<SegmentStream, JournalError> {
-        let (shared, id) = (Arc::clone(&self.shared), self.id.clone());
+        let shared = Arc::clone(&self.shared);
+        let id = self.id.clone();
         let folder = shared.epoch_folder(&id);
         let mut files = VecDeque::from(blocking(move || folder::files(&folder)).await?);
         while files.get(1).is_some_and(|(first, _)| *first <= after.saturating_add(1)) {
@@ -256,7 +258,8 @@ impl Reader {
     }
 
     async fn open(&mut self, path: PathBuf) -> Result<(), JournalError> {
-        let (epoch, last) = (self.id.epoch, self.files.is_empty());
+        let epoch = self.id.epoch;
+        let last = self.files.is_empty();
         let opened = blocking(move || {
             let bytes = read(&path)?;
             let scan = Scan::of(&bytes, epoch);

@@ -46,7 +46,8 @@ pub(super) async fn run(
         0 => shared.store.flush_bytes(),
         bytes => bytes.min(FLUSH_BYTES_MAX),
     };
-    let (mut fair_queue, mut not_before) = (FairQueue::new(), Duration::ZERO);
+    let mut fair_queue = FairQueue::new();
+    let mut not_before = Duration::ZERO;
     let mut packer = Packer::default();
     loop {
         if fair_queue.is_empty() {
@@ -71,7 +72,8 @@ pub(super) async fn run(
 }
 
 fn enqueue(fair_queue: &mut FairQueue<PendingPush>, waiting: PendingPush) {
-    let (tenant, bytes) = (waiting.entry.tenant.clone(), waiting.entry.bytes());
+    let tenant = waiting.entry.tenant.clone();
+    let bytes = waiting.entry.bytes();
     fair_queue.push(&tenant, bytes, waiting);
 }
 
@@ -129,7 +131,8 @@ async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) ->
         let packed = packer.pack(ingester, &entries);
         return (waiting, packed);
     }
-    let (ingester, mut lent) = (ingester.to_owned(), std::mem::take(packer));
+    let ingester = ingester.to_owned();
+    let mut lent = std::mem::take(packer);
     let done = flamelake_runtime::spawn_blocking(move || (lent.pack(&ingester, &entries), lent)).await;
     let (packed, lent) = done.expect("packing does not panic, and blocking work is not cancelled");
     *packer = lent;

@@ -54,7 +54,8 @@ impl<T> FairQueue<T> {
 
     /// Takes pushes in fair order until their total size reaches `bytes_max`. The last one may exceed it.
     pub(super) fn take(&mut self, bytes_max: usize) -> Vec<T> {
-        let (mut taken, mut sum) = (Vec::new(), 0);
+        let mut taken = Vec::new();
+        let mut sum = 0;
         while sum < bytes_max
             && let Some((push, bytes)) = self.pop()
         {
@@ -92,7 +93,9 @@ mod tests {
 
     #[test]
     fn a_flood_delays_others_by_one_push() {
-        let (mut queues, loud, quiet) = (FairQueue::new(), tenant("loud"), tenant("quiet"));
+        let mut queues = FairQueue::new();
+        let loud = tenant("loud");
+        let quiet = tenant("quiet");
         (0..5).for_each(|at| queues.push(&loud, 10, ("loud", at)));
         assert_eq!(queues.take(15), [("loud", 0), ("loud", 1)], "alone it has everything");
         queues.push(&quiet, 1, ("quiet", 0));
@@ -106,7 +109,9 @@ mod tests {
 
     #[test]
     fn who_was_away_has_nothing_saved() {
-        let (mut queues, old, new) = (FairQueue::new(), tenant("old"), tenant("new"));
+        let mut queues = FairQueue::new();
+        let old = tenant("old");
+        let new = tenant("new");
         (0..100).for_each(|_| queues.push(&old, 10, "old"));
         assert_eq!(queues.take(500).len(), 50);
         (0..100).for_each(|_| queues.push(&new, 10, "new"));
@@ -120,7 +125,9 @@ mod tests {
 
     #[test]
     fn large_pushes_count_for_more() {
-        let (mut queues, large, small) = (FairQueue::new(), tenant("large"), tenant("small"));
+        let mut queues = FairQueue::new();
+        let large = tenant("large");
+        let small = tenant("small");
         (0..10).for_each(|_| queues.push(&large, 1000, "large"));
         (0..100).for_each(|_| queues.push(&small, 100, "small"));
         let taken = queues.take(4000);

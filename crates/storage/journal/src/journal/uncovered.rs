@@ -43,7 +43,8 @@ impl UncoveredBytes {
 
     /// Returns, per log, the last segment that must be covered so that at most `keep_bytes` remain.
     pub(super) fn oldest(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
-        let (mut oldest, mut bytes) = (BTreeMap::new(), self.bytes);
+        let mut oldest = BTreeMap::new();
+        let mut bytes = self.bytes;
         for step in &self.steps {
             if bytes <= keep_bytes {
                 break;

@@ -73,7 +73,8 @@ impl Writer {
     /// Writes one segment and returns its number.
     async fn write(&mut self, packed: PackedBody, waiting: &[PendingPush]) -> Result<u64, JournalError> {
         if let State::Ended { error, tried_at } = &self.state {
-            let (error, tried_at) = (error.clone(), *tried_at);
+            let error = error.clone();
+            let tried_at = *tried_at;
             self.restart_epoch(error, tried_at).await?;
         }
         let State::Open { open, last } = &mut self.state else { return Err(JournalError::Closed) };
@@ -88,12 +89,14 @@ impl Writer {
             }
             Err(PutError::NotWritten(error)) => Err(error),
             Err(PutError::Ended(error)) => {
-                let (id, last) = (open.id.clone(), *last);
+                let id = open.id.clone();
+                let last = *last;
                 self.end(id, last, &error);
                 Err(error)
             }
             Err(PutError::TooLate(error)) => {
-                let (id, last) = (open.id.clone(), *last);
+                let id = open.id.clone();
+                let last = *last;
                 let entries = waiting.iter().map(|waiting| waiting.entry.clone()).collect();
                 *self.shared.late.lock() = Some(LateSegment { seq, entries });
                 self.end(id, last, &error);

@@ -72,7 +72,8 @@ mod tests {
 
     #[test]
     fn each_stall_halves_the_window_for_as_long_as_it_lasted() {
-        let (mut window, timeout) = (FetchWindow::new(100_000), Duration::from_secs(30));
+        let mut window = FetchWindow::new(100_000);
+        let timeout = Duration::from_secs(30);
         assert_eq!(size_after(&mut window, 200, QUICK, 0), 128);
         assert_eq!(size_after(&mut window, 1, timeout, 30), 64);
         assert_eq!(size_after(&mut window, 200, QUICK, 59), 64);

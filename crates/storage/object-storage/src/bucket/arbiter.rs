@@ -130,7 +130,8 @@ impl Bucket {
     pub async fn sweep_arbiter(&self, grace: Duration) -> Result<(usize, usize), StorageError> {
         let Some(arbiter) = self.arbiter() else { return Ok((0, 0)) };
         let bindings = arbiter.bindings().await.map_err(|source| undecided(FOLDER, source))?;
-        let (mut names, mut objects) = (0, 0);
+        let mut names = 0;
+        let mut objects = 0;
         for (key, holder) in bindings {
             if self.head(&key).await?.is_some() {
                 self.release_and_clean_up(&*arbiter, &key, &holder).await;

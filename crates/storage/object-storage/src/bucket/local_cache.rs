@@ -164,7 +164,8 @@ impl LocalCache {
 
     /// Reads pages from the disk, with `None` for each miss.
     async fn read(&self, object: u128, pages: &[u64]) -> Vec<Option<Bytes>> {
-        let (inner, asked) = (Arc::clone(&self.inner), pages.to_vec());
+        let inner = Arc::clone(&self.inner);
+        let asked = pages.to_vec();
         let read = move || asked.into_iter().map(|page| inner.read(PageId { object, page })).collect();
         // If the task panics, treat all pages as misses and fall back to the bucket.
         spawn_blocking(read).await.unwrap_or_else(|_| vec![None; pages.len()])
@@ -181,7 +182,8 @@ impl LocalCache {
 
     /// Evicts all pages of an object, given its size.
     pub(crate) async fn forget(&self, key: &str, object_bytes: u64) {
-        let (inner, object) = (Arc::clone(&self.inner), xxh3_128(key.as_bytes()));
+        let inner = Arc::clone(&self.inner);
+        let object = xxh3_128(key.as_bytes());
         let forget = move || {
             (0..object_bytes.div_ceil(PAGE_BYTES)).for_each(|page| inner.pages.invalidate(&PageId { object, page }));
             inner.run_maintenance();

@@ -97,7 +97,8 @@ impl Cells {
         wanted: &FunctionMatch,
     ) {
         for &name in fold.found() {
-            let (function, [own, total]) = (self.function(name, symbols, wanted), fold.sums_of(name));
+            let function = self.function(name, symbols, wanted);
+            let [own, total] = fold.sums_of(name);
             if function != UNWANTED && (own, total) != (0, 0) {
                 self.points.entry((group, function)).or_default().push((bucket, (own, total)));
                 self.count += 1;
@@ -162,7 +163,8 @@ impl Cells {
         self.merge_buckets();
         check_function_points(self.count)?;
         let Self { grid, groups, functions, points, totals, .. } = self;
-        let (groups, names) = (by_number(groups), by_number(functions));
+        let groups = by_number(groups);
+        let names = by_number(functions);
         let of_function = |((group, function), points): ((u32, u32), Points<(i64, i64)>)| PartialFunctionSeries {
             group: groups[group as usize].clone(),
             function: names[function as usize].clone(),

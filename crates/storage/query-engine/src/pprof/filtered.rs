@@ -37,10 +37,12 @@ impl FilteredExport<'_> {
         let Self { source, partition, series_filter, filter, stacks } = *self;
         let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
         let (matcher, _charge) = match_locations(&*symbols, stacks, &partition.service).await;
-        let (tree, kept_locations) = (FilteredSymbols::new(&matcher), matcher.kept_locations());
+        let tree = FilteredSymbols::new(&matcher);
+        let kept_locations = matcher.kept_locations();
         let site = CallSite::resolve(&tree, &filter.call_site);
-        let (mut translator, mut of_names, mut path) =
-            (SymbolTranslator::new(&*symbols, false), Vec::new(), Vec::new());
+        let mut translator = SymbolTranslator::new(&*symbols, false);
+        let mut of_names = Vec::new();
+        let mut path = Vec::new();
         for (labels, group) in self.groups() {
             let marks: Vec<u32> = labels.iter().map(|(name, value)| builder.label_mark(name, value)).collect();
             let sums = StackSums::new(symbols.stack_count());
@@ -70,7 +72,8 @@ impl FilteredExport<'_> {
     fn groups(&self) -> BTreeMap<Vec<(&str, &str)>, SelectedPartition> {
         let is_kept =
             |name: &str| self.stacks.labels.iter().any(|kept| kept == name || (kept == "*" && !name.starts_with("__")));
-        let (empty, mut groups) = (SelectedPartition { series: Vec::new(), ..self.partition.clone() }, BTreeMap::new());
+        let empty = SelectedPartition { series: Vec::new(), ..self.partition.clone() };
+        let mut groups = BTreeMap::new();
         for &series in &self.partition.series {
             let labels =
                 self.partition.entries[series as usize].labels.iter().map(|label| (&*label.name, &*label.value));

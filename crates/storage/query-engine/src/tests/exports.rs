@@ -78,7 +78,8 @@ proptest! {
         stacks in any_stacks(1..4_i64), max_nodes in 1..30_usize, old in 0..3_usize, has_site in any::<bool>(),
     ) {
         let call_site = if has_site { vec!["a".to_owned()] } else { Vec::new() };
-        let (sources, filter) = (sources(&stacks), SampleFilter { call_site, ..SampleFilter::default() });
+        let sources = sources(&stacks);
+        let filter = SampleFilter { call_site, ..SampleFilter::default() };
         let top_k = top_k(&sources, &filter, max_nodes);
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
@@ -89,7 +90,8 @@ proptest! {
 
     #[test]
     fn a_cut_of_other_samples_is_refused(mut stacks in any_stacks(1..4_i64), is_negative in any::<bool>()) {
-        let (before, filter) = (sources(&stacks), SampleFilter::default());
+        let before = sources(&stacks);
+        let filter = SampleFilter::default();
         stacks.push(("c;c".to_owned(), if is_negative { -1 } else { 1 }, 0));
         let after = sources(&stacks);
         // A flame graph leaves a negative value out, and a positive one arrives between the rounds.
@@ -101,7 +103,8 @@ proptest! {
     fn appended_metadata_gives_the_profile_that_a_builder_writes(stacks in any_stacks(-1..4_i64), period in 0..2_i64) {
         let mut bytes = sum(sources(&stacks).iter().map(|source| export(source, &SampleFilter::default(), None))).encode(None);
         let meta = PprofMeta { sample_type: ("cpu".to_owned(), "ns".to_owned()), period, ..PprofMeta::default() };
-        let (partial, built) = (bytes.clone(), sum(std::iter::once(bytes.clone())).encode(Some(&meta)));
+        let partial = bytes.clone();
+        let built = sum(std::iter::once(bytes.clone())).encode(Some(&meta));
         let decode = |bytes: &[u8]| (<Header as prost::Message>::decode(bytes).unwrap(), pprof_meaning(bytes));
         if finish_encoded(&mut bytes, true, |_| meta.clone()) {
             prop_assert_eq!(decode(&bytes), decode(&built));

@@ -21,7 +21,8 @@ fn lines(index: &FunctionIndex) -> Vec<String> {
     let place = |(service, place): (&String, &FunctionOccurrence)| {
         let types: Vec<&str> = place.profile_types.iter().map(|id| id.split(':').next().unwrap()).collect();
         let files: Vec<&str> = place.files.iter().map(String::as_str).collect();
-        let (first, last) = (place.first.to_ms(), place.last.to_ms());
+        let first = place.first.to_ms();
+        let last = place.last.to_ms();
         format!(" {service} {} {} {first}..{last}", types.join("+"), files.join("+"))
     };
     let function = |(name, places): (&String, &BTreeMap<String, FunctionOccurrence>)| {

@@ -121,7 +121,9 @@ fn filters_restrict_functions_and_totals() {
 
 /// Computes the expected sums, stack by stack.
 fn brute_force(profiles: &[TestProfile], query: &FunctionSeriesQuery) -> Vec<String> {
-    let (start, last, step) = (query.selection.range.start().0, query.last_point().0, query.step_ms);
+    let start = query.selection.range.start().0;
+    let last = query.last_point().0;
+    let step = query.step_ms;
     let mut functions: BTreeMap<(String, String), BTreeMap<i64, (i64, i64)>> = BTreeMap::new();
     let mut totals: BTreeMap<String, BTreeMap<i64, i64>> = BTreeMap::new();
     for profile in profiles {

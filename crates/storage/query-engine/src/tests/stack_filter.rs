@@ -50,7 +50,8 @@ proptest! {
         let mut fleet = pushes.concat();
         // Flame graphs leave out these samples without any filter.
         fleet.iter_mut().for_each(|profile| profile.samples.retain(|sample| sample.value > 0 && !sample.stack.is_empty()));
-        let (selection, filter) = (selection("{}", 0, 2_000), SampleFilter { stacks: Some(stacks), ..SampleFilter::default() });
+        let selection = selection("{}", 0, 2_000);
+        let filter = SampleFilter { stacks: Some(stacks), ..SampleFilter::default() };
         let total = |query: PartialQuery| -> i64 {
             match ask(&fleet, &query).result {
                 PartialResult::Tree(tree) => tree.stacks().values().sum(),

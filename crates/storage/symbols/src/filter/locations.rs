@@ -104,7 +104,8 @@ impl<'a> LocationMatcher<'a> {
         } else {
             (view.lines, NAMED)
         };
-        let (start, mut pruned_end) = (self.frames.len(), None);
+        let start = self.frames.len();
+        let mut pruned_end = None;
         for line in lines.iter().rev() {
             let of_frame = self.match_frame(line.function, view.mapping, view.address);
             flags |= of_frame & !(STARTS | PRUNES);
@@ -146,7 +147,8 @@ impl<'a> LocationMatcher<'a> {
     fn test_rules(&mut self, symbol: Symbol<'_>) -> u32 {
         self.tests += self.filter.rules.len().max(1);
         let origin = if self.needs_origins { self.filter.origin(self.service, symbol) } else { Origin::Own };
-        let (mut flags, mut focus_rules) = (self.given, 0);
+        let mut flags = self.given;
+        let mut focus_rules = 0;
         for (action, frames) in &self.filter.rules {
             focus_rules += u32::from(*action == Action::Focus);
             flags |= match action {

@@ -19,7 +19,8 @@ impl LocationMatcher<'_> {
         let mut stacks = Vec::with_capacity(self.stacks.len());
         stacks.push(MatchedStack::default());
         for (stack, &(parent, location)) in (0..).zip(&self.stacks).skip(1) {
-            let (above, mut own) = (stacks[parent as usize], self.locations[location as usize].flags);
+            let above = stacks[parent as usize];
+            let mut own = self.locations[location as usize].flags;
             if (above.flags | own) & STARTS == 0 {
                 own &= !PRUNES;
             }

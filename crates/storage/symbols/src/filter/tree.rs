@@ -34,7 +34,9 @@ impl FilteredSymbols {
             is_needed[matcher.stacks[at].0 as usize] |= is_needed[at];
         }
         let joins_repeats = matches!(matcher.filter.granularity, Granularity::Package | Granularity::File);
-        let (mut names, mut paths, mut nodes) = (Names::default(), Paths::new(), vec![0; stacks.len()]);
+        let mut names = Names::default();
+        let mut paths = Paths::new();
+        let mut nodes = vec![0; stacks.len()];
         for at in (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0) {
             let (parent, location) = matcher.stacks[at];
             let shown = names.of_location(matcher, location);
@@ -48,7 +50,8 @@ impl FilteredSymbols {
             nodes[at] = shown.iter().fold(above, descend);
         }
         let ids = paths.number_in_preorder();
-        let (mut parents, mut node_names) = (vec![0; ids.len()], vec![0; ids.len()]);
+        let mut parents = vec![0; ids.len()];
+        let mut node_names = vec![0; ids.len()];
         for (node, id) in paths.nodes.iter().zip(&ids) {
             (parents[*id as usize], node_names[*id as usize]) = (ids[node.parent as usize], node.name);
         }
@@ -100,7 +103,8 @@ struct Names<'a> {
 impl<'a> Names<'a> {
     fn of_location(&mut self, matcher: &LocationMatcher<'a>, location: u32) -> &[u32] {
         let range = slot(&mut self.of_locations, location).clone().unwrap_or_else(|| {
-            let (start, frames) = (self.lists.len() as u32, matcher.frames_of(location));
+            let start = self.lists.len() as u32;
+            let frames = matcher.frames_of(location);
             for (at, frame) in frames.iter().enumerate() {
                 self.add_frame(matcher, location, *frame, frames.get(at + 1));
             }
@@ -116,7 +120,8 @@ impl<'a> Names<'a> {
         if let Some(known) = self.of_lines.get(&frame).filter(|_| inlined.is_none()) {
             return self.lists.push(*known);
         }
-        let (symbols, granularity) = (matcher.symbols, matcher.filter.granularity);
+        let symbols = matcher.symbols;
+        let granularity = matcher.filter.granularity;
         let (name, file, start_line): (Cow<'a, str>, _, _) = if frame.function == UNNAMED {
             let LocationView { mapping, address, .. } = symbols.location(location);
             (unnamed_frame(symbols.mapping(mapping).filename, address).into(), "", 0)
@@ -194,7 +199,8 @@ impl Paths {
         for (at, node) in self.nodes.iter().enumerate().skip(1).rev() {
             sizes[node.parent as usize] += sizes[at];
         }
-        let (mut ids, mut next_ids) = (vec![0; sizes.len()], vec![1; sizes.len()]);
+        let mut ids = vec![0; sizes.len()];
+        let mut next_ids = vec![1; sizes.len()];
         for (at, node) in self.nodes.iter().enumerate().skip(1) {
             ids[at] = next_ids[node.parent as usize];
             next_ids[node.parent as usize] += sizes[at];

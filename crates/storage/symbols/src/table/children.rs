@@ -57,7 +57,8 @@ impl Children {
     /// Appends a node that [`find`](Self::find) did not find, and returns its id.
     #[inline(always)]
     pub(super) fn push<N: Node>(&mut self, nodes: &mut AppendVec<N>, node: N) -> u32 {
-        let (id, edge) = (nodes.push(node), node.edge());
+        let id = nodes.push(node);
+        let edge = node.edge();
         if id != edge.parent + 1 {
             self.branches.insert(self.hash(edge), id);
         }

@@ -57,7 +57,8 @@ pub(super) struct FingerprintIndex {
 impl FingerprintIndex {
     /// Appends the id of each fingerprint to `ids`, or [`UNKNOWN`].
     pub(super) fn find_all(&self, prints: &[Fingerprint], ids: &mut Vec<u32>) {
-        let (start, mask) = (ids.len(), self.slots.len().saturating_sub(1));
+        let start = ids.len();
+        let mask = self.slots.len().saturating_sub(1);
         // This loop does not branch on what it reads, so many reads are under way at once.
         ids.extend(
             prints.iter().map(|print| self.slots.get(hash(*print) as usize & mask).map_or(UNKNOWN, |slot| slot.1)),
@@ -112,7 +113,8 @@ mod tests {
 
     #[test]
     fn indexes_of_the_frame_do_not_count() {
-        let (alone, second) = (frame("main"), frame("main;work"));
+        let alone = frame("main");
+        let second = frame("main;work");
         assert_eq!(of_locations(&alone, &[0])[0], of_locations(&second, &[0])[second.stack(0)[1] as usize]);
     }
 

@@ -121,8 +121,10 @@ impl SimEtcd {
         work: impl FnOnce(&Arc<World>) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, StoreError> {
         let world = &self.world;
-        let (there, back) = (world.latency(1, 20), world.latency(1, 20));
-        let (name, lost) = (self.name.clone(), world.draw(|rng| rng.random_range(0..1000) < 3));
+        let there = world.latency(1, 20);
+        let back = world.latency(1, 20);
+        let name = self.name.clone();
+        let lost = world.draw(|rng| rng.random_range(0..1000) < 3);
         let response = world.send_request(self.process, there, Some(back), move |world| {
             if !world.reaches(&name, ETCD) {
                 return None;

@@ -149,9 +149,11 @@ impl SimStore {
         key: &str,
         work: impl Fn(&mut Objects, i64) -> Result<T> + Send + Sync + 'static,
     ) -> Result<T> {
-        let (is_create, is_write) = (operation == "create", matches!(operation, "create" | "put" | "delete"));
+        let is_create = operation == "create";
+        let is_write = matches!(operation, "create" | "put" | "delete");
         let fault = self.pick_fault(is_create, is_write);
-        let (world, key) = (Arc::clone(&self.world), key.to_owned());
+        let world = Arc::clone(&self.world);
+        let key = key.to_owned();
         let mut there = world.latency(2, 60) + self.extra_latency;
         let mut back = Some(world.latency(1, 30));
         if fault == RequestFault::Late {
@@ -163,7 +165,8 @@ impl SimStore {
         let name = self.name.clone();
         let work = Arc::new(work);
         let again = (fault == RequestFault::Twice).then(|| {
-            let (work, after) = (Arc::clone(&work), world.draw(|rng| rng.random_range(LATE_MS)));
+            let work = Arc::clone(&work);
+            let after = world.draw(|rng| rng.random_range(LATE_MS));
             (work, Duration::from_millis(after))
         });
         let response = world.send_request(self.process, there, back, move |world| {
@@ -176,7 +179,8 @@ impl SimStore {
                 _ => work(&mut world.objects.lock(), world.unix_ms()),
             };
             if let Some((work, after)) = again {
-                let (name, key) = (name.clone(), key.clone());
+                let name = name.clone();
+                let key = key.clone();
                 let repeat = move |world: &Arc<World>| {
                     let done = work(&mut world.objects.lock(), world.unix_ms()).is_ok();
                     world.trace(&name, || {
@@ -220,9 +224,11 @@ fn absent(key: &str) -> Error {
 #[async_trait::async_trait]
 impl ObjectStore for SimStore {
     async fn put_opts(&self, location: &Path, payload: PutPayload, opts: PutOptions) -> Result<PutResult> {
-        let (key, is_create) = (location.to_string(), opts.mode == PutMode::Create);
+        let key = location.to_string();
+        let is_create = opts.mode == PutMode::Create;
         let bytes = self.world.plant.tamper_with_write(&key, payload.into());
-        let (world, name) = (Arc::clone(&self.world), self.name.clone());
+        let world = Arc::clone(&self.world);
+        let name = self.name.clone();
         self.request(if is_create { "create" } else { "put" }, location.as_ref(), move |objects, modified_ms| {
             if is_create && objects.objects.contains_key(&key) {
                 return Err(Error::AlreadyExists { path: key.clone(), source: "412 exists".into() });
@@ -304,7 +310,8 @@ impl ObjectStore for SimStore {
         let folder = folder_of(prefix);
         let below = folder.clone();
         let work = move |objects: &mut Objects, _| {
-            let (mut folders, mut found) = (BTreeSet::new(), Vec::new());
+            let mut folders = BTreeSet::new();
+            let mut found = Vec::new();
             for (key, object) in objects.below(&below) {
                 match key[below.len()..].split_once('/') {
                     Some((name, _)) => drop(folders.insert(format!("{below}{name}"))),

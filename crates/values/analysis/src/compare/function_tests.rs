@@ -85,16 +85,19 @@ impl<'a> Noise<'a> {
         of_total: Option<Variance>,
         is_state: bool,
     ) -> Self {
-        let (process_weight, scatter) = (weigh_processes(sides), Variance::default());
+        let process_weight = weigh_processes(sides);
+        let scatter = Variance::default();
         let are_runs = sides.iter().all(|side| side.has_runs());
         let mut noise = Self { sides, work, is_state, process_weight, scatter, sampling: 0.0, of_total, are_runs };
-        let (mut residuals, mut samplings) = (Vec::new(), Vec::new());
+        let mut residuals = Vec::new();
+        let mut samplings = Vec::new();
         for &function in &work.controls {
             let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
             if !work.table.functions[function].1[OWN].rows.as_ref().is_some_and(is_common) {
                 continue;
             }
-            let (estimate, [time, ..]) = (work.estimate(function, OWN), noise.of_function(function, OWN));
+            let estimate = work.estimate(function, OWN);
+            let [time, ..] = noise.of_function(function, OWN);
             let size = estimate.size().max(f64::MIN_POSITIVE);
             // A few slices can agree by luck, which would make the noise of sampling look like scatter.
             let of_sampling = work.table.totals.iter().map(|total| 1.0 / (size * total)).sum::<f64>();
@@ -107,7 +110,8 @@ impl<'a> Noise<'a> {
 
     /// Tests all functions that have rows. The chance of a false alarm is shared with other `comparisons`, including this one.
     pub(super) fn test_all(&self, by: usize, comparisons: f64) -> FunctionTests {
-        let (mut tests, table) = (FunctionTests::default(), self.work.table);
+        let mut tests = FunctionTests::default();
+        let table = self.work.table;
         let too_few = explain_too_few(self.sides, table, self.of_total.is_some());
         for function in table.rank(by) {
             let cost = &table.functions[function].1[by];
@@ -147,7 +151,8 @@ impl<'a> Noise<'a> {
 
     /// Returns the variances that a function's slices, their drift and its processes show.
     fn of_function(&self, function: usize, by: usize) -> [Variance; 3] {
-        let (mut of_work, mut hidden) = (0.0, 1.0);
+        let mut of_work = 0.0;
+        let mut hidden = 1.0;
         for (kind, part) in self.work.split(function, by) {
             of_work += part * part * kind.variance;
             // A function is among the controls of its kind, which hides some of its noise.
@@ -190,7 +195,8 @@ impl<'a> Noise<'a> {
 
 /// The noise of the totals under the same load: the jitter of each process, and the spread between processes.
 pub(super) fn measure_total(sides: [&Observations; 2], table: &Table) -> Variance {
-    let (mut total, levels) = (Variance::default(), |it: &ProcessCost| Rows::of_levels(it.levels.iter().copied()));
+    let mut total = Variance::default();
+    let levels = |it: &ProcessCost| Rows::of_levels(it.levels.iter().copied());
     for side in sides {
         let whole: f64 = side.processes.iter().map(|process| process.cost).sum();
         for (cost, own) in side.processes.iter().map(|it| (it.cost, levels(it))).filter(|it| it.0 * it.1.mean() > 0.0) {
@@ -243,7 +249,8 @@ fn correct_p_values(tests: &mut [FunctionTest], branchings: Option<f64>) {
     // Both sides are pooled, so that the weight does not depend on the difference that is being tested.
     let cap = if branchings.is_some() { 1.0 } else { COST_CAP };
     let cost = |test: &FunctionTest| test.estimate.size().min(cap);
-    let (sum, count) = (branchings.unwrap_or_else(|| tests.iter().map(cost).sum::<f64>()), tests.len() as f64);
+    let sum = branchings.unwrap_or_else(|| tests.iter().map(cost).sum::<f64>());
+    let count = tests.len() as f64;
     let weight = |test: &FunctionTest| {
         // By chance both directions are equally likely, so the mean of this factor is 1.
         let direction = 2.0 * if test.result.difference > 0.0 { FOR_GROWTH } else { 1.0 - FOR_GROWTH };

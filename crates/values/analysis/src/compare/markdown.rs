@@ -30,7 +30,9 @@ impl Comparison {
         if !self.unjudged.is_empty() {
             out.push_str("\n| Not judged | Before | After | Why |\n|---|---:|---:|---|\n");
             for UntestedFunction { function, reason, same_work: SameWork { before, after, .. }, .. } in &self.unjudged {
-                let (name, before, after) = (format_code(function), format_text(before), format_text(after));
+                let name = format_code(function);
+                let before = format_text(before);
+                let after = format_text(after);
                 let _ = writeln!(out, "| {name} | {before} | {after} | {reason} |");
             }
         }
@@ -89,7 +91,8 @@ impl Comparison {
 }
 
 fn row(Change { function, same_work, p_adjusted, .. }: &Change) -> String {
-    let (name, relative) = (format_code(function), same_work.format_relative());
+    let name = format_code(function);
+    let relative = same_work.format_relative();
     let [before, after] = [&same_work.before, &same_work.after].map(|text| format_text(text));
     let [change, low, high] = [same_work.change, same_work.low, same_work.high].map(|it| format!("{:+.2}", it * 100.0));
     let p = if *p_adjusted < 0.0001 { "< 0.0001".to_owned() } else { format!("{p_adjusted:.4}") };

@@ -33,7 +33,8 @@ impl Comparison {
         write_text(&mut out, [16.0, 26.0], "font-size=\"16\" font-weight=\"bold\"", &self.headline());
         let part =
             |name, change: Option<f64>| change.map(|it| format!("{name} {}. ", format_change(it))).unwrap_or_default();
-        let (total, work) = (part("Total", self.total_change), part("Work", self.work_change));
+        let total = part("Total", self.total_change);
+        let work = part("Work", self.work_change);
         let legend = format!("{total}{work}Bars show the change in percent of the baseline's total.");
         write_text(&mut out, [16.0, 46.0], GREY, &legend);
         // The scale holds zero and all intervals.
@@ -41,7 +42,8 @@ impl Comparison {
         let most = bars.iter().map(|bar| bar.same_work.high).fold(0.0, f64::max);
         let span = if most > least { most - least } else { 1.0 };
         let to_x = |change: f64| NAMES_WIDTH + (change - least) / span * (WIDTH - NAMES_WIDTH - VALUES_WIDTH);
-        let (zero, end) = (to_x(0.0), HEAD + ROW * bars.len() as f64);
+        let zero = to_x(0.0);
+        let end = HEAD + ROW * bars.len() as f64;
         let _ =
             writeln!(out, "<line x1=\"{zero:.1}\" y1=\"{HEAD}\" x2=\"{zero:.1}\" y2=\"{end}\" stroke=\"#999999\"/>");
         (0..).zip(bars).for_each(|(at, change)| draw_bar(&mut out, HEAD + ROW * f64::from(at), change, to_x));
@@ -53,10 +55,12 @@ impl Comparison {
 fn draw_bar(out: &mut String, top: f64, Change { function, same_work, .. }: &Change, to_x: impl Fn(f64) -> f64) {
     let [zero, tip, low, high] = [0.0, same_work.change, same_work.low, same_work.high].map(to_x);
     let colour = if same_work.change > 0.0 { GREW } else { SHRANK };
-    let (base, middle) = (top + 17.0, top + ROW / 2.0);
+    let base = top + 17.0;
+    let middle = top + ROW / 2.0;
     let _ = writeln!(out, "<g><title>{}</title>", escape_xml(function));
     write_text(out, [NAMES_WIDTH - 8.0, base], RIGHT_ALIGNED, &shorten(function));
-    let (left, width) = (zero.min(tip), (zero - tip).abs().max(1.0));
+    let left = zero.min(tip);
+    let width = (zero - tip).abs().max(1.0);
     let _ = writeln!(
         out,
         "<rect x=\"{left:.1}\" y=\"{:.1}\" width=\"{width:.1}\" height=\"{:.1}\" fill=\"{colour}\" fill-opacity=\"0.75\"/>",

@@ -83,7 +83,8 @@ impl Table {
     /// profilers.
     pub fn new(sides: &[Vec<(TreeSet, f64)>; 2], usual_sample: f64) -> Self {
         let mut paths = CommonPaths::default();
-        let (mut sums, mut shares) = ([vec![0_i64], vec![0]], [vec![0.0], vec![0.0]]);
+        let mut sums = [vec![0_i64], vec![0]];
+        let mut shares = [vec![0.0], vec![0.0]];
         for (side, (trees, weight)) in (0..2).flat_map(|side| sides[side].iter().map(move |part| (side, part))) {
             let mut values = paths.number_values(trees);
             sums.iter_mut().for_each(|sums| sums.resize(paths.paths().len() + 1, 0));
@@ -91,7 +92,8 @@ impl Table {
             // The stored values of a path are added up first, so that the result does not depend on where they were stored.
             values.sort_by_key(|(path, _)| *path);
             for same in values.chunk_by(|left, right| left.0 == right.0).filter(|same| same[0].0 != ROOT) {
-                let (at, value) = (same[0].0 as usize, same.iter().fold(0_i64, |sum, it| sum.wrapping_add(it.1)));
+                let at = same[0].0 as usize;
+                let value = same.iter().fold(0_i64, |sum, it| sum.wrapping_add(it.1));
                 sums[side][at] = sums[side][at].wrapping_add(value);
                 shares[side][at] += value as f64 * weight;
             }
@@ -111,9 +113,11 @@ impl Table {
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
         // Shares are exact, whereas the samples of replaced functions go to their callers.
-        let (none, all) = (Replacements::default(), vec![true; functions.len()]);
+        let none = Replacements::default();
+        let all = vec![true; functions.len()];
         let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
-        let (exact, trie) = ((!replacements.paths.is_empty()).then(|| to_trie(&none)), to_trie(&replacements));
+        let exact = (!replacements.paths.is_empty()).then(|| to_trie(&none));
+        let trie = to_trie(&replacements);
         let (rows, tested, path_shares, own_code) = Default::default();
         let mut table = Self {
             call_paths,
@@ -182,7 +186,8 @@ impl Table {
     /// Adds some of the profiles again, whose processes ran for `process_ms` in all.
     pub fn add(&mut self, row: Row, parts: &[TreeSet], process_ms: i64) {
         let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.number_values(trees)));
-        let (paths, sample) = (self.paths.paths(), self.call_paths.sample);
+        let paths = self.paths.paths();
+        let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {
             (self.places, self.tested) = (self.call_paths.locate(paths), None);
         }
@@ -263,7 +268,8 @@ fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
             same.sort_unstable();
         }
     }
-    let (mut names, mut numbers) = (Vec::new(), FunctionNumbers::default());
+    let mut names = Vec::new();
+    let mut numbers = FunctionNumbers::default();
     for same in all.chunk_by(|left, right| left.0 == right.0) {
         let is_shared = same.iter().fold(0, |sides, it| sides | it.1) == 0b11;
         numbers.extend(same.iter().map(|(_, _, name)| ((*name).to_owned(), (names.len(), is_shared))));

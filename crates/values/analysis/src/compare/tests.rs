@@ -55,7 +55,8 @@ impl Service {
     }
 
     fn run(self, random: &mut StdRng) -> Fleet {
-        let (names, mut load) = (Vec::from_iter((0..FUNCTIONS).map(|number| format!("f{number:02}"))), 0.0);
+        let names = Vec::from_iter((0..FUNCTIONS).map(|number| format!("f{number:02}")));
+        let mut load = 0.0;
         let cost = |_, _, number: usize| {
             if number == 0 {
                 // The load varies tenfold, which must not affect the result.
@@ -157,7 +158,8 @@ fn sides_of_different_length_and_noise_are_compared_fairly() {
 #[test]
 fn changes_are_found_where_welch_is_in_doubt() {
     let samples = Service { measured: Measurement::Samples(30.0), ..STEADY };
-    let (before, after) = (Service { profiles: 400, ..samples }, Service { profiles: 20, factor: 5.0, ..samples });
+    let before = Service { profiles: 400, ..samples };
+    let after = Service { profiles: 20, factor: 5.0, ..samples };
     let found = |comparison: &Comparison| comparison.changed.iter().any(|change| change.function == "f03");
     let power = rate(100, before, after, found);
     println!("power to find five times as much in 20 of 420 profiles of thirty samples: {:.0} %", power * 100.0);
@@ -170,13 +172,15 @@ fn changes_are_found_where_welch_is_in_doubt() {
 #[test]
 fn a_change_is_told_with_its_size() {
     let mut random = StdRng::seed_from_u64(7);
-    let (before, after) = (STEADY.run(&mut random), Service { factor: 1.5, ..STEADY }.run(&mut random));
+    let before = STEADY.run(&mut random);
+    let after = Service { factor: 1.5, ..STEADY }.run(&mut random);
     let found = compare(&before, &after, &OPTIONS);
     let first = &found.changed[0];
     assert_eq!((first.function.as_str(), found.tested, found.unjudged_count), ("f03", FUNCTIONS, 0));
     assert_eq!((found.baseline.profiles, found.candidate.profiles), (PROFILES, PROFILES));
     // Function 3 costs 0.2 out of a total of 3.52. With 50 % more, it costs 0.3 out of 3.62.
-    let (share, more) = (0.2 / 3.5188, 0.3 / 3.6188);
+    let share = 0.2 / 3.5188;
+    let more = 0.3 / 3.6188;
     assert!((first.baseline - share).abs() < 0.001 && (first.candidate - more).abs() < 0.001, "{first:?}");
     assert!((first.relative.unwrap() - (more / share - 1.0)).abs() < 0.02);
     assert!(first.change_low < first.change && first.change < first.change_high && first.p_adjusted < 1e-6);
@@ -213,8 +217,10 @@ fn what_has_too_few_profiles_is_not_judged() {
     assert_eq!(against_many.changed[0].function, "f03", "what is everywhere now and was nowhere has changed");
     let table = Table::new(&Default::default(), 1.0);
     let nothing = super::compare([&Observations::default(); 2], &table, &ComparisonSetup::default(), &OPTIONS);
-    let (summary, side) = ("Neither side has profiles.".to_owned(), Side { text: "0".to_owned(), ..Side::default() });
-    let (baseline, candidate) = (side.clone(), side);
+    let summary = "Neither side has profiles.".to_owned();
+    let side = Side { text: "0".to_owned(), ..Side::default() };
+    let baseline = side.clone();
+    let candidate = side;
     assert_eq!(
         nothing,
         Comparison {

@@ -15,7 +15,8 @@ pub(super) fn compare_totals(sides: [&Observations; 2], setup: &ComparisonSetup,
     let readings = sides.map(|side| side.reading.clone().unwrap_or_default());
     let present: Vec<&Reading> = readings.iter().filter(|reading| reading.profiles > 0).collect();
     let has = |measure| present.iter().any(|reading| reading.measure == measure);
-    let (is_state, has_both) = (has(Measure::Average), present.len() == 2);
+    let is_state = has(Measure::Average);
+    let has_both = present.len() == 2;
     // If each profile is a whole run, a slower run is longer, and its rate is the same.
     let are_runs = same_load && sides.iter().all(|side| side.has_runs());
     let per_profile = !is_state && (has(Measure::Sum) || are_runs);
@@ -38,7 +39,9 @@ pub(super) fn compare_totals(sides: [&Observations; 2], setup: &ComparisonSetup,
             (false, true) => reading.per_process,
             (false, false) => reading.together,
         };
-        let (profiles, total, name) = (reading.profiles as usize, reading.sum, sides[side].name.clone());
+        let profiles = reading.profiles as usize;
+        let total = reading.sum;
+        let name = sides[side].name.clone();
         Side { profiles, total, name, reading, value, text: format_reading(value, &value_unit) }
     });
     let total_change = (has_both && baseline.value > 0.0).then(|| candidate.value.max(0.0) / baseline.value - 1.0);

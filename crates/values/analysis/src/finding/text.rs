@@ -128,7 +128,9 @@ mod tests {
             ..Finding::default()
         };
         finding.set_price(&Prices::new(0.0425, 0.0, "CHF"));
-        let (service, version, previous_version) = ("@team".to_owned(), "2".to_owned(), "1".to_owned());
+        let service = "@team".to_owned();
+        let version = "2".to_owned();
+        let previous_version = "1".to_owned();
         let release = Release {
             service,
             version,

@@ -69,7 +69,8 @@ impl FunctionTable {
         for (function, lines) in self.by_function() {
             let cost: f64 = lines.values().map(|line| line.costs.total.value).sum();
             let hottest = lines.iter().filter(|((file, _), _)| !file.is_empty()).min_by(|(_, one), (_, other)| {
-                let (one, other) = (one.costs, other.costs);
+                let one = one.costs;
+                let other = other.costs;
                 other.own.value.total_cmp(&one.own.value).then(other.total.value.total_cmp(&one.total.value))
             });
             if let Some((&(file, line), of)) = hottest {

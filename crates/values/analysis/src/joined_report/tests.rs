@@ -31,11 +31,13 @@ fn piece(hour: i64, measure: Measure, profiles: u64, functions: &[(&str, f64)]) 
     (report.timestamps, report.series, report.sums) = (vec![range.0], vec![Some(whole)], vec![Some(sum(whole))]);
     report.callees.push(call(0, "main", whole));
     for &(name, value) in functions {
-        let (own, total) = (amount(value), amount(value));
+        let own = amount(value);
+        let total = amount(value);
         report.functions.push(FunctionRow { function: name.to_owned(), own, total, ..FunctionRow::default() });
         report.callees.push(call(1, name, value));
         let labels = BTreeMap::from([("handler".to_owned(), name.to_owned())]);
-        let (series, sums) = (vec![Some(value)], vec![Some(sum(value))]);
+        let series = vec![Some(value)];
+        let sums = vec![Some(sum(value))];
         report.groups.push(GroupRow { labels, reading: reading(value), share: 0.0, series, sums });
     }
     report

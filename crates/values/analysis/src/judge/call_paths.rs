@@ -150,10 +150,12 @@ impl CallPaths {
             below.entry(parent as usize).or_default().push((stable[name as usize], at));
         }
 
-        let (mut call_paths, mut names) = (Self { sample, ..Self::default() }, Vec::new());
+        let mut call_paths = Self { sample, ..Self::default() };
+        let mut names = Vec::new();
         let mut pending = vec![(("", 0), 0, 0)];
         while let Some(((name, at), parent, depth)) = pending.pop() {
-            let (node, mut callees) = (call_paths.parents.len(), below.remove(&at).unwrap_or_default());
+            let node = call_paths.parents.len();
+            let mut callees = below.remove(&at).unwrap_or_default();
             call_paths.parents.push(parent);
             call_paths.depths.push(depth);
             names.push((name, depth));
@@ -302,7 +304,9 @@ pub(crate) fn contains(paths: &[Range<usize>], node: usize) -> bool {
 
 /// The nodes that are in both lists of ascending, disjoint ranges.
 pub(crate) fn intersect(left: &[Range<usize>], right: &[Range<usize>]) -> Vec<Range<usize>> {
-    let (mut both, mut at_left, mut at_right) = (Vec::new(), 0, 0);
+    let mut both = Vec::new();
+    let mut at_left = 0;
+    let mut at_right = 0;
     while let (Some(one), Some(other)) = (left.get(at_left), right.get(at_right)) {
         both.extend(Some(one.start.max(other.start)..one.end.min(other.end)).filter(|nodes| !nodes.is_empty()));
         *(if one.end <= other.end { &mut at_left } else { &mut at_right }) += 1;
@@ -334,7 +338,8 @@ pub(crate) fn join_ranges<T: Copy + Ord>(ranges: impl IntoIterator<Item = Range<
 /// Profiles store time or bytes, but their noise depends on the number of samples. All values are usually multiples of one sample.
 fn estimate_sample(values: &[i64], usual: f64) -> f64 {
     let values = || values.iter().copied().filter(|value| *value > 0);
-    let (common, smallest) = (common_divisor(values()) as f64, values().min().unwrap_or(1) as f64);
+    let common = common_divisor(values()) as f64;
+    let smallest = values().min().unwrap_or(1) as f64;
     // With few stacks, the common divisor can be many samples by chance. No profiler in use samples less often than ten times a second.
     if common >= usual / 100.0 { common.min(10.0 * usual) } else { smallest.clamp(usual / 10.0, usual) }
 }

@@ -157,10 +157,12 @@ impl<'a> Contrast<'a> {
         history: History<'a>,
         occasion: Occasion,
     ) -> Self {
-        let (count, length) = (PERIODS.min(slices.len()), slices.len());
+        let count = PERIODS.min(slices.len());
+        let length = slices.len();
         let period = |at: usize| Column::sum(slices[length * at / count..length * (at + 1) / count].iter().copied());
         let periods = (0..count).map(period).collect();
-        let (mut kinds, columns) = (learn_kinds(call_paths, &history), sides.each_ref().map(|side| &side.column));
+        let mut kinds = learn_kinds(call_paths, &history);
+        let columns = sides.each_ref().map(|side| &side.column);
         let handlers = Handlers::find(call_paths, columns[0]);
         let replaced = Replacements::find(call_paths, columns);
         let grown = match occasion {
@@ -451,7 +453,8 @@ impl<'a> Contrast<'a> {
     pub(crate) fn has_faster_neighbour(&self, function: &Function, factor: f64, dominant: f64) -> bool {
         let expectation = self.expect(function);
         let Some(KindPart { cost, controls, .. }) = expectation.main_part() else { return false };
-        let ([before, after], paths) = (self.columns(), controls.paths());
+        let [before, after] = self.columns();
+        let paths = controls.paths();
         let per_sample = |side: usize| self.sides[side].usage.per_process / self.sides[side].column.total();
         // The load per process changed by this factor if the controls are unchanged, and by `load * factor` if the function is.
         let load = controls.growth(after, 0.5) * per_sample(1) / per_sample(0);
@@ -477,10 +480,12 @@ mod tests {
     fn the_noise_of_processes_is_that_of_recorded_runs() {
         const SAMPLE: f64 = 4e6;
         // Pearson's statistic exceeds its degrees of freedom in proportion to the variance that sampling does not explain.
-        let (mut excess, mut leverage) = (0.0, 0.0);
+        let mut excess = 0.0;
+        let mut leverage = 0.0;
         for build in ["base", "moved", "replaced", "slower", "collector", "mix"] {
             let runs = read_runs(&format!("go-{build}"));
-            let (mut totals, mut functions) = (vec![0.0; runs.len()], BTreeMap::new());
+            let mut totals = vec![0.0; runs.len()];
+            let mut functions = BTreeMap::new();
             for (at, (stack, value)) in runs.iter().enumerate().flat_map(|(at, run)| run.iter().map(move |it| (at, it)))
             {
                 totals[at] += *value as f64 / SAMPLE;

@@ -43,7 +43,9 @@ impl Controls {
 
     /// Like [`Self::of`], in bundles of `size` samples.
     pub(crate) fn in_bundles(paths: &[Range<usize>], [before, after]: [&Column; 2], size: f64) -> Self {
-        let (mut bundles, mut bundle, mut cost) = (Vec::new(), Vec::new(), 0.0);
+        let mut bundles = Vec::new();
+        let mut bundle = Vec::new();
+        let mut cost = 0.0;
         for mut rest in paths.iter().cloned() {
             while !rest.is_empty() {
                 let nodes = before.take(&rest, size - cost);
@@ -162,7 +164,9 @@ impl Expectation {
     /// With `may_borrow`, similar kinds lend their controls to a kind that has too few.
     pub(crate) fn new(paths: &[Range<usize>], kinds: &[WorkKind], sides: [&Column; 2], may_borrow: bool) -> Self {
         let nodes = sides[0].count_nodes();
-        let (others, mut parts, mut unjudged) = (complement(paths, nodes), Vec::new(), Vec::new());
+        let others = complement(paths, nodes);
+        let mut parts = Vec::new();
+        let mut unjudged = Vec::new();
         let mut left = paths.to_vec();
         // A later kind takes its paths from the earlier ones.
         for kind in kinds.iter().rev() {

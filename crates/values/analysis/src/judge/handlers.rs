@@ -40,7 +40,8 @@ impl Handlers {
         let is_framework = |node: usize| {
             package_of(call_paths.name(node)) != NO_PACKAGE && !is_own(node) && call_paths.below(node).any(is_own)
         };
-        let (mut found, mut pending) = (Self::default(), vec![0]);
+        let mut found = Self::default();
+        let mut pending = vec![0];
         while let Some(caller) = pending.pop() {
             for node in call_paths.callees(caller).filter(|node| RuntimeWork::of(call_paths.name(*node)).is_none()) {
                 if before.of(&call_paths.below(node)) >= least || is_framework(node) {

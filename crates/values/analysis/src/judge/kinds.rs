@@ -86,8 +86,10 @@ impl<'a> History<'a> {
     pub(crate) fn scatter(&self, one: &[f64], other: &[f64]) -> Scatter {
         let mut scatter = Scatter::default();
         for run in &self.runs {
-            let (one, other) = (&one[run.clone()], &other[run.clone()]);
-            let (own, rest) = (one.iter().sum::<f64>(), other.iter().sum::<f64>());
+            let one = &one[run.clone()];
+            let other = &other[run.clone()];
+            let own = one.iter().sum::<f64>();
+            let rest = other.iter().sum::<f64>();
             if own < 1.0 || rest < 1.0 {
                 continue;
             }
@@ -169,7 +171,8 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &History<'_>) -> Vec<
 /// Returns the outermost paths that are all of a piece, and the own cost of each node above them.
 fn cut(call_paths: &CallPaths, history: &History<'_>, all: &Column, least: f64) -> Vec<Range<usize>> {
     let is_of_a_piece = |path: &Range<usize>| {
-        let (whole, cost) = (history.series(std::slice::from_ref(path)), all.of(path));
+        let whole = history.series(std::slice::from_ref(path));
+        let cost = all.of(path);
         let differs = |inner: &Range<usize>| {
             let own = history.series(std::slice::from_ref(inner));
             let rest: Vec<f64> = whole.iter().zip(&own).map(|(whole, own)| (whole - own).max(0.0)).collect();
@@ -178,7 +181,8 @@ fn cut(call_paths: &CallPaths, history: &History<'_>, all: &Column, least: f64) 
         let inner = (path.start + 1..path.end).map(|node| call_paths.below(node));
         !inner.filter(|inner| all.of(inner) >= least && cost - all.of(inner) >= least).any(|inner| differs(&inner))
     };
-    let (mut pieces, mut node) = (Vec::new(), 0);
+    let mut pieces = Vec::new();
+    let mut node = 0;
     while node < call_paths.count_nodes() {
         let path = call_paths.below(node);
         let piece = if is_of_a_piece(&path) { path } else { node..node + 1 };

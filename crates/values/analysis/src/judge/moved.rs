@@ -27,7 +27,8 @@ pub(crate) struct MovedCost<'a> {
 
 impl<'a> MovedCost<'a> {
     pub(crate) fn new(call_paths: &'a CallPaths, kinds: &[WorkKind], sides: [&Column; 2]) -> Self {
-        let ([before, after], nodes) = (sides, call_paths.count_nodes());
+        let [before, after] = sides;
+        let nodes = call_paths.count_nodes();
         let overall = after.total() / before.total();
         let mut growths = vec![overall; nodes];
         for kind in kinds {
@@ -40,7 +41,8 @@ impl<'a> MovedCost<'a> {
         let is_clear = |more: f64, less: f64| more > less * FACTOR && more - less > ERRORS * (more + less).sqrt();
         // A difference is booked at the innermost paths that show it, so that a loss beside a gain is not hidden.
         let book = |more: &Column, less: &Column| {
-            let (mut booked, mut below) = (vec![0.0; nodes], vec![0.0; nodes]);
+            let mut booked = vec![0.0; nodes];
+            let mut below = vec![0.0; nodes];
             for node in (1..nodes).rev() {
                 let path = call_paths.below(node);
                 if is_clear(more.own(node), less.own(node)) {
@@ -62,7 +64,8 @@ impl<'a> MovedCost<'a> {
     /// How much of the additional cost in the `judged` paths of a function may have come from elsewhere.
     pub(crate) fn moved_into(&self, function: &Function, judged: &[Range<usize>], after: &Column) -> f64 {
         let call_paths = self.call_paths;
-        let (paths, others) = (&function.paths, complement(judged, call_paths.count_nodes()));
+        let paths = &function.paths;
+        let others = complement(judged, call_paths.count_nodes());
         let grown = || paths.iter().filter(|path| self.gains.of(path) > 0.0);
         let callers = join_ranges(grown().map(|path| call_paths.below(call_paths.parent(path.start))));
         let nearby = self.losses.of_all(&intersect(&callers, &others));

@@ -49,7 +49,10 @@ impl Rows {
 
     /// The variance of the mean if the rows are independent.
     fn variance(&self) -> Variance {
-        let (mean, whole, mut value, mut squares) = (self.mean(), self.work(), 0.0, 0.0);
+        let mean = self.mean();
+        let whole = self.work();
+        let mut value = 0.0;
+        let mut squares = 0.0;
         for (level, weight) in self.0.iter().map(|(level, work)| (level, work / whole)) {
             // A heavy row pulls the mean towards itself, which hides a part of its deviation.
             value += ((level - mean) * weight).powi(2) / (1.0 - weight).max(0.05);
@@ -68,14 +71,16 @@ impl Rows {
 
     /// The part of one row's variance that neighbours clearly share, by von Neumann's ratio.
     fn drift(&self) -> f64 {
-        let (mean, count) = (self.mean(), self.0.len().max(1) as f64);
+        let mean = self.mean();
+        let count = self.0.len().max(1) as f64;
         let squares: f64 = self.0.iter().map(|(level, _)| (level - mean).powi(2)).sum();
         (squares * (1.0 - CLEARLY / count.sqrt()) - self.jumps().sum::<f64>()).max(0.0) / count
     }
 
     /// The variance of the mean that is due to jitter. The phases and periodic jobs of a benchmark are a part of its load instead.
     pub(crate) fn jitter(&self) -> Variance {
-        let (middle, count) = (quantile(self.0.iter().map(|row| row.0), 0.5), self.0.len() as f64);
+        let middle = quantile(self.0.iter().map(|row| row.0), 0.5);
+        let count = self.0.len() as f64;
         let square = quantile(self.0.iter().map(|row| (row.0 - middle).powi(2)), 0.5).min(quantile(self.jumps(), 0.5));
         // The smaller of two medians is too small by about a quarter.
         let value = if count < 3.0 { 0.0 } else { square / MEDIAN_SQUARE / 0.75 / count };
@@ -119,7 +124,9 @@ impl Variance {
     pub(crate) fn of_slices(sides: &[Rows; 2]) -> Self {
         let [short, long] =
             if sides[0].work() < sides[1].work() { [&sides[0], &sides[1]] } else { [&sides[1], &sides[0]] };
-        let (mut own, other, ratio) = (short.variance(), long.variance(), long.work() / short.work());
+        let mut own = short.variance();
+        let other = long.variance();
+        let ratio = long.work() / short.work();
         // A much shorter side can miss the rare peaks of a function, and then looks cheap and steady by luck.
         if ratio > 2.0 && short.mean() < long.mean() {
             own.value = own.value.max(other.value * ratio);
@@ -147,7 +154,8 @@ impl Variance {
         // The median is robust but imprecise, so it only decides which functions are left out at first.
         let mut value = quantile(functions.iter().map(|(one, known)| one * one / MEDIAN_SQUARE - known), 0.5).max(0.0);
         for _ in 0..ENOUGH {
-            let (mut sum, mut weights) = (0.0, f64::MIN_POSITIVE);
+            let mut sum = 0.0;
+            let mut weights = f64::MIN_POSITIVE;
             for (one, known) in functions.iter().filter(|(one, known)| one * one <= TRIM * TRIM * (known + value)) {
                 let weight = (known + value).max(f64::EPSILON).powi(-2);
                 (sum, weights) = (sum + weight * (one * one / TRIMMED_SQUARE - known), weights + weight);
@@ -183,7 +191,8 @@ mod tests {
     #[test]
     fn equal_rows_give_the_textbook_variances() {
         let sides = [rows(&[1.0, 2.0, 3.0, 4.0, 5.0]), rows(&[10.0, 20.0, 30.0])];
-        let (slices, process) = (Variance::of_slices(&sides), Variance::of_process(&sides));
+        let slices = Variance::of_slices(&sides);
+        let process = Variance::of_process(&sides);
         near(slices.value, 2.5 / 5.0 + 100.0 / 3.0);
         near(slices.freedom, 2.060_22);
         near(process.value, (4.0 * 2.5 + 2.0 * 100.0) / 6.0);

@@ -36,12 +36,16 @@ impl Replacements {
         let short = || call_paths.functions.iter().filter(|it| is_short(&it.name, &[' ']));
         let is_minified =
             (0..2).all(|side| short().filter(|it| is_clearly_only_on(side, &it.paths)).count() >= SHORT_NAMES_MIN);
-        let (mut found, mut callers) = (Self { is_minified, ..Self::default() }, vec![0]);
+        let mut found = Self { is_minified, ..Self::default() };
+        let mut callers = vec![0];
         while let Some(caller) = callers.pop() {
             // Each side has its costliest callee that the other clearly lacks, and the share of all that the other lacks.
-            let (mut costliest, mut shares, mut differing) = ([None::<usize>; 2], [0.0; 2], Vec::new());
+            let mut costliest = [None::<usize>; 2];
+            let mut shares = [0.0; 2];
+            let mut differing = Vec::new();
             for callee in call_paths.callees(caller) {
-                let (path, is_arbitrary) = ([call_paths.below(callee)], found.is_arbitrary(call_paths.name(callee)));
+                let path = [call_paths.below(callee)];
+                let is_arbitrary = found.is_arbitrary(call_paths.name(callee));
                 let own = [0, 1].map(|side| is_arbitrary || is_only_on(side, &path));
                 if own == [false; 2] {
                     callers.push(callee);

@@ -22,7 +22,8 @@ pub(crate) struct TestResult {
 impl TestResult {
     /// Runs a t-test on the difference of two values with this standard error.
     pub(crate) fn of([before, after]: [f64; 2], error: f64, freedom: f64) -> Self {
-        let (difference, freedom) = (after - before, freedom.clamp(1.0, FREEDOM_MAX));
+        let difference = after - before;
+        let freedom = freedom.clamp(1.0, FREEDOM_MAX);
         // If both sides are constant, the t distribution does not apply. Any difference beyond rounding errors is then certain.
         let rounding = ROUNDING * before.abs().max(after.abs());
         let p = match (difference.abs() <= rounding, error > f64::EPSILON * difference.abs()) {
@@ -61,7 +62,8 @@ pub(crate) fn holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     order.sort_by(|left, right| weighted[*left].total_cmp(&weighted[*right]));
     let sum: f64 = weights.iter().sum();
     let mut adjusted = vec![1.0; weighted.len()];
-    let (mut highest, mut done): (f64, f64) = (0.0, 0.0);
+    let mut highest: f64 = 0.0;
+    let mut done: f64 = 0.0;
     for &at in &order {
         highest = highest.max((sum - done) / sum * weighted[at]).max(probabilities[at]).min(1.0);
         adjusted[at] = highest;

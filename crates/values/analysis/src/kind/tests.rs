@@ -79,7 +79,8 @@ fn a_missing_kind_falls_back_only_to_its_family() {
 #[test]
 fn memory_of_a_jvm_without_live_bytes_is_its_allocations() {
     let counts = ["memory:alloc_sample_objects:count:space:bytes", "memory:live:count:objects:count", CPU];
-    let (live, native) = ("memory:live_bytes:bytes:objects:count", "memory:malloc_bytes:bytes::");
+    let live = "memory:live_bytes:bytes:objects:count";
+    let native = "memory:malloc_bytes:bytes::";
     for (bytes, memory, alloc) in [
         (&[ALLOC_SAMPLE][..], &[ALLOC_SAMPLE][..], &[ALLOC_SAMPLE][..]),
         (&[IN_TLAB, OUTSIDE_TLAB, native], &[IN_TLAB, OUTSIDE_TLAB], &[IN_TLAB, OUTSIDE_TLAB]),

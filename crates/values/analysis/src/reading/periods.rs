@@ -86,7 +86,8 @@ struct Sampled {
 
 impl Sampled {
     fn new(summaries: &[PushSummary], kept_share: f64) -> Option<Self> {
-        let (first, last) = (summaries.first().filter(|_| kept_share < 1.0)?, summaries.last()?);
+        let first = summaries.first().filter(|_| kept_share < 1.0)?;
+        let last = summaries.last()?;
         let pushes = summaries.iter().map(|summary| summary.pushes).sum::<u64>() as f64;
         let own_ms = summaries.iter().map(|summary| summary.duration_ns as f64 / 1e6).sum::<f64>() / pushes;
         // A scraped process is profiled for only a part of its interval, which then shows in the gaps.
@@ -152,7 +153,10 @@ pub(super) fn hold_summaries(
         // A push without a duration is taken to be as long as the others of its push summary.
         let duration_ns = (duration_ns as f64 * pushes as f64 / timed_pushes.max(1) as f64) as i64;
         let duration_ns = if are_states { 0 } else { duration_ns };
-        let (from_ms, until_ms, opening_ms, closing_ms) = (first_ms, first_ms, 0, 0);
+        let from_ms = first_ms;
+        let until_ms = first_ms;
+        let opening_ms = 0;
+        let closing_ms = 0;
         let mut period = ActivePeriod {
             first_ms,
             last_ms,
@@ -206,7 +210,10 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
         };
         let until_ms = next_ms
             .unwrap_or_else(|| periods.last().map_or(end_ms, even_ms).min(2 * end_ms - last_ms).max(last_ms + 1));
-        let (from_ms, sum, opening_ms, closing_ms) = (first_ms, 0, 0, 0);
+        let from_ms = first_ms;
+        let sum = 0;
+        let opening_ms = 0;
+        let closing_ms = 0;
         periods.push(ActivePeriod {
             first_ms,
             last_ms,
@@ -227,8 +234,12 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
 /// Like [`hold_summaries`], for hourly sums. These know their time, and their durations tell how many processes there were.
 pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
     let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
-        let (from_ms, until_ms) = (first_ms, if duration_ns > 0 { end_ms } else { first_ms });
-        let (pushes, sum, opening_ms, closing_ms) = (pushes.max(1), 0, 0, 0);
+        let from_ms = first_ms;
+        let until_ms = if duration_ns > 0 { end_ms } else { first_ms };
+        let pushes = pushes.max(1);
+        let sum = 0;
+        let opening_ms = 0;
+        let closing_ms = 0;
         ActivePeriod {
             first_ms,
             last_ms,

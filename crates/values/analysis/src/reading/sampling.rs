@@ -32,7 +32,8 @@ fn probability(annotation: &str) -> Option<f64> {
 pub(super) fn sampling_note(processes: &[Process]) -> Option<Note> {
     let lowest = processes.iter().map(|process| process.kept_share).filter(|share| *share < 1.0).reduce(f64::min)?;
     let is_uniform = processes.iter().all(|process| process.kept_share == lowest);
-    let (percent, extent) = ((lowest * 1e5).round() / 1e3, if is_uniform { "" } else { "as little as " });
+    let percent = (lowest * 1e5).round() / 1e3;
+    let extent = if is_uniform { "" } else { "as little as " };
     let text = format!(
         "Sampling rules keep {extent}{percent} % of these profiles. Rates and costs are scaled up to all profiles, but sums are not."
     );

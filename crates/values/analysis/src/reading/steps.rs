@@ -53,7 +53,8 @@ impl Steps {
 
     /// The number of the step that holds a time in the range.
     pub(crate) fn index(self, time_ms: i64) -> usize {
-        let (start, end) = (self.range.start().0, self.range.end().0);
+        let start = self.range.start().0;
+        let end = self.range.end().0;
         time_ms.clamp(start, end).div_euclid(self.step_ms).abs_diff(start.div_euclid(self.step_ms)) as usize
     }
 

@@ -285,7 +285,8 @@ proptest! {
         };
         let pushes: Vec<Push> = pushes.into_iter().map(push).collect();
         let readings = read(if are_states { HEAP } else { CPU }, &pushes, seconds, &["handler"], None);
-        let (total, groups) = (readings.total(), readings.groups());
+        let total = readings.total();
+        let groups = readings.groups();
         prop_assert_eq!(total.sum, pushes.iter().map(|push| push.values[0].1).sum::<i64>());
         assert_near(by_weight_groups(&readings, &pushes), total.value, 1e-9);
         if groups.iter().all(|(_, group)| group.measure == total.measure) {

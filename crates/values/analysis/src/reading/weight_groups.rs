@@ -46,7 +46,8 @@ struct Run {
 
 impl Run {
     fn new(period: &ActivePeriod, weight: f64) -> Self {
-        let (pushes, sum) = (period.pushes as f64, period.sum as f64);
+        let pushes = period.pushes as f64;
+        let sum = period.sum as f64;
         Self { first_ms: period.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
     }
 
@@ -77,7 +78,8 @@ impl Readings {
     fn weight_groups_of(&self, part: usize) -> Vec<WeightGroup> {
         let mut members = Vec::new();
         for process in self.processes.iter().filter(|process| process.part == part) {
-            let (id, runs) = (fingerprint(&process.labels), self.split_into_runs(process));
+            let id = fingerprint(&process.labels);
+            let runs = self.split_into_runs(process);
             for (at, run) in runs.iter().enumerate().filter(|(_, run)| run.sum != 0.0) {
                 let from_ms = if at == 0 { i64::MIN } else { run.first_ms };
                 let to_ms = runs.get(at + 1).map_or(i64::MAX, |next| next.first_ms - 1);
@@ -88,8 +90,8 @@ impl Readings {
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance = if is_few && !self.has_pools() { FINE_TOLERANCE } else { RATE_TOLERANCE };
         // In a large fleet, some process has always just begun, and its few pushes have an odd weight.
-        let (all, is_short) =
-            (|| members.iter().map(|(_, _, run)| run), |run: &&Run| run.pushes * RATE_TOLERANCE < 1.0);
+        let all = || members.iter().map(|(_, _, run)| run);
+        let is_short = |run: &&Run| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
             .map(|only| all().filter(|run| !only || is_short(run)).map(|run| run.weighted_sum.abs()).sum::<f64>());
         let skips_short = self.has_pools() && short < whole * RATE_TOLERANCE / 4.0;

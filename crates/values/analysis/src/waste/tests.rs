@@ -41,7 +41,8 @@ fn each_rule_finds_its_fault_and_not_the_repaired_program() {
                 // With so many cores, only the share decides.
                 find_waste(&cpu.unwrap(), 100.0, allocations.as_ref())
             };
-            let (faulty, fixed) = (find("faulty"), find("fixed"));
+            let faulty = find("faulty");
+            let fixed = find("fixed");
             let waste = faulty.iter().find(|waste| waste.rule == rule);
             let waste = waste.unwrap_or_else(|| panic!("{rule} in {language}: {faulty:#?}"));
             assert!(waste.leading_function().ends_with(&format!(".{culprit}")), "{language}: {waste:#?}");

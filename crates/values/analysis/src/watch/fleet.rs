@@ -193,14 +193,16 @@ impl Fleet {
 
     /// The processes of each environment with its name, the costliest first.
     pub fn environments(&self) -> Vec<(String, Self)> {
-        let (differing, mut groups) = (self.differing_labels(), BTreeMap::<Vec<&str>, Vec<Process>>::new());
+        let differing = self.differing_labels();
+        let mut groups = BTreeMap::<Vec<&str>, Vec<Process>>::new();
         let names = Vec::from_iter(Meaning::list_names(&Meaning::PLACES).filter(|name| differing.contains(name)));
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
             groups.entry(values).or_default().push(process.clone());
         }
         let environment = |processes: Vec<Process>| {
-            let (selector, name) = (self.narrow(&processes[0], &names), name_environment(&processes[0].labels));
+            let selector = self.narrow(&processes[0], &names);
+            let name = name_environment(&processes[0].labels);
             (name, Self { selector, version_label: self.version_label.clone(), processes })
         };
         let mut all: Vec<(String, Self)> = groups.into_values().map(environment).collect();
@@ -216,7 +218,8 @@ impl Fleet {
     /// The processes of one version.
     pub(super) fn of_version(&self, version: &str) -> Self {
         let processes = self.processes.iter().filter(|process| self.version_of(process) == version).cloned().collect();
-        let (all, version_label) = (self.selector.clone(), self.version_label.clone());
+        let all = self.selector.clone();
+        let version_label = self.version_label.clone();
         let selector = if version_label.is_empty() { all } else { all.with_equal(&version_label, version) };
         Self { selector, version_label, processes }
     }
@@ -273,7 +276,8 @@ impl Fleet {
 
     /// The labels in which the processes differ.
     fn differing_labels(&self) -> BTreeSet<&str> {
-        let (shared, all) = (self.shared_labels(), self.processes.iter().flat_map(|process| process.labels.iter()));
+        let shared = self.shared_labels();
+        let all = self.processes.iter().flat_map(|process| process.labels.iter());
         all.map(|label| &*label.name).filter(|name| shared.get(name).is_none()).collect()
     }
 
@@ -327,7 +331,8 @@ pub(super) fn count_covered_ms(spans: impl Iterator<Item = Span>) -> i64 {
 
 fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
     let point = |periods: &[ActivePeriod]| {
-        let (from_ms, pushes) = (periods[0].first_ms, periods.iter().map(|period| period.pushes).sum::<u64>());
+        let from_ms = periods[0].first_ms;
+        let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
         let held_ms: i64 = periods.iter().map(ActivePeriod::held_ms).sum();
         let until_ms = periods.iter().map(|period| period.until_ms).max().unwrap_or(from_ms);
         // Amounts without a duration are spread over their cell.

@@ -55,8 +55,10 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<Site> {
     let rank = |name: &str| 2 * u8::from(is_own_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
     // Each node has its parent and its name, and its site with the rank of that name.
-    let (mut calls, mut best) = (vec![(0, 0)], vec![("", 0)]);
-    let (mut own, mut values) = (BTreeMap::<&str, f64>::new(), Vec::new());
+    let mut calls = vec![(0, 0)];
+    let mut best = vec![("", 0)];
+    let mut own = BTreeMap::<&str, f64>::new();
+    let mut values = Vec::new();
     for (node, (parent, name, value)) in (1..).zip(tree.iter_ids()) {
         let site = std::cmp::max_by_key(best[parent as usize], (tree.name(name), ranks[name as usize]), |it| it.1);
         calls.push((parent, name));
@@ -67,7 +69,8 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<Site> {
         }
     }
     let stacks = SourceTree::new(values, calls.len(), |node| calls[node as usize], |name| tree.name(name));
-    let (sums, pushes) = (stacks.function_sums(&FunctionMatch::All), pushes.max(1) as f64);
+    let sums = stacks.function_sums(&FunctionMatch::All);
+    let pushes = pushes.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
         Some(Site { own: own.get(name)? / pushes, total: total as f64 / pushes, function: name.to_owned() })
     };
@@ -164,14 +167,16 @@ impl LeakPlan {
         if window.length_ms() < STEEP_MIN_MS {
             return Err(LeakCoverage::TooEarly(window.from_ms + STEEP_MIN_MS));
         }
-        let (mut fleet, process_labels) = (fleet.clone(), fleet.process_labels());
+        let process_labels = fleet.process_labels();
+        let mut fleet = fleet.clone();
         fleet.processes.iter_mut().for_each(|it| it.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
         fleet.processes.sort_by_key(Process::span);
         let usage = fleet.usage(window);
         fleet.processes.retain(|process| process.span().length_ms() >= LIFE_MIN_MS);
         // The examined processes are spread evenly over the day, and include the newest.
-        let (all, count) = (fleet.processes.len(), fleet.processes.len().min(PROCESSES_MAX));
+        let all = fleet.processes.len();
+        let count = fleet.processes.len().min(PROCESSES_MAX);
         fleet.processes = (1..=count).map(|at| fleet.processes[at * all / count - 1].clone()).collect();
         let part = |process| Part::new(fleet.select(process, &process_labels), window);
         let processes = fleet.processes.iter().map(part).collect();
@@ -243,7 +248,8 @@ impl LeakPlan {
         let level = |at: usize, point: &Point| {
             sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
-        let (mut lives, processes) = (self.cut(level), &self.fleet.processes);
+        let mut lives = self.cut(level);
+        let processes = &self.fleet.processes;
         let name = |life: &Life| name_of(&processes[life.process], &self.process_labels);
         let restarts = lives.iter().filter(|life| life.restarts[0]).take(RESTARTS_MAX);
         let restarts = restarts.map(|life| Restart { process: name(life), at_ms: life.span.from_ms }).collect();
@@ -279,7 +285,8 @@ impl LeakPlan {
         let peers = || (0..processes.len()).filter(|at| processes[*at].span().contains(last.span.until_ms - HOUR_MS));
         let leaking = peers().filter(|at| rising.iter().any(|life| life.process == *at)).count();
         let version = |life: &Life| self.fleet.version_of(&processes[life.process]);
-        let (first, [early, _, late]) = (rising[0], self.snapshots(last));
+        let first = rising[0];
+        let [early, _, late] = self.snapshots(last);
         let is_older =
             |life: &Life| life.span.from_ms + HOUR_MS < first.span.from_ms && version(life) != version(first);
         let part = leaking as f64 / peers().count().max(1) as f64;

@@ -41,7 +41,9 @@ pub(super) struct Life {
 /// Cuts the levels of one process at its restarts.
 pub(super) fn cut_lives(process: usize, levels: &[Level]) -> Vec<Life> {
     let jitter = quantile(levels.windows(2).map(|pair| (pair[1].1 - pair[0].1).abs()), 0.5);
-    let (mut lives, mut start, mut lowest) = (Vec::new(), 0, f64::INFINITY);
+    let mut lives = Vec::new();
+    let mut start = 0;
+    let mut lowest = f64::INFINITY;
     for at in 0..levels.len() {
         let value = |at: usize| levels[at.min(levels.len() - 1)].1;
         // The point before a restart can be an average of both lives, and a single high or low point is neither.
@@ -61,7 +63,8 @@ pub(super) fn cut_lives(process: usize, levels: &[Level]) -> Vec<Life> {
 
 impl Life {
     fn new(process: usize, levels: &[Level], restarts: [bool; 2], jitter: f64) -> Self {
-        let (span, warm) = (Span::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms), &levels[1..]);
+        let span = Span::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
+        let warm = &levels[1..];
         let floor = |part: usize| {
             quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
         };

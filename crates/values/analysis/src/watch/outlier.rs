@@ -96,7 +96,8 @@ fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &Process, Span)> {
 }
 
 fn try_process(group: &Fleet, process: &Process, span: Span, stacks: Stacks<'_>) -> Option<Outlier> {
-    let (labels, hour) = (group.process_labels(), span.last(HOUR_MS));
+    let labels = group.process_labels();
+    let hour = span.last(HOUR_MS);
     // A selector cannot exclude a combination of labels, so the peers differ in the label that leaves most of them.
     let others = |name: &str| -> Vec<&Process> {
         group.processes.iter().filter(|it| it.labels.get(name) != process.labels.get(name)).collect()
@@ -106,7 +107,8 @@ fn try_process(group: &Fleet, process: &Process, span: Span, stacks: Stacks<'_>)
     let selector = group.selector.clone().and(Selector::from_matchers(vec![matcher]));
     let peers = Fleet::new(selector, others(name).into_iter().cloned().collect(), &[]);
     let own = Fleet::new(group.select(process, &labels), vec![process.clone()], &[]);
-    let (sides, usage) = ([peers.part(hour), own.part(hour)], [peers.usage(hour), own.usage(hour)]);
+    let sides = [peers.part(hour), own.part(hour)];
+    let usage = [peers.usage(hour), own.usage(hour)];
     let trees = sides.each_ref().map(stacks);
     let call_paths = CallPaths::new(Subject::Cpu.usual_sample(), trees.each_ref());
     let columns = trees.map(|tree| call_paths.lay_over(&tree));

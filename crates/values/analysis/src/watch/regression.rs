@@ -154,7 +154,9 @@ impl Regression {
             "" => later.iter().map(by_version).collect(),
             _ => self.measure(timeline, baseline, &later)?,
         };
-        let (mut affected, mut seen_ms, mut clear_ms) = (Vec::new(), None, 0);
+        let mut affected = Vec::new();
+        let mut seen_ms = None;
+        let mut clear_ms = 0;
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
             let matters = growth.excess() >= SHOWN * SHOWN * timeline.subject.share_min() * slice.column.total();
             if matters && growth.rise() >= (self.onset.rise / 2.0).max(SHOWN * SHOWN * f64::from(usual.is_none())) {
@@ -168,7 +170,8 @@ impl Regression {
                 break;
             }
         }
-        let (is_open, fleet) = (clear_ms * 2 < SIDE_MS, &timeline.fleet);
+        let is_open = clear_ms * 2 < SIDE_MS;
+        let fleet = &timeline.fleet;
         let Some(until_ms) = seen_ms else { return (!is_open).then(Course::default) };
         let length_ms = if self.onset.cause == Cause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
@@ -206,7 +209,8 @@ impl Regression {
         let name = if self.onset.measured_function.is_empty() { &self.function } else { &self.onset.measured_function };
         let collects = RuntimeWork::of(name) == Some(RuntimeWork::GarbageCollection);
         let function = call_paths.find(COLLECTOR).filter(|_| collects).or_else(|| call_paths.find(name));
-        let (kinds, paths) = (learn_kinds(call_paths, &history), function.map_or(&[][..], |it| &it.paths));
+        let kinds = learn_kinds(call_paths, &history);
+        let paths = function.map_or(&[][..], |it| &it.paths);
         let of_slice = |slice: &&Slice| {
             let expectation = Expectation::new(paths, &kinds, [&before, &slice.column], true);
             let is_judged = slice.column.of_all(&expectation.judged) * 3.0 >= slice.column.of_all(paths);

@@ -38,7 +38,8 @@ impl Requests {
             fleet.processes.iter().filter(|it| agrees(&it.labels)).map(|it| it.amount_in(it.span())).sum()
         };
         let own = all.iter().filter(|series| cost(environment, series) > (1.0 - GROWTH_MIN) * cost(service, series));
-        let (mut cells, mut counts) = (BTreeMap::<i64, (f64, f64)>::new(), BTreeMap::<i64, f64>::new());
+        let mut cells = BTreeMap::<i64, (f64, f64)>::new();
+        let mut counts = BTreeMap::<i64, f64>::new();
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
             let used = || environment.usage(Span::new(cell * CELL_MS, (cell + 1) * CELL_MS)).together();
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
@@ -67,7 +68,8 @@ impl Requests {
 
     /// Returns the growth, and the cost per request before it, if every slice of the candidate exceeds what the history explains.
     pub(super) fn compare(&self, sides: [&[&Slice]; 2], all: &[Slice]) -> Option<(Growth, f64)> {
-        let (before, after) = (self.mean_in(span_of(sides[0]))?, self.mean_in(span_of(sides[1]))?);
+        let before = self.mean_in(span_of(sides[0]))?;
+        let after = self.mean_in(span_of(sides[1]))?;
         let earlier = all.iter().filter(|slice| slice.span.until_ms <= span_of(sides[0]).until_ms);
         let history: Vec<(f64, f64)> = earlier.filter_map(|slice| self.mean_in(slice.span)).collect();
         let moves = history.windows(3).map(|it| (it[2].0 / it[2].1 / it[0].0 * it[0].1).ln().abs());

@@ -110,7 +110,8 @@ struct Scan<'a> {
 impl<'a> Scan<'a> {
     fn judge_release(&mut self, stage: usize) {
         let own = &self.timeline.stages[stage];
-        let (version, environment) = (own.version.clone(), self.timeline.name.clone());
+        let version = own.version.clone();
+        let environment = self.timeline.name.clone();
         let is_same = |it: &Rollout| it.version == version && it.environment == environment;
         // A rollback is not a new release, but a second attempt after an aborted one is.
         self.search.rollouts.retain(|it| !is_same(it) || it.outcome != RolloutOutcome::Open(Obstacle::TooShort));
@@ -118,7 +119,8 @@ impl<'a> Scan<'a> {
         if !is_due || self.search.rollouts.iter().any(is_same) {
             return;
         }
-        let (since_ms, outcome) = (own.span().from_ms, RolloutOutcome::Open(Obstacle::TooYoung));
+        let since_ms = own.span().from_ms;
+        let outcome = RolloutOutcome::Open(Obstacle::TooYoung);
         let mut rollout = Rollout { version, environment, since_ms, compared: None, outcome, doubt: String::new() };
         rollout.outcome = self.try_release(stage, &mut rollout).unwrap_or_else(RolloutOutcome::Open);
         self.search.rollouts.push(rollout);
@@ -126,8 +128,10 @@ impl<'a> Scan<'a> {
 
     /// Says why a release cannot pass with these slices.
     fn find_obstacle(&self, stage: usize, after: &[&Slice]) -> Option<Obstacle> {
-        let (Timeline { stages, slices, .. }, now_ms) = (self.timeline, self.search.span.until_ms);
-        let (since_ms, last) = (stages[stage].span().from_ms, after.last().map_or(stage, |slice| slice.stage));
+        let Timeline { stages, slices, .. } = self.timeline;
+        let now_ms = self.search.span.until_ms;
+        let since_ms = stages[stage].span().from_ms;
+        let last = after.last().map_or(stage, |slice| slice.stage);
         let is_running = stages[last].span().until_ms + PAUSE_MS > now_ms;
         let is_young = is_running && now_ms < since_ms + JUDGED_AFTER_MS;
         match span_of(after).length_ms() * 2 < SIDE_MS {
@@ -139,20 +143,26 @@ impl<'a> Scan<'a> {
     }
 
     fn try_release(&mut self, stage: usize, rollout: &mut Rollout) -> Result<RolloutOutcome, Obstacle> {
-        let (timeline, since_ms, after) = (self.timeline, rollout.since_ms, self.choose_candidate(stage));
+        let timeline = self.timeline;
+        let since_ms = rollout.since_ms;
+        let after = self.choose_candidate(stage);
         let previous = timeline.find_predecessor(stage).ok_or(Obstacle::NoPredecessor)?;
         // A release that cannot pass can still fail at the bar of an early look, once it has a few minutes of profiles.
-        let (span, obstacle) = (span_of(&after), self.find_obstacle(stage, &after));
+        let span = span_of(&after);
+        let obstacle = self.find_obstacle(stage, &after);
         if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS || span.length_ms() * 2 < WARM_UP_MS) {
             return Err(obstacle);
         }
         // Beside a canary, the old version serves the same mix of requests. A few stragglers do not.
-        let (old, new) = (&timeline.stages[previous], &timeline.stages[stage]);
+        let old = &timeline.stages[previous];
+        let new = &timeline.stages[stage];
         let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
             && old.fleet.time_in(span) * 4 >= old.fleet.time_in(Span::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
-        let (sides, until_ms) = ([&before[..], &after], span_of(&before).until_ms);
-        let (is_early, is_close) = (obstacle.is_some(), span.from_ms - until_ms < BASELINE_MAX_MS);
+        let sides = [&before[..], &after];
+        let until_ms = span_of(&before).until_ms;
+        let is_early = obstacle.is_some();
+        let is_close = span.from_ms - until_ms < BASELINE_MAX_MS;
         let occasion = Occasion::Release { is_early, is_close, is_beside };
         let contrast = timeline.prepare(sides, timeline.history(until_ms, &self.cuts_ms), occasion);
         let judged = contrast.judge().map_err(|own| obstacle.unwrap_or(own))?;
@@ -187,9 +197,11 @@ impl<'a> Scan<'a> {
 
     /// The first hour of a stage. If it is short, its successors have its code too.
     fn choose_candidate(&self, stage: usize) -> Vec<&'a Slice> {
-        let (mut slices, mut last) = (Vec::new(), stage);
+        let mut slices = Vec::new();
+        let mut last = stage;
         for slice in self.timeline.slices.iter().filter(|slice| slice.stage >= stage) {
-            let (length_ms, stages) = (span_of(&slices).length_ms(), &self.timeline.stages);
+            let length_ms = span_of(&slices).length_ms();
+            let stages = &self.timeline.stages;
             let is_successor = || {
                 stages[..stage].iter().all(|old| old.version != stages[slice.stage].version)
                     && self.timeline.find_predecessor(slice.stage) == Some(last)
@@ -208,7 +220,9 @@ impl<'a> Scan<'a> {
     /// The last hour of a stage before `until_ms`, or more if samples are few. If the stage is short, its predecessors help.
     fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
         let cut_ms = self.cuts_ms.iter().copied().filter(|cut| *cut < until_ms - CELL_MS / 2).max().unwrap_or(i64::MIN);
-        let (mut slices, mut samples, mut next) = (Vec::new(), 0.0, Some(stage));
+        let mut slices = Vec::new();
+        let mut samples = 0.0;
+        let mut next = Some(stage);
         while let Some(stage) = next.filter(|_| span_of(&slices).length_ms() * 2 < SIDE_MS) {
             for slice in self.timeline.of_stage(stage).into_iter().rev().filter(|slice| slice.span.from_ms < until_ms) {
                 let length_ms = span_of(&slices).length_ms();
@@ -230,7 +244,8 @@ impl<'a> Scan<'a> {
         let [before, after] =
             sides.map(|side| side.chunk_by(|left, right| left.stage == right.stage).collect::<Vec<_>>());
         let rise = |slices: &[&Slice]| contrast.measure(&judged.measured, &add_up(slices)).rise();
-        let (full, previous) = (rise(after[after.len() - 1]), before[before.len() - 1]);
+        let full = rise(after[after.len() - 1]);
+        let previous = before[before.len() - 1];
         let part = rise(after[0]) / full;
         let doubtful = [(rise(previous) > full / 4.0).then_some(&previous), after.get(1).filter(|_| part < 0.75)];
         let mut found = self.describe(judged, sides, Cause::Release);
@@ -241,7 +256,8 @@ impl<'a> Scan<'a> {
 
     /// Tries each slice of a stage as the one in which a change began.
     fn find_steps(&mut self, stage: usize) {
-        let (timeline, slices) = (self.timeline, self.timeline.of_stage(stage));
+        let timeline = self.timeline;
+        let slices = self.timeline.of_stage(stage);
         for (at, slice) in slices.iter().enumerate().skip(1) {
             let mut longer = (at + PERIODS..slices.len()).map(|last| &slices[at + 1..=last]);
             let Some(after) = longer.find(|after| span_of(after).length_ms() >= SIDE_MS) else { break };
@@ -293,7 +309,8 @@ impl<'a> Scan<'a> {
         if all.length_ms() < 2 * DAY_MS || self.search.span.length_ms() == 0 || stations.iter().any(Vec::is_empty) {
             return;
         }
-        let (sides, history) = ([&stations[0][..], &stations[4]], timeline.history_for_drift());
+        let sides = [&stations[0][..], &stations[4]];
+        let history = timeline.history_for_drift();
         let contrast = timeline.prepare(sides, history, Occasion::Drift);
         let Ok(Some(judged)) = contrast.judge() else { return };
         let parts = stations
@@ -353,7 +370,9 @@ impl<'a> Scan<'a> {
             }
         };
         let known = self.search.regressions.iter().zip(&self.courses).position(is_same);
-        let (at, since_ms, cause) = (known.unwrap_or(self.courses.len()), new.since_ms, new.onset.cause);
+        let at = known.unwrap_or(self.courses.len());
+        let since_ms = new.since_ms;
+        let cause = new.onset.cause;
         self.cuts_ms.push(since_ms);
         if known.is_none() {
             self.search.regressions.push(new);

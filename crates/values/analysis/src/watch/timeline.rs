@@ -158,7 +158,8 @@ impl<'a> Timeline<'a> {
         let mut stages: Vec<usize> = earlier.map(|slice| slice.stage).collect();
         stages.dedup();
         stages.into_iter().max_by_key(|at| {
-            let (own, moment) = (&self.stages[*at], Span::new(since_ms - MINUTE_MS, since_ms));
+            let own = &self.stages[*at];
+            let moment = Span::new(since_ms - MINUTE_MS, since_ms);
             (own.fleet.time_in(moment.within(own.span())), own.span().until_ms)
         })
     }
@@ -196,7 +197,8 @@ impl<'a> Timeline<'a> {
     }
 
     fn to_side<'b>(&'b self, slices: &'b [&'b Slice]) -> ContrastSide<'b> {
-        let (mut usage, mut starts) = (Usage::default(), 0);
+        let mut usage = Usage::default();
+        let mut starts = 0;
         let process_ms: i64 = slices.iter().map(|slice| slice.process_ms).sum();
         for Slice { stage, span, .. } in slices {
             let Stage { fleet, runs, .. } = &self.stages[*stage];
@@ -221,7 +223,8 @@ impl<'a> Timeline<'a> {
     fn read_processes(&self, slices: &[&Slice]) -> Vec<Column> {
         let stages = slices.chunk_by(|left, right| left.stage == right.stage);
         let own = stages.max_by_key(|own| span_of(own).length_ms()).unwrap_or(slices);
-        let (fleet, span) = (&self.stages[own[0].stage].fleet, span_of(own));
+        let fleet = &self.stages[own[0].stage].fleet;
+        let span = span_of(own);
         let mut running: Vec<_> =
             fleet.processes.iter().filter(|it| it.time_in(span) * 3 >= span.length_ms()).collect();
         running.sort_by_key(|process| process.span().from_ms);

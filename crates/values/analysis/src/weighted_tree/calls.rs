@@ -40,7 +40,8 @@ impl WeightedTree {
     /// Lists a function and its callees in preorder, costliest first. Without a function, it lists the whole tree as it is.
     pub fn callees(&self, function: Option<&str>, limits: CallLimits, total: &Reading) -> Vec<CallRow> {
         let frames = Frames::new(self, function);
-        let (mut first_child, mut next_sibling) = (vec![ROOT; frames.names.len()], vec![ROOT; frames.names.len()]);
+        let mut first_child = vec![ROOT; frames.names.len()];
+        let mut next_sibling = vec![ROOT; frames.names.len()];
         for node in (1..frames.names.len()).filter(|node| Some(frames.names[*node]) != function) {
             next_sibling[node] = std::mem::replace(&mut first_child[frames.parents[node] as usize], node as u32);
         }
@@ -115,7 +116,9 @@ struct Frames<'a> {
 
 impl<'a> Frames<'a> {
     fn new(tree: &'a WeightedTree, function: Option<&str>) -> Self {
-        let (mut names, mut parents, mut firsts) = (vec![""], vec![ROOT], vec![ROOT]);
+        let mut names = vec![""];
+        let mut parents = vec![ROOT];
+        let mut firsts = vec![ROOT];
         let mut costs = vec![ExactCosts::default(); tree.sums.len() + 1];
         for (node, (parent, name, sum)) in (1..).zip(tree.sums.iter()) {
             let parent = firsts[parent as usize];
@@ -158,7 +161,8 @@ impl<'a> Frames<'a> {
         if root.costs.total.is_zero() {
             return Vec::new();
         }
-        let (mut waiting, mut listed) = (BinaryHeap::from([root]), Vec::<Listed<'_>>::new());
+        let mut waiting = BinaryHeap::from([root]);
+        let mut listed = Vec::<Listed<'_>>::new();
         while let Some(Candidate { name, parent, costs, paths }) = waiting.pop() {
             let row = listed.len();
             match parent {
@@ -235,7 +239,8 @@ fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &Reading) -> V
         let row = &listed[at];
         let (depth, name, costs) =
             if other { (row.depth + 1, OTHER, row.rest) } else { (row.depth, row.name, row.costs) };
-        let (own, total) = (to_amount(costs.own), to_amount(costs.total));
+        let own = to_amount(costs.own);
+        let total = to_amount(costs.total);
         rows.push(CallRow { depth, function: name.to_owned(), own, total, other });
         if !other {
             todo.extend((!row.rest.total.is_zero()).then_some((at, true)));

@@ -130,7 +130,8 @@ fn tables_are_as_in_the_shared_cases() {
     };
     assert!(!cases.is_empty());
     for Case { name, stacks, functions, function, callers, callees } in cases {
-        let (tree, total) = (weighted(&[(&stacks.join(", "), 1.0)]), cores(1.0));
+        let tree = weighted(&[(&stacks.join(", "), 1.0)]);
+        let total = cores(1.0);
         assert_eq!(totals(tree.callers(&function, ALL, &total)), callers, "{name}");
         assert_eq!(totals(tree.callees(Some(&function), ALL, &total)), callees, "{name}");
         for (function, costs) in functions {
@@ -143,7 +144,9 @@ fn tables_are_as_in_the_shared_cases() {
 proptest! {
     #[test]
     fn rows_agree_with_splitting_each_stack(stacks in prop::collection::vec((prop::collection::vec("[fgh]", 1..7), 1..99_i64), 0..20)) {
-        let (mut tree, mut up, mut down) = (Tree::new(), BTreeMap::new(), BTreeMap::new());
+        let mut tree = Tree::new();
+        let mut up = BTreeMap::new();
+        let mut down = BTreeMap::new();
         for (mut stack, value) in stacks {
             tree.add(stack.iter().map(String::as_str), value);
             stack.dedup();

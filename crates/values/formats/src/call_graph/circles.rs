@@ -31,7 +31,8 @@ impl CallGraph {
         let ranks = self.rank(&order, &closing, &incoming);
         // The innermost call has the fewest callees to choose from, so it chooses first.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
-        let (mut originals, mut added) = (Vec::from_iter(0..order.len()), Vec::new());
+        let mut originals = Vec::from_iter(0..order.len());
+        let mut added = Vec::new();
         for Call { caller: last, callee: first, weight: mut left } in closing {
             let circle =
                 Vec::from_iter(std::iter::successors(parents[last], |at| parents[*at].filter(|_| *at != first)));
@@ -52,7 +53,8 @@ impl CallGraph {
 
     /// Adds a copy of a function, which takes over up to `wanted` of its own cost and of its movable calls. Returns how much it took.
     fn copy(&mut self, original: usize, wanted: f64, is_movable: impl Fn(usize) -> bool, added: &mut Vec<Call>) -> f64 {
-        let (range, own) = (self.calls_of(original), self.own[original].max(0));
+        let range = self.calls_of(original);
+        let own = self.own[original].max(0);
         let movable = self.calls[range].iter_mut().filter(|call| call.weight > 0.0 && is_movable(call.callee));
         let movable = Vec::from_iter(movable.take(CALLEES_MAX));
         let there = own as f64 + movable.iter().map(|call| call.weight).sum::<f64>();
@@ -70,7 +72,8 @@ impl CallGraph {
 
     /// Ranks callers before their callees. Functions that lead to a closing call come as early as they can, and the costliest first.
     fn rank(&self, order: &[usize], closing: &[Call], incoming: &[f64]) -> Vec<usize> {
-        let (mut leads_back, mut waiting) = (vec![false; order.len()], vec![0_usize; order.len()]);
+        let mut leads_back = vec![false; order.len()];
+        let mut waiting = vec![0_usize; order.len()];
         closing.iter().for_each(|call| leads_back[call.caller] = true);
         for call in order.iter().rev().flat_map(|at| &self.calls[self.calls_of(*at)]) {
             leads_back[call.caller] |= leads_back[call.callee];
@@ -78,7 +81,8 @@ impl CallGraph {
         }
         let entry = |at: usize, since: usize| (leads_back[at], incoming[at] as u64, since, at);
         let mut ready = BinaryHeap::from_iter(order.iter().filter(|at| waiting[**at] == 0).map(|at| entry(*at, 0)));
-        let (mut ranks, mut next) = (vec![0; order.len()], 0);
+        let mut ranks = vec![0; order.len()];
+        let mut next = 0;
         while let Some((.., at)) = ready.pop() {
             (ranks[at], next) = (next, next + 1);
             for call in &self.calls[self.calls_of(at)] {

@@ -72,7 +72,8 @@ proptest! {
     fn own_costs_are_the_sums_of_their_lines(
         records in prop::collection::vec((0..6_u8, 1..1_000_000_i64, prop::option::of((0..6_u8, 0..1_000_000_i64))), 1..30),
     ) {
-        let (mut text, mut expected) = ("events: A\n".to_owned(), BTreeMap::new());
+        let mut text = "events: A\n".to_owned();
+        let mut expected = BTreeMap::new();
         for (function, own, call) in records {
             writeln!(text, "fn=({function}) f{function}\n+1 {own}").unwrap();
             if let Some((callee, inclusive)) = call {

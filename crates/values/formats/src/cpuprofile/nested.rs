@@ -30,7 +30,8 @@ pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
     if memchr::memmem::find(text.as_bytes(), br#""head""#).is_none() {
         return Ok(None);
     }
-    let (mut flat, mut rest) = (Flattener::default(), text);
+    let mut flat = Flattener::default();
+    let mut rest = text;
     while let Some(at) = rest.find(['"', '{', '}', '[', ']', ',']) {
         let (before, token) = rest.split_at(at);
         flat.text(before);

@@ -86,7 +86,9 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
-    let (text, mut trace, mut skipped) = (json::text(body), Trace::default(), Vec::new());
+    let text = json::text(body);
+    let mut trace = Trace::default();
+    let mut skipped = Vec::new();
     match (&mut trace).deserialize(&mut serde_json::Deserializer::from_str(&text)) {
         Ok(()) => {}
         // The format allows a plain list to end without its bracket, so that a program that crashes leaves a valid trace.
@@ -102,7 +104,8 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
     }
     trace.drop_parallel_profiles();
     let (service, _) = TextType::split_suffix(&source.app.app);
-    let (mut series, mut names) = (SeriesList::new(limits), HashMap::new());
+    let mut series = SeriesList::new(limits);
+    let mut names = HashMap::new();
     let files = Vec::from_iter(trace.profiles.into_values().map(|profile| (profile.thread, profile.into_file())));
     for (_, (thread, file)) in files.iter().enumerate().filter(|(at, _)| !is_repeated(&files, *at)) {
         let thread = trace.thread_names.get(thread).map_or("thread", |name| &name.0);
@@ -119,7 +122,8 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
 fn is_repeated(files: &[(Key<'_>, File<'_>)], own: usize) -> bool {
     let span = |at: usize| [files[at].1.start_time, files[at].1.end_time].map(|time| time.unwrap_or_default().0);
     (0..files.len()).filter(|other| files[*other].0 == files[own].0).any(|other| {
-        let ([start, end], [from, until]) = (span(own), span(other));
+        let [start, end] = span(own);
+        let [from, until] = span(other);
         (until - from, own) > (end - start, other) && end.min(until) - start.max(from) > (end - start) / 2.0
     })
 }
@@ -152,7 +156,8 @@ impl<'a> Trace<'a> {
             return Err(format!("it has more than {PROFILES_MAX} profiles"));
         }
         let profile = self.profiles.entry(key).or_insert_with(|| Profile { thread, parts: Vec::new() });
-        let (time, mut data) = (raw(event.ts).parse().unwrap_or_default(), arguments.data);
+        let time = raw(event.ts).parse().unwrap_or_default();
+        let mut data = arguments.data;
         if name == "Profile" {
             // Chunks are written by the profiler's own thread.
             profile.thread = thread;
@@ -181,7 +186,9 @@ impl<'a> Trace<'a> {
 impl<'a> Profile<'a> {
     fn into_file(mut self) -> File<'a> {
         self.parts.sort_by(|a, b| a.0.total_cmp(&b.0));
-        let (mut file, mut samples, mut deltas) = (File::default(), Vec::<SampledNode>::new(), Vec::new());
+        let mut file = File::default();
+        let mut samples = Vec::<SampledNode>::new();
+        let mut deltas = Vec::new();
         for (_, data) in self.parts {
             let part = data.cpu_profile.unwrap_or_default();
             file.start_time = file.start_time.or(data.start_time).or(part.start_time);

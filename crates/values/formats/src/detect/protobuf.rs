@@ -11,7 +11,8 @@ pub(super) fn format(body: &[u8]) -> Option<Format> {
     if fields(body).any(|field| field.is_none()) {
         return None;
     }
-    let (mut first, mut others) = (None, false);
+    let mut first = None;
+    let mut others = false;
     for (number, wire) in fields(body).flatten() {
         match (number, wire) {
             (1, Wire::Bytes(inner)) if first.is_none() => first = Some(inner),

@@ -179,7 +179,8 @@ impl Samples<'_> {
 
     /// A file states the interval that was asked for. The times of the samples decide if they clearly contradict it.
     pub(super) fn measure_interval_ms(&self, stated: f64) -> f64 {
-        let (times, weight) = (Vec::from_iter(self.times()), |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0));
+        let times = Vec::from_iter(self.times());
+        let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
         // The weight of a sample lies before or after its time, depending on the profiler.
         let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
@@ -212,7 +213,8 @@ impl File<'_> {
 
     /// From the first sample of any thread to the end of the last, in nanoseconds since the Unix epoch.
     pub(super) fn span_ns(&self) -> (i64, i64) {
-        let (mut first, mut last) = (f64::INFINITY, f64::NEG_INFINITY);
+        let mut first = f64::INFINITY;
+        let mut last = f64::NEG_INFINITY;
         for Thread { samples, .. } in &self.threads {
             for time in samples.times() {
                 (first, last) = (first.min(time), last.max(time));

@@ -46,7 +46,9 @@ impl<'a> StackReader<'a> {
     pub(super) fn node(&mut self, stack: f64, stacks: &mut Stacks) -> Result<u32, FormatError> {
         let Some(leaf) = row(stack) else { return Ok(stacks.child(ROOT, NO_STACK.as_bytes())?) };
         let table = self.tables.stack_table.as_ref().ok_or_else(|| missing("stackTable", leaf))?;
-        let (mut path, mut next, mut node) = (Vec::new(), Some(leaf), ROOT);
+        let mut path = Vec::new();
+        let mut next = Some(leaf);
+        let mut node = ROOT;
         while let Some(at) = next {
             if let Some(known) = self.nodes.get(&at) {
                 node = *known;

@@ -80,10 +80,13 @@ pub(super) fn is_recognised(text: &str) -> bool {
 
 pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> Result<(), FormatError> {
     let mut lines = lines(text).map(|(_, line)| line).filter(|line| !line.trim().is_empty()).peekable();
-    let (mut ids, mut repeated) = (HashSet::new(), 0_usize);
+    let mut ids = HashSet::new();
+    let mut repeated = 0_usize;
     while let Some(first) = lines.next() {
         let Some(header) = Header::read(first) else { continue };
-        let (mut stack, mut name, mut prefix) = (Vec::new(), None::<&str>, 0);
+        let mut stack = Vec::new();
+        let mut name = None::<&str>;
+        let mut prefix = 0;
         while let Some(line) = lines.next_if(|line| Header::read(line).is_none()) {
             if stack.is_empty() && line.trim_end().ends_with(')') {
                 prefix = measure_prefix(line);

@@ -6,7 +6,8 @@ use crate::rows::{Label, Rows};
 
 /// Reads labels until the list ends or cannot be understood.
 pub(super) fn read(list: &str, rows: &mut Rows) -> Result<Vec<Label>, DecodeError> {
-    let (mut labels, mut rest) = (Vec::new(), list.trim_start().strip_prefix('{'));
+    let mut labels = Vec::new();
+    let mut rest = list.trim_start().strip_prefix('{');
     while let Some((name, value, after)) = rest.and_then(pair) {
         labels.push(rows.label(&name, &value)?);
         rest = after.strip_prefix(',');

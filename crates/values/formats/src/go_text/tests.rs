@@ -66,7 +66,9 @@ proptest! {
     fn a_profile_and_a_dump_of_the_same_goroutines_agree(
         stacks in prop::collection::vec((prop::collection::vec("[a-c]\\.(\\(\\*T\\)\\.)?[f-h]", 1..4), 1..4_i64), 1..8),
     ) {
-        let (mut profile, mut dump, mut id) = ("goroutine profile: total 1\n".to_owned(), String::new(), 0);
+        let mut profile = "goroutine profile: total 1\n".to_owned();
+        let mut dump = String::new();
+        let mut id = 0;
         for (stack, count) in &stacks {
             writeln!(profile, "{count} @ 0x1").unwrap();
             stack.iter().for_each(|name| writeln!(profile, "#\t0x1\t{name}+0x1f\t\ta.go:3").unwrap());

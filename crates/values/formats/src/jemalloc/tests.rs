@@ -21,7 +21,8 @@ fn names_replace_addresses_and_the_allocator_is_left_out() {
 #[test]
 fn addresses_count_from_the_start_of_their_file() {
     let at = |start: u64| {
-        let (address, end) = (start + 0x20, start + 0x1000);
+        let address = start + 0x20;
+        let end = start + 0x1000;
         let text = format!(
             "heap_v2/1\n@ {address:#x}\n t*: 1: 8 [0: 0]\nMAPPED_LIBRARIES:\n{start:x}-{end:x} r-xp 00003000 fe:00 7 /my shop\n"
         );
@@ -45,7 +46,8 @@ proptest! {
         stacks in prop::collection::vec((1..1000_i64, 8..10_000_000_i64), 1..10),
         rate in 10..22_u32,
     ) {
-        let (mut text, mut expected) = (format!("heap_v2/{}\n  t*: 1: 1 [0: 0]\n", 1 << rate), 0.0);
+        let mut text = format!("heap_v2/{}\n  t*: 1: 1 [0: 0]\n", 1 << rate);
+        let mut expected = 0.0;
         for (at, (objects, size)) in stacks.iter().enumerate() {
             let counts = format!("{objects}: {} [0: 0]", objects * size);
             writeln!(text, "@ {:#x}\n  t*: {counts}\n  t3: {counts}", at % 4 + 1).unwrap();

@@ -81,7 +81,8 @@ impl<'a> Chunk<'a> {
     pub(crate) fn read(raw: RawChunk<'a>) -> Result<Self, FormatError> {
         let RawChunk { bytes: chunk, header } = raw;
         let offset = |at| usize::try_from(number(header, at)).unwrap_or(usize::MAX);
-        let (pools, metadata) = (offset(16), offset(24));
+        let pools = offset(16);
+        let metadata = offset(24);
         let Some(bytes) = chunk.get(metadata..) else { return broken("its metadata lies outside its chunk") };
         let mut reader = Reader::new(bytes);
         reader.varint()?;

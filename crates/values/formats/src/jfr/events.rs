@@ -49,7 +49,8 @@ pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(),
     let mut rest = chunk.events;
     while !rest.is_empty() {
         let mut reader = Reader::new(rest);
-        let (size, kind) = (reader.varint()?, reader.varint()?);
+        let size = reader.varint()?;
+        let kind = reader.varint()?;
         let head = rest.len() - reader.left();
         let size = usize::try_from(size).unwrap_or(usize::MAX);
         let Some((event, after)) = rest.split_at_checked(size).filter(|_| size >= head) else {

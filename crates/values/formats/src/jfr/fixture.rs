@@ -132,7 +132,8 @@ impl Chunk {
 
     /// Adds `times` identical events.
     pub(crate) fn event(mut self, name: &str, times: usize, fields: &[(&str, Value<'_>)]) -> Self {
-        let (mut body, mut types) = (Vec::new(), Vec::new());
+        let mut body = Vec::new();
+        let mut types = Vec::new();
         for (field, value) in fields {
             let (class, is_pooled, unit) = self.value(*value, &mut body);
             types.push(Field {
@@ -221,7 +222,8 @@ impl Chunk {
 
     /// Encodes the constant pools. A class has the same id as the symbol of its name.
     fn constants(&mut self) -> Vec<u8> {
-        let (mut methods, mut traces) = (Vec::new(), Vec::new());
+        let mut methods = Vec::new();
+        let mut traces = Vec::new();
         let all = std::mem::take(&mut self.traces);
         for (at, frames) in all.iter().enumerate() {
             traces.extend([varint(at as u64 + 1), vec![0], varint(frames.len() as u64)].concat());
@@ -313,7 +315,8 @@ impl Chunk {
     }
 
     pub(crate) fn bytes(mut self) -> Vec<u8> {
-        let (constants, metadata) = (self.constants(), self.metadata());
+        let constants = self.constants();
+        let metadata = self.metadata();
         let pools = 68 + self.events.len();
         let size = pools + constants.len() + metadata.len();
         let mut header = b"FLR\0\0\x02\0\0".to_vec();
@@ -371,7 +374,9 @@ pub(crate) struct Summary {
 /// Encodes a series as pprof and summarises that message.
 pub(crate) fn summary(series: &PushSeries) -> Summary {
     let message = series.profiles[0].content.clone().into_pprof();
-    let (mut out, mut types, mut sums) = (Summary::default(), Vec::new(), Vec::new());
+    let mut out = Summary::default();
+    let mut types = Vec::new();
+    let mut sums = Vec::new();
     let mut reader = Reader::new(&message);
     while !reader.is_empty() {
         match reader.tag().unwrap() {

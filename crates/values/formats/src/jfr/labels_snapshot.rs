@@ -79,7 +79,8 @@ impl LabelsSnapshot {
 
 /// Reads a protobuf map entry with an integer key and a length-delimited value.
 fn entry(message: &[u8]) -> Result<(i64, &[u8]), Fault> {
-    let (mut key, mut value) = (0, &[][..]);
+    let mut key = 0;
+    let mut value = &[][..];
     let mut reader = Reader::new(message);
     while !reader.is_empty() {
         match reader.tag()? {
@@ -98,7 +99,8 @@ fn pairs(message: &[u8]) -> Result<Vec<(i64, i64)>, Fault> {
     while !reader.is_empty() {
         match reader.tag()? {
             (1, BYTES) => {
-                let (mut pair, mut entry) = ((0, 0), Reader::new(reader.bytes()?));
+                let mut pair = (0, 0);
+                let mut entry = Reader::new(reader.bytes()?);
                 while !entry.is_empty() {
                     match entry.tag()? {
                         (1, VARINT) => pair.0 = entry.varint()? as i64,

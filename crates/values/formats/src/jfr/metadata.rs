@@ -129,9 +129,15 @@ impl Builder {
         reader.step()?;
         let name = text(reader, texts)?;
         let attributes = reader.count()?;
-        let (mut id, mut own_name, mut of_class, mut pooled, mut array, mut own) = (None, "", None, false, false, "");
+        let mut id = None;
+        let mut own_name = "";
+        let mut of_class = None;
+        let mut pooled = false;
+        let mut array = false;
+        let mut own = "";
         for _ in 0..attributes {
-            let (key, value) = (text(reader, texts)?, text(reader, texts)?);
+            let key = text(reader, texts)?;
+            let value = text(reader, texts)?;
             match key {
                 "id" => id = value.parse().ok(),
                 "name" => own_name = value,

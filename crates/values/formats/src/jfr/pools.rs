@@ -68,11 +68,13 @@ impl<'a> Pools<'a> {
     /// Follows the linked list of checkpoint events from the last, at `offset`, to the first.
     pub(crate) fn read(chunk: &'a [u8], offset: usize, classes: &Classes) -> Result<Self, FormatError> {
         let mut pools = Self::default();
-        let (mut at, mut end) = (offset, chunk.len());
+        let mut at = offset;
+        let mut end = chunk.len();
         for _ in 0..CHECKPOINTS_MAX {
             let Some(bytes) = chunk.get(at..end) else { return broken("a checkpoint lies outside its chunk") };
             let mut reader = Reader::new(bytes);
-            let (size, kind) = (reader.varint()?, reader.varint()?);
+            let size = reader.varint()?;
+            let kind = reader.varint()?;
             let size = usize::try_from(size).unwrap_or(usize::MAX);
             if kind != 1 || size > bytes.len() {
                 return broken("its constants are not where it says");

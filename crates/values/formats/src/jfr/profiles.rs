@@ -48,7 +48,8 @@ struct Writer {
 
 impl<'a> Profiles<'a> {
     pub(crate) fn new(source: &'a RequestParams, labels: &'a LabelsSnapshot, limits: DecodeLimits) -> Self {
-        let (chunk, writers) = (HashMap::default(), BTreeMap::new());
+        let chunk = HashMap::default();
+        let writers = BTreeMap::new();
         Self {
             source,
             labels,
@@ -120,7 +121,10 @@ impl<'a> Profiles<'a> {
         let room = pools.methods.len().min(NAMES_RESERVED_MAX);
         names.reserve(room);
         known.reserve(room);
-        let (mut name, mut locations, mut bytes, mut last) = (String::new(), Vec::new(), Vec::new(), None);
+        let mut name = String::new();
+        let mut locations = Vec::new();
+        let mut bytes = Vec::new();
+        let mut last = None;
         for ((kind, trace, context), values) in samples {
             let limits = self.limits;
             let writer = self.writers.entry(kind).or_insert_with(|| {
@@ -129,7 +133,8 @@ impl<'a> Profiles<'a> {
                 Writer { tables, known: HashMap::default(), period: 0 }
             });
             writer.period = weights.period(kind);
-            let (writer, samples) = (&mut writer.tables, &mut writer.known);
+            let samples = &mut writer.known;
+            let writer = &mut writer.tables;
             if last.replace(kind) != Some(kind) {
                 names.clear();
                 known.clear();
@@ -196,7 +201,8 @@ impl<'a> Profiles<'a> {
         &mut self,
         (time_nanos, duration_nanos): (i64, i64),
     ) -> Result<Vec<PushSeries>, FormatError> {
-        let (source, writers) = (self.source, std::mem::take(&mut self.writers));
+        let source = self.source;
+        let writers = std::mem::take(&mut self.writers);
         let event = self.settings.event();
         let more: &[(&str, &str)] = &[("jfr_event", event)];
         let more = if event.is_empty() { &[] } else { more };

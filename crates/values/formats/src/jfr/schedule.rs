@@ -27,7 +27,8 @@ impl<'a> Schedule<'a> {
             .fold((0_usize, i64::MAX, i64::MIN), |(count, first, last), (start, end)| {
                 (count + 1, first.min(start), last.max(end))
             });
-        let (span, stated) = (end.saturating_sub(first), source.duration_ns());
+        let span = end.saturating_sub(first);
+        let stated = source.duration_ns();
         let offset_ns = if count < 2 || first < YEAR_2001_NS {
             None
         } else if source.has_time {

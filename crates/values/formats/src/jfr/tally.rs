@@ -70,7 +70,8 @@ impl Weights {
         period_ns: Option<i64>,
     ) -> Self {
         let or_requested = |own: Option<i64>| own.or(period_ns).unwrap_or(1);
-        let (cpu_ns, wall_ns) = (or_requested(settings.cpu_ns()), or_requested(settings.wall_ns()));
+        let cpu_ns = or_requested(settings.cpu_ns());
+        let wall_ns = or_requested(settings.wall_ns());
         let main = settings.counted().map_or((Kind::Cpu, cpu_ns), |count| (Kind::Counter, count));
         let runs_on_wall = settings.has_wall() && has_unknown_state;
         Self { main, cpu_ns, wall_ns, is_wall: settings.is_wall(), runs_on_wall, present }
@@ -79,7 +80,8 @@ impl Weights {
     /// The kinds of profile that a tally contributes to, with their factors.
     pub(crate) fn shares(&self, tally: Tally) -> impl Iterator<Item = Share> + use<> {
         let TallyPresence { cpu_time, datadog_cpu, datadog_alloc, exception } = self.present;
-        let (cpu, wall) = ((Kind::Cpu, self.cpu_ns), (Kind::Wall, self.wall_ns));
+        let cpu = (Kind::Cpu, self.cpu_ns);
+        let wall = (Kind::Wall, self.wall_ns);
         // If several sources measure CPU time, count only the best one.
         let main = Some(self.main).filter(|(kind, _)| *kind != Kind::Cpu || !(cpu_time || datadog_cpu));
         let shares = match tally {

@@ -170,7 +170,8 @@ fn every_event_with_a_cost_has_its_place() {
         ("jdk.SocketRead", "bytesRead", "socket_read"),
         ("jdk.SocketWrite", "bytesWritten", "socket_write"),
     ] {
-        let (time, bytes) = (format!("io:{kind}:nanoseconds"), format!("io:{kind}_bytes:bytes"));
+        let time = format!("io:{kind}:nanoseconds");
+        let bytes = format!("io:{kind}_bytes:bytes");
         check_event(event, &[duration, (field, Long(1000))], &[(&time, 400), (&bytes, 4000)]);
     }
     let force = [("io:file_force:nanoseconds", 400), ("io:file_force_calls:count", 4)];
@@ -281,7 +282,8 @@ fn a_pool_of_threads_is_one_label_if_the_tenant_wants_it() {
     let read = |names_threads| {
         summary(&series(&recording, None, &source("a"), DecodeLimits { names_threads, ..limits() }).unwrap()[0])
     };
-    let (named, plain) = (read(true), read(false));
+    let named = read(true);
+    let plain = read(false);
     assert_eq!((named.samples, plain.samples, named.totals[CPU]), (3, 1, plain.totals[CPU]));
     assert!(
         ["thread_name", "http-nio-8080-exec", "GC Thread", "main"]
@@ -353,7 +355,8 @@ fn each_chunk_of_a_long_recording_has_its_own_time() {
             |one: Summary| [(one.time_ns - origin) / MINUTE, one.duration_ns / 1000 / MS, one.totals[CPU] / 10 / MS];
         all.iter().map(summary).map(row).collect()
     };
-    let (from_ns, apart) = (source("a").from_ns, [[0, 1, 1], [2, 2, 2], [4, 3, 3]]);
+    let from_ns = source("a").from_ns;
+    let apart = [[0, 1, 1], [2, 2, 2], [4, 3, 3]];
     assert_eq!(stored(&RequestParams { has_time: false, ..source("a") }, START_NS), apart);
     assert_eq!(stored(&RequestParams { until_ns: from_ns + 5 * MINUTE, ..source("a") }, from_ns), apart);
     // The chunks do not fit into the stated range, or the request states only a moment.

@@ -34,7 +34,8 @@ const BYTES_MAX: usize = 256 << 20;
 pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String> {
     let Some(tables) = &export.dictionary else { return Err("the request has no dictionary".to_owned()) };
     let known = Attributes::new(tables)?;
-    let (mut decoded, mut bytes) = (DecodedBody::default(), 0_usize);
+    let mut decoded = DecodedBody::default();
+    let mut bytes = 0_usize;
     let mut take = |more: usize| {
         bytes = bytes.saturating_add(more);
         match bytes > BYTES_MAX {
@@ -179,7 +180,8 @@ impl<'a> ProfileConverter<'a> {
     }
 
     fn labels(&mut self, sample: &Sample) -> Result<Vec<(u32, u32)>, DecodeError> {
-        let (tables, attributes) = (self.tables, self.attributes);
+        let tables = self.tables;
+        let attributes = self.attributes;
         let mut labels = Vec::new();
         let mut add = |key: &str, value: &str| -> Result<(), DecodeError> {
             labels.push((self.out.text(key.as_bytes())?, self.out.text(value.as_bytes())?));
@@ -209,7 +211,8 @@ impl<'a> ProfileConverter<'a> {
         };
         let is_named = |line: &&Line| line.function_index != 0 && self.name(line.function_index) != 0;
         let named: Vec<&Line> = location.lines.iter().filter(is_named).collect();
-        let (mut mapping, mut lines) = (0, Vec::with_capacity(named.len().max(1)));
+        let mut mapping = 0;
+        let mut lines = Vec::with_capacity(named.len().max(1));
         if named.is_empty() && location.address == 0 {
             lines.push((self.unknown()?, 0));
         } else {

@@ -99,7 +99,8 @@ fn raw(dictionary: Vec<u8>, profiles: Vec<Vec<u8>>) -> RawExport {
 }
 
 fn cpu(samples: Vec<Sample>) -> Profile {
-    let (sample_type, period_type) = (of(1, 2), of(3, 4));
+    let sample_type = of(1, 2);
+    let period_type = of(3, 4);
     Profile { sample_type, samples, time_unix_nano: 5, duration_nano: 6, period_type, period: 10, ..Profile::default() }
 }
 
@@ -268,7 +269,8 @@ fn small_values_of_1_9_are_no_attributes() {
             link_index,
             timestamps_unix_nano: vec![1; moments],
         };
-        let (sample_type, period_type) = (of(1, 2), of(3, 4));
+        let sample_type = of(1, 2);
+        let period_type = of(3, 4);
         let profile = Profile9 { sample_type, samples: vec![sample], period_type, period: 10, ..Profile9::default() };
         stored(&raw(tables.encode_to_vec(), vec![profile.encode_to_vec()]))
     };

@@ -41,7 +41,8 @@ impl<'a> Event<'a> {
             _ => (None, after),
         };
         let end = event_end(after).filter(|_| after.starts_with(|c: char| c.is_ascii_alphabetic()))?;
-        let (event, rest) = (&after[..end], after[end + 1..].trim());
+        let event = &after[..end];
+        let rest = after[end + 1..].trim();
         // With only a program name before the event, accept the line only if it is not indented and ends after the event.
         if time.is_none() && !has_id && period.is_none() && (is_indented || !rest.is_empty()) {
             return None;

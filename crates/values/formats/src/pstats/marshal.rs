@@ -153,7 +153,8 @@ impl<'a> Reader<'a> {
 
     fn text(&mut self, is_short: bool) -> Result<Value, &'static str> {
         let length = self.length(is_short)?;
-        let (bytes, texts) = (self.take(length)?, &mut self.document.texts);
+        let bytes = self.take(length)?;
+        let texts = &mut self.document.texts;
         Ok(Value::Text(*self.known.entry(bytes).or_insert_with(|| {
             texts.push(String::from_utf8_lossy(bytes));
             texts.len() - 1

@@ -80,7 +80,8 @@ fn diffs_of_the_contract() {
     );
     let empty = Tree::default();
     check_diff(&empty, &empty, None, "total", &[&[0, 0, 0, 0, 0, 0, 0]]);
-    let (l, r) = (tree(&[("a;b", 1), ("a;c", 2)]), tree(&[("a;b", 4), ("a;c", 8)]));
+    let l = tree(&[("a;b", 1), ("a;c", 2)]);
+    let r = tree(&[("a;b", 4), ("a;c", 8)]);
     check_diff(
         &l,
         &r,

@@ -53,7 +53,9 @@ fn selection() -> Selection {
 
 /// One query of each kind.
 fn queries() -> Vec<PartialQuery> {
-    let (filter, group_by, step_ms) = (SampleFilter::default(), vec!["pod".to_owned()], 10);
+    let filter = SampleFilter::default();
+    let group_by = vec!["pod".to_owned()];
+    let step_ms = 10;
     vec![
         PartialQuery::LabelNames(selection()),
         PartialQuery::Series { selection: selection(), label_names: Vec::new() },
@@ -105,10 +107,15 @@ fn queries() -> Vec<PartialQuery> {
 /// The result for one random row. The value ranges are small, so that rows often share a group, point or dot.
 fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
     let mut one_of = |count: u8| rng.random_range(0..count);
-    let (name, pod, at, id, value) = (one_of(12), one_of(3), one_of(6), one_of(9), i64::from(one_of(50)) + 1);
+    let name = one_of(12);
+    let pod = one_of(3);
+    let at = one_of(6);
+    let id = one_of(9);
+    let value = i64::from(one_of(50)) + 1;
     let group = vec![(pod > 0).then(|| format!("p{pod}"))];
     let labels = Labels::from_pairs([("core", (id % 2).to_string()), ("zone", "z".to_owned())]);
-    let (profile_id, timestamp) = (ProfileId([id; 16]), TimestampMs(i64::from(at) * 10));
+    let profile_id = ProfileId([id; 16]);
+    let timestamp = TimestampMs(i64::from(at) * 10);
     let result = match query {
         PartialQuery::LabelNames(_) | PartialQuery::LabelValues { .. } => {
             PartialResult::Strings([format!("label{name}")].into())
@@ -154,8 +161,8 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
             PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![Dot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
-            let (summaries, groups) =
-                (vec![PushSummary::of_push(timestamp.0, value)], vec![GroupSums { group, sums: vec![(0, value)] }]);
+            let summaries = vec![PushSummary::of_push(timestamp.0, value)];
+            let groups = vec![GroupSums { group, sums: vec![(0, value)] }];
             let processes = vec![ProcessCoverage { labels, summaries, groups }];
             PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
         }
@@ -218,7 +225,8 @@ fn outcome(bounds: Bounds, answer: Result<PartialAnswer, StatusError>) -> Result
 fn the_layout_changes_neither_answer_nor_refusal() {
     let mut rng = seeded_rng("the_layout_changes_neither_answer_nor_refusal");
     for query in queries() {
-        let (mut answers, mut refusals) = (0, 0);
+        let mut answers = 0;
+        let mut refusals = 0;
         for _ in 0..60 {
             let mut bound = || rng.random_range(1..30);
             let bounds = Bounds {
@@ -325,7 +333,8 @@ fn only_few_small_parts_are_quick_to_merge() {
 fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let mut tree = Tree::new();
     tree.add(["a", "b"], 1);
-    let (mut apart, mut merged) = (TreeSet::default(), TreeSet::default());
+    let mut apart = TreeSet::default();
+    let mut merged = TreeSet::default();
     apart.add((&tree).into());
     merged.add_merged(tree.clone());
     let answer = |result| PartialAnswer { result, stats: QueryStats::default() };

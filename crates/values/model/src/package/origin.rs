@@ -20,7 +20,8 @@ pub enum Origin {
 impl Symbol<'_> {
     /// Guesses whose code the function is.
     pub fn origin(&self) -> Origin {
-        let (name, path) = (self.plain_name(), self.path());
+        let name = self.plain_name();
+        let path = self.path();
         if path.starts_with("node:")
             || path.starts_with("<frozen")
             || path.starts_with("<internal")
@@ -33,7 +34,8 @@ impl Symbol<'_> {
             return origin_of_script(script);
         }
         let is_below = |folders: &[&str]| folders.iter().any(|folder| path.contains(folder));
-        let (package, binary) = (package_of(name), self.binary.rsplit('/').next().unwrap_or_default());
+        let package = package_of(name);
+        let binary = self.binary.rsplit('/').next().unwrap_or_default();
         let is_native = package == NO_PACKAGE || name.contains("::");
         let is_system = known::RUNTIME_BINARIES.iter().any(|start| binary.starts_with(start))
             || ["java", "node", "ruby", "dotnet"].contains(&binary)

@@ -96,7 +96,8 @@ fn cause(error: &dyn std::error::Error) -> String {
 fn literals(pattern: &str) -> Option<Vec<String>> {
     let inner = pattern.strip_prefix("(?:").or_else(|| pattern.strip_prefix('('));
     let pattern = inner.and_then(|inner| inner.strip_suffix(')')).unwrap_or(pattern);
-    let (mut all, mut literal) = (Vec::new(), String::new());
+    let mut all = Vec::new();
+    let mut literal = String::new();
     let mut chars = pattern.chars();
     while let Some(char) = chars.next() {
         match char {

@@ -33,7 +33,9 @@ impl<'a> Position<'a> {
     /// Reverses [`to_name`](Self::to_name).
     pub fn from_name(name: &'a str) -> Option<Self> {
         let mut parts = name.rsplitn(5, '\0');
-        let (inlined, line, start_line) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?.parse().ok()?);
+        let inlined = parts.next()?;
+        let line = parts.next()?.parse().ok()?;
+        let start_line = parts.next()?.parse().ok()?;
         Some(Self { inlined, line, start_line, file: parts.next()?, function: parts.next()? })
     }
 

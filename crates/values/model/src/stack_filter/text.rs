@@ -49,7 +49,8 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
         let (value, rest) = text.split_at(text.find(char::is_whitespace).unwrap_or(text.len()));
         return Ok((value.to_owned(), rest));
     };
-    let (mut parts, mut rest) = (Vec::new(), text);
+    let mut parts = Vec::new();
+    let mut rest = text;
     while let Some(inside) = rest.strip_prefix(quote) {
         let (part, after) = inside.split_once(quote).ok_or("the closing quote is missing")?;
         parts.push(part);
@@ -69,7 +70,8 @@ impl StackFilter {
         if text.len() > TEXT_BYTES_MAX {
             return Err(StatusError::invalid_argument(format!("a filter of stacks may have {TEXT_BYTES_MAX} bytes")));
         }
-        let (mut filter, mut rest) = (Self::default(), text.trim());
+        let mut filter = Self::default();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             let refuse = |why| {
                 let term: String = rest.chars().take_while(|char| !char.is_whitespace()).take(QUOTED_MAX).collect();

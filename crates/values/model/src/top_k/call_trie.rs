@@ -76,7 +76,8 @@ impl CallTrie {
             if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
                 continue;
             }
-            let (heading, mut node) = (forks.len(), at as u32 + 1);
+            let heading = forks.len();
+            let mut node = at as u32 + 1;
             forks.push(Place { node: at as u32, name: NONE, fork: 0 });
             while node < end {
                 forks.push(Place { node, name: node_names[node as usize], fork: 0 });
@@ -114,10 +115,14 @@ impl CallTrie {
                 sizes[parent] = sizes[parent].max(1) + sizes[node];
             }
         }
-        let (mut ends, mut node_names) = (vec![1; sizes[0].max(1) as usize], vec![NONE; sizes[0].max(1) as usize]);
-        let (mut parents, mut names, mut name_ends) = (vec![0; ends.len()], String::new(), Vec::new());
+        let mut ends = vec![1; sizes[0].max(1) as usize];
+        let mut node_names = vec![NONE; sizes[0].max(1) as usize];
+        let mut parents = vec![0; ends.len()];
+        let mut names = String::new();
+        let mut name_ends = Vec::new();
         // Each size is replaced by the node's new id. Until all its children are placed, a node's end is the place of the next one.
-        let (mut ids, mut own_names) = (sizes, Vec::new());
+        let mut ids = sizes;
+        let mut own_names = Vec::new();
         ids[0] = 0;
         for node in 1..count {
             let size = ids[node];
@@ -185,7 +190,8 @@ impl CallTrie {
     /// The nodes that have an ancestor of the same name. They are found once for all queries.
     pub(super) fn recursive_calls(&self) -> &NodeSet {
         self.recursive_calls.get_or_init(|| {
-            let (mut depths, mut current) = (vec![0_u32; self.name_count()], 0);
+            let mut depths = vec![0_u32; self.name_count()];
+            let mut current = 0;
             let is_recursive = |node: &u32| {
                 while current != self.parent_of(*node) {
                     depths[self.name_of(current) as usize] -= 1;
@@ -208,7 +214,8 @@ impl CallTrie {
     /// Visits the paths to some self values, whose nodes must be ascending. It touches no other node, and skips values of the root.
     #[inline]
     pub(super) fn visit(&self, values: impl Iterator<Item = (u32, i64)>, mut take: impl FnMut(Step)) {
-        let (mut current, mut path) = (0, Vec::new());
+        let mut current = 0;
+        let mut path = Vec::new();
         for (node, value) in values.filter(|(node, _)| *node != 0).chain([(0, 0)]) {
             // In preorder, the ancestors that the current node shares are those that do not come after it.
             let mut shared = node;

@@ -64,7 +64,8 @@ impl CommonPaths {
 impl TrieNumbers {
     /// Each step is a loop of its own, because these arrays are larger than the CPU's cache, and short loops overlap their loads.
     fn add(&mut self, tree: &SourceTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
-        let (trie, first) = (&**tree.trie(), values.len());
+        let trie = &**tree.trie();
+        let first = values.len();
         self.nodes.resize(trie.node_count(), UNKNOWN);
         self.names.resize(trie.name_count(), UNKNOWN);
         self.nodes[0] = ROOT;
@@ -90,7 +91,8 @@ impl TrieNumbers {
         new_names.sort_unstable();
         new_names.into_iter().for_each(|name| self.names[name as usize] = paths.intern(trie.text(name)));
         for node in new_nodes {
-            let (parent, name) = (self.nodes[trie.parent_of(node) as usize], self.names[trie.name_of(node) as usize]);
+            let parent = self.nodes[trie.parent_of(node) as usize];
+            let name = self.names[trie.name_of(node) as usize];
             self.nodes[node as usize] = paths.child(parent, name);
         }
         values[first..].iter_mut().for_each(|(node, _)| *node = self.nodes[*node as usize]);

@@ -27,7 +27,9 @@ impl<'a> FunctionFold<'a> {
     pub fn run(&mut self, mut values: &[(u32, i64)]) {
         let Self { trie, sums, is_found, found } = self;
         found.drain(..).for_each(|name| (sums[name as usize], is_found[name as usize]) = ([0; 2], false));
-        let (sums, is_found, recursive_calls) = (&mut sums[..], &mut is_found[..], trie.recursive_calls());
+        let sums = &mut sums[..];
+        let is_found = &mut is_found[..];
+        let recursive_calls = trie.recursive_calls();
         // The totals of complete subtrees, each with its parent. These parents are on one path, so their ids rise.
         let mut waiting: Vec<(u32, i64)> = Vec::new();
         let last = |list: &[(u32, i64)]| list.last().map_or(0, |(node, _)| *node);

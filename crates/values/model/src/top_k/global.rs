@@ -139,7 +139,8 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
 
     /// Takes the nodes whose upper bound is near the cut.
     fn take_candidates(&mut self, max_nodes: usize) -> Option<()> {
-        let (cut, bound) = (self.cut, self.bound());
+        let cut = self.cut;
+        let bound = self.bound();
         // If the bounds reach the cut, every node could, and only a lower floor helps.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
         while let Some((_, at)) = self.merge.pop(0).filter(|_| bound > 0) {
@@ -176,7 +177,9 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         let copy = |node: &Node<SIDES>| ShownNode::new(node.name, node.values, node.totals);
         let text = |node: &&Node<SIDES>| merge.names[node.name as usize];
         let root = &merge.nodes[0];
-        let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(shown + 1), vec![(0, root)], Vec::new());
+        let mut nodes = Vec::with_capacity(shown + 1);
+        let mut open = vec![(0, root)];
+        let mut siblings = Vec::new();
         nodes.push(copy(root));
         while let Some((at, parent)) = open.pop() {
             let children = parent.children().map(|child| &merge.nodes[child as usize]);

@@ -89,7 +89,8 @@ fn match_names(sources: &mut [Source<'_>]) {
         return;
     }
     shared.sort_by_cached_key(|at| !sources[*at].tree.trie().names().is_first());
-    let (mut firsts, mut positions) = (Vec::<&Arc<NameList>>::new(), Vec::new());
+    let mut firsts = Vec::<&Arc<NameList>>::new();
+    let mut positions = Vec::new();
     for at in shared {
         let names = sources[at].tree.trie().names();
         // The sides of a comparison, and the groups of one weight, can have the same partition.
@@ -138,7 +139,9 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         listed: Option<&'a SourceTree>,
         wanted: usize,
     ) -> Option<Self> {
-        let (mut totals, mut bounds, mut sources) = ([0_i64; SIDES], [0_i64; SIDES], Vec::new());
+        let mut totals = [0_i64; SIDES];
+        let mut bounds = [0_i64; SIDES];
+        let mut sources = Vec::new();
         for (side, trees) in sides.iter().enumerate() {
             for tree in trees {
                 totals[side] = totals[side].checked_add(tree.total(tree.root())).filter(|_| tree.is_ordered())?;
@@ -164,7 +167,9 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
             first_origin,
             children: [0; 2],
         };
-        let (names, newest, queue) = (Vec::new(), Vec::new(), Queue::new());
+        let names = Vec::new();
+        let newest = Vec::new();
+        let queue = Queue::new();
         // Growing the table would hash every name again.
         let name_count: usize = sources.iter().map(|source| source.tree.trie().name_count()).sum();
         let hashed = if sources.len() > 1 { name_count.min(NAMES_EXPECTED) } else { 0 };
@@ -252,7 +257,9 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
     }
 
     fn push(&mut self, name: u32) -> usize {
-        let (totals, values, doubts) = ([0; SIDES], [0; SIDES], self.bounds);
+        let totals = [0; SIDES];
+        let values = [0; SIDES];
+        let doubts = self.bounds;
         self.nodes.push(Node { name, totals, values, doubts, is_listed: false, first_origin: NONE, children: [0; 2] });
         self.nodes.len() - 1
     }
@@ -267,7 +274,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         }
         let id = &mut names[name as usize];
         if *id == NONE {
-            let (text, new) = (tree.trie().text(name), self.names.len() as u32);
+            let text = tree.trie().text(name);
+            let new = self.names.len() as u32;
             *id = if is_alone { new } else { *self.name_ids.entry(text).or_insert(new) };
             if *id == new {
                 self.names.push(text);

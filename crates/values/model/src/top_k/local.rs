@@ -114,7 +114,8 @@ impl LocalTopK {
     /// are stored depth first, so that the distance to a parent mostly needs one byte.
     pub(super) fn of<const SIDES: usize>(merge: &LazyMerge<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
         let mut top = Self { names: Vec::new(), nodes: Vec::with_capacity(taken.len() + 1), bound };
-        let (mut is_taken, mut own_names) = (vec![false; merge.nodes.len()], vec![None; merge.names.len()]);
+        let mut is_taken = vec![false; merge.nodes.len()];
+        let mut own_names = vec![None; merge.names.len()];
         taken.iter().for_each(|at| is_taken[*at as usize] = true);
         let below = |at: u32, own: u32| {
             merge.nodes[at as usize].children().filter(|child| is_taken[*child as usize]).map(move |child| (child, own))
@@ -125,7 +126,8 @@ impl LocalTopK {
             let node = &merge.nodes[at as usize];
             let name =
                 *own_names[node.name as usize].get_or_insert_with(|| top.add_name(merge.names[node.name as usize]));
-            let (total, value) = (node.totals[0], node.values[0]);
+            let total = node.totals[0];
+            let value = node.values[0];
             open.extend(below(at, top.nodes.len() as u32));
             top.nodes[parent as usize].rest -= total;
             top.nodes.push(LocalTopKNode { parent, name, value, rest: total - value });
@@ -239,7 +241,9 @@ fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> 
 fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<LocalTopK> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
-    let (mut taken, mut bound, mut tie) = (Vec::new(), 0, i64::MAX);
+    let mut taken = Vec::new();
+    let mut bound = 0;
+    let mut tie = i64::MAX;
     while let Some((total, at)) = merge.pop(0) {
         if taken.len() < demand.heaviest {
             tie = total;

@@ -137,7 +137,8 @@ impl NameList {
 
     /// Walks both lists in order. Names are compared in full, so the result is exact.
     fn find_ids_in(&self, other: &Self) -> Arc<[u32]> {
-        let (mut ids, mut others) = (vec![MISSING; self.len()], other.in_order().peekable());
+        let mut ids = vec![MISSING; self.len()];
+        let mut others = other.in_order().peekable();
         for name in self.in_order() {
             while others.next_if(|id| other.bytes(*id) < self.bytes(name)).is_some() {}
             ids[name as usize] = others.next_if(|id| other.bytes(*id) == self.bytes(name)).unwrap_or(MISSING);

@@ -22,7 +22,8 @@ struct Word {
 impl NodeSet {
     /// Takes ids below `node_count`, in any order and with repetitions.
     pub(super) fn of(nodes: impl Iterator<Item = u32>, node_count: usize) -> Self {
-        let (mut words, mut len) = (vec![Word::default(); node_count.div_ceil(32)], 0);
+        let mut words = vec![Word::default(); node_count.div_ceil(32)];
+        let mut len = 0;
         nodes.for_each(|node| words[node as usize / 32].bits |= 1 << (node % 32));
         for word in &mut words {
             word.before = len;
@@ -83,7 +84,8 @@ mod tests {
     proptest! {
         #[test]
         fn it_answers_like_a_sorted_set(nodes in prop::collection::vec(0..200_u32, 0..40), last in 0..300_u32) {
-            let (set, model) = (NodeSet::of(nodes.iter().copied(), 200), BTreeSet::from_iter(nodes));
+            let set = NodeSet::of(nodes.iter().copied(), 200);
+            let model = BTreeSet::from_iter(nodes);
             prop_assert_eq!(set.len(), model.len());
             prop_assert!(set.iter().eq(model.iter().copied()));
             for node in 0..200 {

@@ -53,7 +53,9 @@ mod tests {
     proptest! {
         #[test]
         fn it_gives_the_weights_of_a_binary_heap(steps in prop::collection::vec((0..64_u32, 1..=i64::MAX, 0..3_u8), 0..300)) {
-            let (mut queue, mut model, mut limit) = (Queue::new(), BinaryHeap::new(), i64::MAX);
+            let mut queue = Queue::new();
+            let mut model = BinaryHeap::new();
+            let mut limit = i64::MAX;
             for (shift, number, kind) in steps {
                 let weight = (number >> shift).clamp(1, limit);
                 if kind > 0 {

@@ -50,7 +50,9 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
     runs.push(Run::new(tree, tree.root()));
     bands.last_mut()?.push(0_u32);
     // The total and the length of each run of the current band. The count includes the root, which the limit does not.
-    let (mut taken, mut count, wanted) = (Vec::new(), 0, max_nodes.saturating_add(1));
+    let mut taken = Vec::new();
+    let mut count = 0;
+    let wanted = max_nodes.saturating_add(1);
     let mut wave = Vec::new();
     for band in (0..bands.len()).rev() {
         taken.clear();
@@ -61,7 +63,8 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
             wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
             for &at in &wave {
-                let (Run { top, total, .. }, start) = (runs[at as usize], runs.len() as u32);
+                let Run { top, total, .. } = runs[at as usize];
+                let start = runs.len() as u32;
                 // Only the root can be without a total, and nothing below it is shown then.
                 let len = if total > 0 { tree.run_len(top) } else { 1 };
                 for child in tree.children(tree.skip(top, len - 1)) {
@@ -112,7 +115,9 @@ fn copy_shown<const SIDES: usize>(
 ) -> Option<ShownNodes<SIDES>> {
     let names = tree.trie().names();
     let node = |branch: Branch, total: i64| ShownNode::new(branch.name(), [0; SIDES], [total; SIDES]);
-    let (mut nodes, mut open, mut siblings) = (Vec::with_capacity(count), vec![(0, &runs[0])], Vec::new());
+    let mut nodes = Vec::with_capacity(count);
+    let mut open = vec![(0, &runs[0])];
+    let mut siblings = Vec::new();
     nodes.push(node(runs[0].top, runs[0].total));
     while let Some((mut at, run)) = open.pop() {
         for step in 1..run.len {

@@ -66,7 +66,8 @@ impl SourceTree {
             let sum = &mut sums[leaves.count_before(node) as usize + 1];
             *sum = sum.wrapping_add(value);
         }
-        let (mut before, mut is_ordered) = (0_i64, true);
+        let mut before = 0_i64;
+        let mut is_ordered = true;
         for sum in &mut sums {
             before = before.wrapping_add(*sum);
             is_ordered &= (before | *sum) >= 0;
@@ -308,7 +309,8 @@ impl SourceTree {
 
     /// Returns the same tree on a call trie that has only its own paths.
     pub(super) fn copy_paths(&self) -> Self {
-        let (mut links, mut values) = (vec![(0, 0)], Vec::with_capacity(self.leaves.len()));
+        let mut links = vec![(0, 0)];
+        let mut values = Vec::with_capacity(self.leaves.len());
         for (id, parent, name, value) in self.walk() {
             links.push((parent, name));
             values.extend((value != 0).then_some((id, value)));
@@ -318,7 +320,9 @@ impl SourceTree {
 
     /// Adds all nodes of a whole tree to another one by name.
     pub fn merge_into(&self, tree: &mut Tree) {
-        let (mut names, mut current, mut above) = (vec![None; self.trie.name_count()], ROOT, Vec::new());
+        let mut names = vec![None; self.trie.name_count()];
+        let mut current = ROOT;
+        let mut above = Vec::new();
         self.trie.visit(self.values(), |step| match step {
             Step::Enter(name) => {
                 #[cfg(test)]

@@ -54,7 +54,9 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
     names.sort_unstable();
     let own = SourceTree::from(source);
     let name = |id: u32| names.binary_search(&own.trie().text(id)).unwrap() as u32;
-    let (mut parents, mut node_names, mut values) = (vec![0], vec![0], Vec::new());
+    let mut parents = vec![0];
+    let mut node_names = vec![0];
+    let mut values = Vec::new();
     for (id, parent, their_name, value) in own.walk() {
         parents.push(parent);
         node_names.push(name(their_name));
@@ -82,7 +84,8 @@ fn receive(tree: &SourceTree) -> SourceTree {
 
 /// Asks every process, each of which has two sources. Returns the tree set of the querier, and the number of nodes that were sent.
 fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
-    let (mut all, mut sent) = (TreeSet::default(), 0);
+    let mut all = TreeSet::default();
+    let mut sent = 0;
     for (process, link) in links.iter().enumerate() {
         let whole = if let Link::Whole(bytes_max) = *link {
             Some(WholeTrees { bytes_max, ..Default::default() })
@@ -165,7 +168,8 @@ proptest! {
     fn a_flame_graph_is_that_of_the_merged_tree(stacks in stacks(), links in links(), max_nodes in 1..14_usize) {
         let (top_k, last_round) = settle(|_| [stacks.clone()], &links, max_nodes);
         prop_assert!(last_round < 3);
-        let (top_k, whole) = (top_k.unwrap(), tree(&stacks));
+        let top_k = top_k.unwrap();
+        let whole = tree(&stacks);
         prop_assert_eq!(top_k.view().to_bytes(), whole.view(Some(max_nodes)).to_bytes());
         prop_assert_eq!(FlameGraph::new(&top_k.view()), FlameGraph::new(&whole.view(Some(max_nodes))));
         prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(max_nodes))));
@@ -179,7 +183,8 @@ proptest! {
             1 => on_sorted_names(&whole),
             _ => on_shared_trie(&whole, layout == 2),
         };
-        let (top_k, view) = (top_k_of(source, max_nodes).unwrap(), whole.view(Some(max_nodes)));
+        let top_k = top_k_of(source, max_nodes).unwrap();
+        let view = whole.view(Some(max_nodes));
         prop_assert_eq!(top_k.view().to_bytes(), view.to_bytes());
         prop_assert_eq!(top_k.flame_graph(), FlameGraph::new(&view));
         prop_assert_eq!((top_k.node_count(), top_k.total()), (whole.count_drawn(Some(max_nodes)), whole.total()));
@@ -223,7 +228,8 @@ proptest! {
         let mut common = CommonPaths::default();
         // The second time, the call tries are known.
         for (stacks, links) in parts.iter().chain(&parts) {
-            let (mut trees, mut found) = (ask(stacks, links, &Demand::default()).0, Tree::new());
+            let mut trees = ask(stacks, links, &Demand::default()).0;
+            let mut found = Tree::new();
             for (mut node, value) in common.number_values(&trees) {
                 let mut path = Vec::new();
                 while node != 0 {
@@ -245,7 +251,8 @@ proptest! {
         let at = at.index(bytes.len());
         if is_cut { bytes.truncate(at) } else { bytes[at] = byte }
         if let Ok(trie) = CallTrie::decode(&bytes) {
-            let (count, mut merged) = (trie.node_count() as u32, Tree::new());
+            let count = trie.node_count() as u32;
+            let mut merged = Tree::new();
             SourceTree::on(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
             prop_assert_eq!(merged.total(), i64::from(count) - 1);
         }
@@ -302,7 +309,8 @@ fn what_is_sent_depends_on_the_answer_and_not_on_the_tree() {
         let stacks: Vec<Stack> = (0..count).map(|at| (path(at), (1_000_000_000 / (at + 1)) as i64, at / 7)).collect();
         ask(&stacks, &[Link::Remote; 3], &Demand::first(50)).1
     };
-    let (few, many) = (sent(2000), sent(20_000));
+    let few = sent(2000);
+    let many = sent(20_000);
     assert!(few >= 300 && many < 330, "{few} and {many} nodes");
 }
 
@@ -338,7 +346,8 @@ fn a_malformed_local_top_k_is_refused() {
 fn a_trie_must_be_in_preorder() {
     let forks = |parents: &[u32]| {
         let trie = CallTrie::in_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1])?;
-        let (mut forks, mut open) = (vec![Vec::new(); parents.len()], vec![trie.root()]);
+        let mut forks = vec![Vec::new(); parents.len()];
+        let mut open = vec![trie.root()];
         while let Some(place) = open.pop() {
             let children = trie.fork_children(place);
             forks[place.node as usize] = children.iter().skip(1).map(|child| child.node).collect();
@@ -429,7 +438,8 @@ fn a_call_trie_with_many_names_survives_its_encoding() {
 #[test]
 fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demanded() {
     let source = tree(&(0..5).map(|name| (vec![0, name, 0, 0], 1 + name as i64, 0)).collect::<Vec<_>>());
-    let (dense, sparse) = (on_shared_trie(&source, false), on_shared_trie(&source, true));
+    let dense = on_shared_trie(&source, false);
+    let sparse = on_shared_trie(&source, true);
     let sizes = |tree: &SourceTree, demand: Demand, bytes_max: usize, known: KnownTries| {
         let whole = Some(WholeTrees { bytes_max, known: Arc::new(known) });
         let mut tree_set = TreeSet::new(Demand { whole, ..demand });

@@ -76,7 +76,8 @@ impl Bar {
     #[inline]
     pub(crate) fn each_below<'a>(self, tree: &impl Drawable<'a>, mut draw: impl FnMut(Self)) {
         let Some(parent) = self.node else { return };
-        let (mut cut, mut other) = (self.total.wrapping_sub(self.value), Self { node: None, value: 0, total: 0 });
+        let mut cut = self.total.wrapping_sub(self.value);
+        let mut other = Self { node: None, value: 0, total: 0 };
         for child in tree.children(parent) {
             let bar = Self::of(tree, child);
             cut = cut.wrapping_sub(bar.total);

@@ -20,7 +20,10 @@ const NONE: u32 = u32::MAX;
 impl Tree {
     /// Encodes the tree for [`Tree::decode`].
     pub fn encode(&self) -> Vec<u8> {
-        let (mut nodes, mut names, mut name_count, mut node_count) = (Vec::new(), Vec::new(), 0_u32, 0_u64);
+        let mut nodes = Vec::new();
+        let mut names = Vec::new();
+        let mut name_count = 0_u32;
+        let mut node_count = 0_u64;
         let mut name_refs = vec![NONE; self.names.len()];
         let mut depth_before = 0_usize;
         self.walk_live(|node, depth| {
@@ -87,7 +90,8 @@ impl Tree {
     fn walk_live(&self, mut visit: impl FnMut(usize, usize)) {
         let live = self.live();
         // Link the children into lists. Filling them from the back keeps each list in ascending order.
-        let (mut first, mut next) = (vec![NONE; self.nodes.len()], vec![NONE; self.nodes.len()]);
+        let mut first = vec![NONE; self.nodes.len()];
+        let mut next = vec![NONE; self.nodes.len()];
         for at in (1..self.nodes.len()).rev().filter(|at| live[*at]) {
             let head = &mut first[self.nodes[at].parent as usize];
             next[at] = *head;

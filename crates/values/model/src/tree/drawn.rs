@@ -35,7 +35,8 @@ impl DrawnNodes {
         for at in 1..starts.len() {
             starts[at] += starts[at - 1];
         }
-        let (mut next, mut runs) = (starts.clone(), vec![0_u32; nodes.len() - 1]);
+        let mut next = starts.clone();
+        let mut runs = vec![0_u32; nodes.len() - 1];
         for &node in &nodes[1..] {
             let place = &mut next[parent_slot(node)];
             runs[*place as usize] = node;

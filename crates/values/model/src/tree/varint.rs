@@ -61,7 +61,8 @@ impl<'a> Reader<'a> {
 
     /// Reads a length-prefixed UTF-8 string.
     pub(crate) fn text(&mut self) -> Result<&'a str, TreeDecodeError> {
-        let (length, start) = (self.count(1)?, *self);
+        let length = self.count(1)?;
+        let start = *self;
         std::str::from_utf8(self.bytes(length)?).map_err(|_| start.error("a name is not UTF-8"))
     }
 }

@@ -190,7 +190,8 @@ fn decode_mapping(input: &mut Input<'_>, texts: usize) -> Result<Mapping, Fault>
 }
 
 fn decode_functions(input: &mut Input<'_>, texts: usize) -> Result<Vec<Function>, Fault> {
-    let (mut last_name, mut last_filename) = (0i64, 0i64);
+    let mut last_name = 0i64;
+    let mut last_filename = 0i64;
     input.items(4, |input| {
         let name = input.delta(last_name, texts, STRING)?;
         last_name = name.into();
@@ -209,7 +210,9 @@ fn decode_locations(
     let count = input.number()?;
     let line_count = input.count(2)?;
     let mut lines: Vec<Line> = Vec::with_capacity(line_count);
-    let (mut address, mut last_function, mut last_line) = (0u64, 0i64, 0i64);
+    let mut address = 0u64;
+    let mut last_function = 0i64;
+    let mut last_line = 0i64;
     let locations = input.counted_items(count, 3, |input| {
         let mapping = input.index(mappings, "a location names a mapping that is not there")?;
         address = address.wrapping_add(unzigzag(input.reader.wide_varint()?) as u64);

@@ -37,7 +37,8 @@ fn write_any(out: &mut Vec<u8>, items: &[u32], before: &[u32]) {
 #[inline(always)]
 fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32]) -> bool {
     let (Some(items), Some(before)) = (items.first_chunk::<RUN>(), before.first_chunk::<RUN>()) else { return false };
-    let (mut pairs, mut too_far) = ([0u16; RUN], 0);
+    let mut pairs = [0u16; RUN];
+    let mut too_far = 0;
     for at in 0..RUN {
         let delta = items[at].wrapping_sub(before[at]);
         too_far |= delta.wrapping_add(1 << 13) >> 14 | (items[at] | before[at]) >> 31;
@@ -49,7 +50,8 @@ fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32
     }
     let start = out.len();
     out.extend_from_slice(&[0; 2 * RUN]);
-    let (bytes, mut len) = (&mut out[start..], 0);
+    let bytes = &mut out[start..];
+    let mut len = 0;
     for pairs in pairs.as_chunks::<8>().0 {
         let pairs = u16x8::from_slice(simd, pairs);
         // Keep the first byte of each pair, and the second unless it is 0.

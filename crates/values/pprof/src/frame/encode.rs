@@ -61,7 +61,9 @@ impl Frame {
     fn encode_locations(&self, out: &mut VarintWriter<'_>) {
         out.put(self.locations.len() as u64);
         out.put(self.lines.len() as u64);
-        let (mut address, mut function, mut line) = (0u64, 0i64, 0i64);
+        let mut address = 0u64;
+        let mut function = 0i64;
+        let mut line = 0i64;
         for location in &self.locations {
             out.put(location.mapping.into());
             out.put_signed_irregular(location.address.wrapping_sub(address) as i64);
@@ -153,7 +155,8 @@ fn encode_mappings(mappings: &[Mapping], out: &mut VarintWriter<'_>) {
 #[inline(always)]
 fn encode_functions(functions: &[Function], out: &mut VarintWriter<'_>) {
     out.put(functions.len() as u64);
-    let (mut name, mut filename) = (0i64, 0i64);
+    let mut name = 0i64;
+    let mut filename = 0i64;
     for function in functions {
         out.put_signed(i64::from(function.name) - name);
         name = function.name.into();

@@ -34,7 +34,8 @@ impl UncheckedStrings {
             Ok(text) => text.into_bytes(),
             Err(error) => error.into_bytes(),
         };
-        let (mut table, mut start) = (StringTable::default(), 0);
+        let mut table = StringTable::default();
+        let mut start = 0;
         for end in ends {
             table.push(&String::from_utf8_lossy(&bytes[start..end as usize]));
             start = end as usize;

@@ -93,7 +93,8 @@ impl<'a> Windows<'a> {
         for shift in (1..=SHIFT_MAX).rev() {
             for (group, window) in groups() {
                 let Some(first) = wanted.find(key(window, shift), ends_in(key(window, shift))) else { continue };
-                let (owner, claim) = (&mut owners[first as usize], Owner { group, shift });
+                let owner = &mut owners[first as usize];
+                let claim = Owner { group, shift };
                 if owner.is_none_or(|owner| self.is_before(claim, owner)) {
                     *owner = Some(claim);
                 }
@@ -108,7 +109,8 @@ impl<'a> Windows<'a> {
         // For each group, the last group whose chain visited it. This detects cycles without clearing the array between chains.
         let mut visited_by = vec![usize::MAX; owners.len()];
         let follow = |group: usize| {
-            let (start, mut at) = (locations.len(), group);
+            let start = locations.len();
+            let mut at = group;
             for _ in 0..LINKS_MAX {
                 visited_by[at] = group;
                 let Some(owner) = owners[at].filter(|owner| visited_by[owner.group as usize] != group) else { break };
@@ -189,7 +191,8 @@ mod tests {
         }
         // Rules 3 and 4.
         let missing = |mut at: usize| {
-            let (mut chain, mut missing) = (vec![at], Vec::new());
+            let mut chain = vec![at];
+            let mut missing = Vec::new();
             while let Some((owner, shift)) = owners.get(&groups[at][WINDOW - KEY..]) {
                 if chain.contains(owner) || chain.len() > LINKS_MAX {
                     break;

@@ -151,7 +151,8 @@ impl FrameWriter {
     }
 
     fn reset(&mut self, source: &Source<'_>) {
-        let (profile, normalised) = (source.profile, source.normalised);
+        let profile = source.profile;
+        let normalised = source.normalised;
         for (map, len) in [
             (&mut self.strings, profile.strings.len()),
             (&mut self.mappings, 2 * (profile.mappings.len() + 1)),
@@ -184,7 +185,8 @@ impl FrameWriter {
         }
         let series_of = |set: &u32| series_of_group[split.sets[*set as usize].group as usize];
         let series = series.count();
-        let (mut starts, mut sets) = (vec![0; series + 1], vec![0; series]);
+        let mut starts = vec![0; series + 1];
+        let mut sets = vec![0; series];
         let known = split.sets.iter().map(|set| series_of_group[set.group as usize]);
         known.filter(|at| *at != ABSENT).for_each(|at| sets[at as usize] += 1);
         self.order.clear();
@@ -228,7 +230,8 @@ impl FrameWriter {
         let mut known: HashMap<(u32, u64, [u8; 16]), usize, foldhash::fast::RandomState> = HashMap::default();
         for at in samples {
             let sample = self.order[at] as usize;
-            let (stack, set) = (normalised.sample_stacks[sample], normalised.sample_sets[sample]);
+            let stack = normalised.sample_stacks[sample];
+            let set = normalised.sample_sets[sample];
             let ids = &split.sets[set as usize];
             let values = &normalised.sample_values[sample * columns..(sample + 1) * columns];
             if has_sets {
@@ -378,7 +381,8 @@ impl FrameWriter {
     /// Returns a function's name and system name. The name is demangled for searching and display, and the system name keeps the mangled
     /// form.
     fn names(&mut self, source: &Source<'_>, raw: &RawFunction) -> (StringRef, StringRef) {
-        let (name, system_name) = (self.string(source, raw.name), self.string(source, raw.system_name));
+        let name = self.string(source, raw.name);
+        let system_name = self.string(source, raw.system_name);
         let (sent, shown) = if name == 0 { (raw.system_name, system_name) } else { (raw.name, name) };
         if shown == 0 {
             return (self.texts.push("[unknown]"), 0);
@@ -481,7 +485,8 @@ fn covers_all_groups(split: &Split, series: &BTreeMap<Labels<'_>, Vec<u32>>) -> 
 
 /// Reserves capacity for a frame that holds all samples. Growing incrementally would copy most of the data again.
 fn reserve(frame: &mut Frame, texts: &mut UncheckedStrings, source: &Source<'_>) {
-    let (profile, normalised) = (source.profile, source.normalised);
+    let profile = source.profile;
+    let normalised = source.normalised;
     let text = profile.strings.iter().map(|span| span.len as usize).sum::<usize>();
     texts.reserve(profile.strings.len() + LABEL_STRINGS, text + 1024);
     frame.functions.reserve(profile.functions.len());

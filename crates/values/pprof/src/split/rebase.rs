@@ -39,7 +39,8 @@ impl Rebase {
         if !is_file {
             return None;
         }
-        let (original_start, limit) = (mapping.memory_start, mapping.memory_limit);
+        let original_start = mapping.memory_start;
+        let limit = mapping.memory_limit;
         let bytes = limit.saturating_sub(original_start);
         if original_start < FIXED_BELOW {
             return Some(Self { original_start, bytes, start: original_start, limit });

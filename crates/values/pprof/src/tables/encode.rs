@@ -27,7 +27,8 @@ impl Encoder<'_> {
         profile.sample_types.iter().for_each(|value_type| self.value_type(1, *value_type));
         profile.samples.iter().for_each(|sample| self.sample(sample));
         for m in &profile.mappings {
-            let (filename, build_id) = (m.filename as u64, m.build_id as u64);
+            let filename = m.filename as u64;
+            let build_id = m.build_id as u64;
             let flags = [m.has_functions, m.has_filenames, m.has_line_numbers, m.has_inline_frames].map(u64::from);
             let [functions, filenames, lines, inlined] = flags;
             let place = [m.memory_start, m.memory_limit, m.file_offset];

@@ -193,7 +193,9 @@ proptest! {
             parts.iter().for_each(|part| merged.merge_encoded(&part.encode(None)).unwrap());
             merged
         };
-        let (a, b, c) = (&built(&a), &built(&b), &built(&c));
+        let a = &built(&a);
+        let b = &built(&b);
+        let c = &built(&c);
         let all = folded(&merge(&[a, b, c]));
         prop_assert_eq!(&all, &folded(&merge(&[c, a, b])));
         prop_assert_eq!(&all, &folded(&merge(&[&merge(&[a, b]), c])));

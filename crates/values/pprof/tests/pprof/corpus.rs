@@ -112,7 +112,9 @@ fn feed(frame: &Frame, builder: &mut PprofBuilder) {
         .functions
         .iter()
         .map(|f| {
-            let (name, system_name, filename) = (text(f.name), text(f.system_name), text(f.filename));
+            let name = text(f.name);
+            let system_name = text(f.system_name);
+            let filename = text(f.filename);
             builder.function(FunctionParts { name, system_name, filename, start_line: f.start_line })
         })
         .collect();

@@ -89,7 +89,8 @@ fn fuzz_gzip() {
 fn fuzz_pprof_message() {
     let mut scanned = RawProfile::default();
     fuzz::run("pprof message", &messages(), |bytes| {
-        let (ours, theirs) = (scanned.scan(bytes), Profile::decode(bytes));
+        let ours = scanned.scan(bytes);
+        let theirs = Profile::decode(bytes);
         assert_eq!(ours.is_ok(), theirs.is_ok(), "ours {ours:?}, prost {theirs:?}");
         if let Ok(theirs) = theirs {
             assert_eq!(scanned.sample_count(), theirs.sample.len());
@@ -155,7 +156,8 @@ fn fuzz_go_repair() {
         }
         totals
     };
-    let (mut repairing, mut plain) = (Decoder::new(), Decoder::new());
+    let mut repairing = Decoder::new();
+    let mut plain = Decoder::new();
     fuzz::run("go repair", &truncated(), |bytes| {
         let repaired = repairing.frames(bytes, &go, &limits, ID);
         let as_sent = plain.frames(bytes, &spy(), &limits, ID);

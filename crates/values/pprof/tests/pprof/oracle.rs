@@ -124,7 +124,8 @@ fn location_words(profile: &Profile, id: u64) -> String {
     let mapping = profile.mapping.iter().find(|mapping| mapping.id == location.mapping_id).cloned().unwrap_or_default();
     let line = |line: &Line| {
         let function = profile.function.iter().find(|function| function.id == line.function_id)?;
-        let (name, file) = (profile.text(function.name), profile.text(function.filename));
+        let name = profile.text(function.name);
+        let file = profile.text(function.filename);
         if name.is_empty() && file.is_empty() {
             return None;
         }
@@ -139,7 +140,9 @@ fn location_words(profile: &Profile, id: u64) -> String {
 }
 
 fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u8; 16]) {
-    let (mut labels, mut span, mut trace) = (Vec::new(), 0, [0; 16]);
+    let mut labels = Vec::new();
+    let mut span = 0;
+    let mut trace = [0; 16];
     // The last of several ids counts. Numbers follow texts, in the order of their first use.
     let all = || profile.sample.iter().flat_map(|sample| &sample.label);
     let mut sorted = Vec::from_iter(&sample.label);
@@ -201,7 +204,8 @@ fn frame_words(frame: &Frame, location: u32) -> String {
         format!("{}|{}|{}|{}", text(function.name), text(function.filename), function.start_line, line.line)
     };
     let lines: Vec<String> = frame.location_lines(location).iter().map(line).collect();
-    let (address, limit) = (location.address, mapping.memory_limit);
+    let address = location.address;
+    let limit = mapping.memory_limit;
     format!("{address} {limit} {} {} {lines:?}", text(mapping.filename), location.is_folded)
 }
 

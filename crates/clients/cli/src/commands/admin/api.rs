@@ -64,8 +64,8 @@ impl Api {
         let mut url = Url::parse("http://server/api/v1/admin")?;
         url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.extend(path));
         url.query_pairs_mut().extend_pairs(params.iter().filter_map(|(name, value)| Some((name, (*value)?))));
-        let (path, body) =
-            (&url[url::Position::BeforePath..][1..], body.map(|body| body.to_string()).unwrap_or_default());
+        let path = &url[url::Position::BeforePath..][1..];
+        let body = body.map(|body| body.to_string()).unwrap_or_default();
         let response = self.0.send(method, path, &[("content-type", "application/json")], body.into()).await?;
         if response.status() == StatusCode::NOT_FOUND && !is_json(&response) {
             bail!(

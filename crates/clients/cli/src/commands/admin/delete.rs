@@ -105,7 +105,8 @@ fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
     if let Some(WholeHours { selector, start, end }) = status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
     {
         // The command names its server and tenant, so that it cannot delete somewhere else.
-        let (from, until) = (start.to_string(), end.to_string());
+        let from = start.to_string();
+        let until = end.to_string();
         let flags = [
             ("url", Some(&target.url)),
             ("tenant", target.tenant.as_ref()),
@@ -155,7 +156,8 @@ impl Create {
         let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
         let ms = |text: Option<&String>| text.map(|text| time::parse(text, now_ms)).transpose().map_err(Exit::usage);
         let selector = self.which.selector(self.query.as_deref().unwrap_or("{}"))?;
-        let (start, end) = (ms(self.from.as_ref())?, ms(self.until.as_ref())?);
+        let start = ms(self.from.as_ref())?;
+        let end = ms(self.until.as_ref())?;
         let client = self.target.client()?;
         let times = [start.unwrap_or(1), end.unwrap_or(now_ms)];
         let queries = open_queries(client.clone(), selector.clone(), self.profile_type.clone(), times).await;
@@ -188,9 +190,11 @@ impl Create {
 
 /// Polls a delete until it has a receipt, and returns the server's final description of it.
 async fn wait_until_done(client: &Client, target: &Target, created: &str) -> anyhow::Result<String> {
-    let (clock, mut row) = (SystemClock::shared(), parse_status(created)?);
+    let clock = SystemClock::shared();
+    let mut row = parse_status(created)?;
     if let Some(at_ms) = row.expected_done_at_ms {
-        let (zone, wait_s) = (Zone::local(), at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000);
+        let zone = Zone::local();
+        let wait_s = at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000;
         remark(&format!(
             "waiting until about {} {} ({}), when the old files are deleted. If you stop this command, the delete continues",
             zone.show(at_ms),
@@ -198,7 +202,9 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
             format_duration(Duration::from_secs(if wait_s < 60 { wait_s } else { wait_s / 60 * 60 }))
         ));
     }
-    let (mut backoff, mut failures, mut reported) = (Backoff::new(WAITS[0], WAITS[1]), 0, None);
+    let mut backoff = Backoff::new(WAITS[0], WAITS[1]);
+    let mut failures = 0;
+    let mut reported = None;
     loop {
         if reported.replace(row.state) != Some(row.state) {
             remark(&describe_state(row.state).join(": "));
@@ -243,8 +249,10 @@ fn describe_state(state: DeleteState) -> [&'static str; 2] {
 
 /// Describes what would be deleted, as far as queries can see it.
 async fn preview(queries: &QueryClient, has_start: bool) -> String {
-    let (zone, [start, end]) = (Zone::local(), queries.range);
-    let (until, name) = (zone.show(end), zone.name(end));
+    let zone = Zone::local();
+    let [start, end] = queries.range;
+    let until = zone.show(end);
+    let name = zone.name(end);
     let range = if has_start {
         format!("from {} to {until} {name}", zone.show(start))
     } else {
@@ -315,7 +323,8 @@ fn table(text: &str) -> anyhow::Result<String> {
             Some(_) => "  (profiles were kept)",
             None => "",
         };
-        let (DeleteStatus { id, selector, requested_at_ms, .. }, state) = (&row, describe_state(row.state)[0]);
+        let DeleteStatus { id, selector, requested_at_ms, .. } = &row;
+        let state = describe_state(row.state)[0];
         writeln!(table, "{id}  {state:<9}  {:<19}  {selector}{kept}", show_time(*requested_at_ms))?;
     }
     Ok(table)

@@ -106,7 +106,8 @@ fn parse_grace(text: &str) -> Result<Duration, &'static str> {
 
 impl Tenants {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let (api, shows_defaults) = (self.api.open()?, matches!(self.command, Some(Command::Show(_))));
+        let api = self.api.open()?;
+        let shows_defaults = matches!(self.command, Some(Command::Show(_)));
         let tenant = match self.command {
             None | Some(Command::List) => {
                 return self.api.print(&api.get(&["tenants"], &[]).await?["tenants"], &COLUMNS);
@@ -176,7 +177,8 @@ impl Remove {
     }
 
     async fn run(self, api: &Api) -> anyhow::Result<Value> {
-        let (path, grace) = (["tenants", &self.name], self.grace.map(format_duration));
+        let path = ["tenants", &self.name];
+        let grace = self.grace.map(format_duration);
         if let Some(grace) = self.grace.filter(|_| !self.yes) {
             self.check_grace(api, grace).await?;
         }
@@ -190,7 +192,8 @@ impl Remove {
                 time::show(removal.erase_at_ms)
             ));
         }
-        let (mut backoff, mut failures) = (Backoff::new(Duration::from_millis(250), Duration::from_secs(10)), 0);
+        let mut backoff = Backoff::new(Duration::from_millis(250), Duration::from_secs(10));
+        let mut failures = 0;
         while self.wait && Tenant::deserialize(&tenant)?.row.state != TenantState::Removed {
             Tenant::deserialize(&tenant)?.row.removal.context("another operator has undone the removal")?;
             SystemClock::shared().sleep(backoff.next_pause()).await;

@@ -46,8 +46,9 @@ pub(crate) struct Usage {
 
 impl Usage {
     pub(super) async fn run(self) -> anyhow::Result<()> {
-        let (api, by, tenant) =
-            (self.api.open()?, self.by.join(",").to_ascii_lowercase(), self.api.target.tenant.as_deref());
+        let api = self.api.open()?;
+        let by = self.by.join(",").to_ascii_lowercase();
+        let tenant = self.api.target.tenant.as_deref();
         let params = [("month", Some(&*self.month)), ("by", Some(&*by)), ("tenant", tenant)];
         // A wrong month is refused before anything is counted.
         let mut report = api.get(&["usage"], &params).await?;

@@ -74,7 +74,8 @@ impl Case {
         let url = format!("http://{}", listener.local_addr().unwrap());
         tokio::spawn(async move { axum::serve(listener, routes).await });
         let client = || Client::new(&ClientOptions { url: url.clone(), ..ClientOptions::default() }).unwrap();
-        let (clock, registry) = (FakeClock::at_unix_nanos(1_795_359_600_123_000_000), Registry::new());
+        let clock = FakeClock::at_unix_nanos(1_795_359_600_123_000_000);
+        let registry = Registry::new();
         let prober = Prober {
             pushes: client(),
             queries: client(),

@@ -35,8 +35,9 @@ impl Template {
         let mut locate = |frame: &str| {
             let (name, line) = frame.rsplit_once(':')?;
             Some(*known.entry(frame.to_owned()).or_insert_with(|| {
-                let (id, at, package) =
-                    (profile.location.len() as u64 + 1, profile.string_table.len() as i64, package_of(name));
+                let id = profile.location.len() as u64 + 1;
+                let at = profile.string_table.len() as i64;
+                let package = package_of(name);
                 profile.string_table.extend([
                     name.to_owned(),
                     format!("{package}/{}.go", package.rsplit('/').next().unwrap_or(package)),
@@ -106,7 +107,8 @@ impl Generator {
     }
 
     pub(super) fn profile_fleet(&self, at_ms: i64, length_ms: i64) -> Vec<RawProfileSeries> {
-        let (age_ms, mut all) = (at_ms - self.began_ms, Vec::new());
+        let age_ms = at_ms - self.began_ms;
+        let mut all = Vec::new();
         let hours = age_ms as f64 / HOUR_MS as f64;
         for (service, cpu) in SERVICES.iter().zip(&self.cpu) {
             for number in 0..service.pods {

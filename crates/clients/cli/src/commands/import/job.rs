@@ -65,7 +65,8 @@ impl Job {
 
     /// Copies the units of one service and profile type.
     async fn copy_service(&self, units: &[&Unit]) -> anyhow::Result<u64> {
-        let (mut stored, mut of_samples) = (0, BTreeSet::new());
+        let mut stored = 0;
+        let mut of_samples = BTreeSet::new();
         for window in self.windows() {
             let around = [(window.0 - self.step_ms - MARGIN_MS).max(1000), window.1 + MARGIN_MS];
             let arrivals = stream::iter(units).map(|unit| self.source.arrivals(unit, around));

@@ -82,7 +82,9 @@ impl JointProfile {
     fn add_locations(&mut self, merged: &Profile) -> HashMap<u64, u64> {
         let strings: Vec<i64> = merged.string_table.iter().map(|text| self.intern(text)).collect();
         let text = |at: i64| usize::try_from(at).ok().and_then(|at| strings.get(at)).copied().unwrap_or_default();
-        let (mut mappings, mut functions, mut locations) = (HashMap::new(), HashMap::new(), HashMap::new());
+        let mut mappings = HashMap::new();
+        let mut functions = HashMap::new();
+        let mut locations = HashMap::new();
         for old in &merged.mapping {
             let new = Mapping { id: 0, filename: text(old.filename), build_id: text(old.build_id), ..*old };
             mappings.insert(old.id, self.mappings.intern(&mut self.profile.mapping, new));
@@ -94,7 +96,8 @@ impl JointProfile {
         }
         for old in &merged.location {
             let line = |line: &Line| Line { function_id: translate(&functions, line.function_id), ..*line };
-            let (mapping_id, line) = (translate(&mappings, old.mapping_id), old.line.iter().map(line).collect());
+            let mapping_id = translate(&mappings, old.mapping_id);
+            let line = old.line.iter().map(line).collect();
             let new = Location { id: 0, mapping_id, line, ..*old };
             locations.insert(old.id, self.locations.intern(&mut self.profile.location, new));
         }

@@ -36,7 +36,8 @@ pub(super) fn step_of(time_ms: i64, step_ms: i64) -> i64 {
 
 /// Returns the names of the labels in which two series of one push differ. They belong to samples, and the others name the process.
 pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arrival])>) -> BTreeSet<String> {
-    let (mut first_of, mut names) = (HashMap::new(), BTreeSet::new());
+    let mut first_of = HashMap::new();
+    let mut names = BTreeSet::new();
     for (at, (unit, arrivals)) in units.enumerate() {
         let mut siblings = BTreeMap::new();
         for arrival in arrivals.iter().filter(|arrival| !arrival.id.is_empty()) {

@@ -27,8 +27,8 @@ pub(crate) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
 
 impl Counters {
     pub(crate) fn of(profile: &Profile) -> Self {
-        let (columns, mut counters) =
-            (cumulative_types(profile).len(), Self { period: profile.period, ..Self::default() });
+        let columns = cumulative_types(profile).len();
+        let mut counters = Self { period: profile.period, ..Self::default() };
         for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
             let sums = counters.sums.entry(key).or_insert_with(|| vec![0; columns]);
             sums.iter_mut().zip(&sample.value).for_each(|(sum, value)| *sum = sum.saturating_add((*value).max(0)));

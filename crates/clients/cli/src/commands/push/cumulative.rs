@@ -174,7 +174,8 @@ mod tests {
 
     #[test]
     fn a_difference_lasts_from_one_file_to_the_next() {
-        let (earlier, later) = (mutex(&("a", 10, [5, 5])).1, mutex(&("a", 25, [5, 9])).1);
+        let earlier = mutex(&("a", 10, [5, 5])).1;
+        let later = mutex(&("a", 25, [5, 9])).1;
         let sent = |treatment: Treatment| {
             let [one] = treatment.apply(&later, Some(&earlier)).unwrap().try_into().unwrap();
             (one.time_nanos, one.duration_nanos, one.sample.iter().map(|sample| sample.value[1]).sum::<i64>())

@@ -80,7 +80,8 @@ pub(super) fn files(root: &Path) -> anyhow::Result<Vec<FolderFile>> {
 
 /// Lists all files below a folder, sorted by path. Hidden entries are skipped, and symbolic links to folders are not followed.
 pub(crate) fn list_files(root: &Path) -> anyhow::Result<Vec<PathBuf>> {
-    let (mut found, mut todo) = (Vec::new(), vec![root.to_owned()]);
+    let mut found = Vec::new();
+    let mut todo = vec![root.to_owned()];
     while let Some(folder) = todo.pop() {
         for entry in std::fs::read_dir(&folder).with_context(|| folder.display().to_string())? {
             let entry = entry.with_context(|| folder.display().to_string())?;

@@ -178,8 +178,8 @@ impl ResponseFormat {
             }
             Self::Json => {
                 let answer: Value = serde_json::from_slice(&answer)?;
-                let (profiles, why) =
-                    (&answer["partialSuccess"]["rejectedProfiles"], &answer["partialSuccess"]["errorMessage"]);
+                let profiles = &answer["partialSuccess"]["rejectedProfiles"];
+                let why = &answer["partialSuccess"]["errorMessage"];
                 // Protobuf's JSON mapping writes 64-bit integers as strings.
                 let profiles = profiles.as_i64().or_else(|| profiles.as_str()?.parse().ok()).unwrap_or_default();
                 Ok((profiles, why.as_str().unwrap_or_default().to_owned()))

@@ -30,7 +30,8 @@ impl History {
         if cumulative_types(&profile).is_empty() {
             return Step { profiles: vec![profile], is_restart: false };
         }
-        let (counters, now_ns) = (Counters::of(&profile), profile.time_nanos);
+        let counters = Counters::of(&profile);
+        let now_ns = profile.time_nanos;
         let mut step = Step { profiles: states(&profile).into_iter().collect(), is_restart: false };
         if let Some((earlier, earlier_ns)) = self.0.take().filter(|(earlier, _)| earlier.period == counters.period) {
             step.is_restart =
@@ -87,10 +88,14 @@ mod tests {
            fn increases_add_up_to_what_the_processes_allocated(
                processes in prop::collection::vec(prop::collection::vec(0..1000_i64, 1..6), 1..5),
            ) {
-               let (mut history, mut time_ns, mut stored, mut allocated) = (History::default(), 0, 0, 0);
+               let mut history = History::default();
+               let mut time_ns = 0;
+               let mut stored = 0;
+               let mut allocated = 0;
                for (process, steps) in (0..).zip(&processes) {
                    // A restart shows as a fall of more than a hundredth of the total.
-    let (start, mut serve) = (1000 - 100 * process, 0);
+    let start = 1000 - 100 * process;
+    let mut serve = 0;
                    for step in steps {
                        (time_ns, serve) = (time_ns + 15, serve + step);
                        stored += summary(&history.advance(heap(time_ns, [start, serve]), 0)).get(1).map_or(0, |own| own.2);

@@ -142,7 +142,8 @@ impl State {
     }
 
     fn take_due(&mut self, now: Duration) -> Vec<Parcel> {
-        let (mut due, mut at) = (Vec::new(), 0);
+        let mut due = Vec::new();
+        let mut at = 0;
         while due.len() < CONCURRENCY && at < self.waiting.len() {
             if self.waiting[at].not_before <= now {
                 due.extend(self.waiting.remove(at));
@@ -187,7 +188,8 @@ impl State {
     }
 
     fn settle(&mut self, mut parcel: Parcel, outcome: &Outcome, now: Duration, announce: impl Fn(&str)) {
-        let (code, why) = (code(outcome), describe(outcome));
+        let code = code(outcome);
+        let why = describe(outcome);
         if outcome.is_ok() {
             (self.stored, self.is_full) = (self.stored + 1, false);
             if self.services.insert(parcel.service.clone()) {

@@ -92,7 +92,9 @@ impl<'a> Program<'a> {
         }
         labels.entry("instance".to_owned()).or_insert_with(|| endpoint.instance());
         let _ = print(&describe(&labels[label_name::SERVICE_NAME], &endpoint.show(&folder), &first));
-        let (is_down, down_ns, problems) = (Cell::new(false), Cell::new(0), RefCell::default());
+        let is_down = Cell::new(false);
+        let down_ns = Cell::new(0);
+        let problems = RefCell::default();
         let program = Self { endpoint, folder, labels, schedule, outbox, is_down, down_ns, problems };
         let began = schedule.now().saturating_sub(Duration::from_secs(FIRST_SECONDS));
         join_all(first.into_iter().map(|(kind, fetched)| program.follow(kind, fetched, began))).await;
@@ -100,9 +102,11 @@ impl<'a> Program<'a> {
 
     async fn follow(&self, kind: Kind, mut fetched: Fetched, mut began: Duration) {
         let interval = self.schedule.interval.as_secs();
-        let (mut history, mut seconds) = (History::default(), self.endpoint.seconds().unwrap_or(interval).max(1));
+        let mut history = History::default();
+        let mut seconds = self.endpoint.seconds().unwrap_or(interval).max(1);
         let pause = interval.saturating_sub(seconds);
-        let (mut is_first, mut is_served) = (true, false);
+        let mut is_first = true;
+        let mut is_served = false;
         loop {
             self.report(kind, fetched.as_ref().err(), is_served);
             is_served |= !matches!(fetched, Err(FetchError::Missing(_)));
@@ -159,7 +163,8 @@ impl<'a> Program<'a> {
 
     /// `is_served` means that the program has had this kind of profile before.
     fn report(&self, kind: Kind, problem: Option<&FetchError>, is_served: bool) {
-        let (address, mut problems) = (self.endpoint.show(""), self.problems.borrow_mut());
+        let address = self.endpoint.show("");
+        let mut problems = self.problems.borrow_mut();
         match problem {
             // If only one path fails, the others end the outage again and again, so each kind reports it once.
             Some(problem @ FetchError::Down(_)) => {
@@ -265,7 +270,8 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
 
 /// Says which profiles a program has, and why it lacks the others.
 fn describe(service: &str, address: &str, first: &[(Kind, Fetched)]) -> String {
-    let (mut found, mut notes) = (Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut notes = String::new();
     for (kind, fetched) in first {
         match (fetched, kind.switch()) {
             (Err(FetchError::Missing(_)), _) if kind.is_rare() => {}

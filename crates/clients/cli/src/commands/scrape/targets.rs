@@ -133,7 +133,8 @@ pub(super) fn list(
     ensure!(!entries.is_empty(), "the file lists no targets");
     ensure!(entries.len() <= TARGETS_MAX, "there are more than {TARGETS_MAX} targets: use Grafana Alloy for a fleet");
     let beside_file = |path: PathBuf| file.and_then(Path::parent).map_or(path.clone(), |folder| folder.join(path));
-    let (mut targets, mut seen) = (Vec::new(), BTreeSet::new());
+    let mut targets = Vec::new();
+    let mut seen = BTreeSet::new();
     for entry in entries {
         let mut own = credentials.clone();
         if entry.token.is_some() || entry.token_file.is_some() {

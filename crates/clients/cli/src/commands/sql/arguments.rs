@@ -93,7 +93,10 @@ mod tests {
 
     /// Describes a configuration key of the server.
     fn key(key: &'static str, kind: &'static str) -> KeySpec {
-        let (aliases, default, doc, section) = (Vec::new(), String::new(), String::new(), String::new());
+        let aliases = Vec::new();
+        let default = String::new();
+        let doc = String::new();
+        let section = String::new();
         KeySpec { key, aliases, field: key, kind, default, doc, section, secret: false, structured: false }
     }
 

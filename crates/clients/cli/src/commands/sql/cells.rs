@@ -7,7 +7,8 @@ use crate::output::terminal::escape_controls;
 
 /// Copies CSV (RFC 4180) cell by cell. If `is_terminal` is set, control characters are escaped too.
 pub(super) fn copy(mut csv: impl BufRead, mut out: impl Write, is_terminal: bool) -> std::io::Result<()> {
-    let (mut cell, mut is_quoted) = (Vec::new(), false);
+    let mut cell = Vec::new();
+    let mut is_quoted = false;
     loop {
         let bytes = csv.fill_buf()?;
         let length = bytes.len();

@@ -81,7 +81,8 @@ fn only_a_signed_token_for_us_counts() {
         let error = keys.verify(&token(head, change), EXPECTED).unwrap_err().to_string();
         assert!(error.contains(reason), "{error}, not {reason}");
     }
-    let (good, other) = (token(head(), json!({})), token(head(), json!({"sub": "bob"})));
+    let good = token(head(), json!({}));
+    let other = token(head(), json!({"sub": "bob"}));
     let mixed = format!("{}.{}", good.rsplit_once('.').unwrap().0, other.rsplit_once('.').unwrap().1);
     assert!(keys.verify(&mixed, EXPECTED).unwrap_err().to_string().contains("signature"));
     for nonsense in ["", ".", "..", "a.b.c", &good[..good.len() / 2]] {

@@ -26,8 +26,11 @@ impl Store {
     fn add(&mut self, rows: Rows, level: u32, log_ranges: Vec<LogRange>) {
         let Some(((first, _), (last, _))) = rows.first().zip(rows.last()) else { return };
         self.written += 1;
-        let (ulid, min_time_ns, max_time_ns) = (Ulid(self.written), first * MINUTE, last * MINUTE);
-        let (bytes, log_ranges) = (rows.len() as u64, LogRange::join(log_ranges).into());
+        let ulid = Ulid(self.written);
+        let min_time_ns = first * MINUTE;
+        let max_time_ns = last * MINUTE;
+        let bytes = rows.len() as u64;
+        let log_ranges = LogRange::join(log_ranges).into();
         self.live.insert(
             ulid,
             (BlockMeta { ulid, level, min_time_ns, max_time_ns, bytes, log_ranges, ..BlockMeta::default() }, rows),
@@ -40,7 +43,8 @@ impl Store {
 
     /// Runs one task at a time, as a compactor does.
     fn settle(&mut self, minute: i64) {
-        let (windows_ns, bytes_max) = ([120 * MINUTE, DAY * MINUTE], self.rows_max);
+        let windows_ns = [120 * MINUTE, DAY * MINUTE];
+        let bytes_max = self.rows_max;
         let limits = PlanLimits {
             windows_ns,
             grace_ns: 30 * MINUTE,
@@ -120,7 +124,8 @@ proptest! {
         flushes in proptest::collection::vec((0..15 * DAY, 0..900_i64, proptest::option::of(1..60_i64)), 0..24),
         rows_max in prop_oneof![1000..9000_u64, Just(1 << 20)],
     ) {
-        let (mut store, mut all) = (Store { rows_max, ..Store::default() }, Rows::new());
+        let mut store = Store { rows_max, ..Store::default() };
+        let mut all = Rows::new();
         for (day, (start, length, retention_days)) in (18..).zip(flushes) {
             store.flush(0, start..=start + length, 0);
             all.extend(store.rows());
@@ -137,7 +142,8 @@ proptest! {
         flushes in proptest::collection::vec((0..3_u8, 0..3 * DAY, 0..900_i64, 0..3_u8, any::<bool>()), 0..16),
         rows_max in prop_oneof![100..400_u64, Just(1 << 20)],
     ) {
-        let (mut store, mut all) = (Store { rows_max, ..Store::default() }, Rows::new());
+        let mut store = Store { rows_max, ..Store::default() };
+        let mut all = Rows::new();
         for (step, (ingester, start, length, id, merges)) in (0..).zip(flushes) {
             store.flush(ingester, start..=start + length, id);
             all.extend(store.rows());

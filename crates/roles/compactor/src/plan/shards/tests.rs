@@ -69,7 +69,8 @@ impl Store {
                     *services.entry(part.service_name.clone()).or_default() += part.samples;
                 }
             }
-            let (level, is_split) = (job.level, split_bits > 0);
+            let level = job.level;
+            let is_split = split_bits > 0;
             self.add(services, BlockMeta { level, shard, is_split, min_time_ns, max_time_ns, ..BlockMeta::default() });
         }
     }
@@ -142,7 +143,8 @@ proptest! {
     fn plans_end_and_keep_every_byte(
         flushes in proptest::collection::vec((0..50_i64, 0..100_usize, 0..150_usize, 0..25_u32, any::<bool>()), 0..20),
     ) {
-        let (mut store, mut bytes) = (Store::default(), 0);
+        let mut store = Store::default();
+        let mut bytes = 0;
         for (step, (hour, first, count, size, merges)) in (0..).zip(flushes) {
             store.flush(hour, first..first + count, 1 << size);
             bytes += (count as u64) << size;

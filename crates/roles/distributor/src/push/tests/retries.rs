@@ -42,7 +42,8 @@ async fn the_rate_limit_refuses_a_request_as_a_whole_and_says_when_it_passes() {
         let RpcError { status, retry_after } = harness.export(several(count), idle()).await.unwrap_err();
         assert_eq!((status.code, harness.frames().len()), (ErrorCode::ResourceExhausted, 3));
         assert_eq!(status.message.matches("push rate limit").count(), 1, "{status}");
-        let (wait, moment) = (retry_after.unwrap(), Duration::from_millis(10));
+        let wait = retry_after.unwrap();
+        let moment = Duration::from_millis(10);
         harness.clock.advance(wait - moment);
         harness.export(several(count), idle()).await.unwrap_err();
         harness.clock.advance(2 * moment);

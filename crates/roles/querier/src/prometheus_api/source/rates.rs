@@ -58,7 +58,8 @@ struct Resolution {
 impl Resolution {
     /// Returns the resolution to use, and a coarser one for when its values exceed a limit.
     fn choices(load: &LoadRequest) -> [Self; 2] {
-        let (window, length) = (load.window_ms(), load.until - load.after);
+        let window = load.window_ms();
+        let length = load.until - load.after;
         let at_most = |ms: i64| CELLS_MS.into_iter().rfind(|cell| *cell <= ms).unwrap_or(SECOND_MS);
         let few_enough = CELLS_MS.into_iter().find(|cell| length / cell <= CELLS_MAX).unwrap_or(i64::MAX);
         let fine = at_most(window / CELLS_PER_WINDOW).max(few_enough).min(at_most(window));
@@ -131,7 +132,8 @@ impl ProfileSource<'_> {
         load: &LoadRequest,
         resolution: Resolution,
     ) -> Result<Option<Vec<RangeSeries>>, StatusError> {
-        let (cell_ms, margin) = (resolution.cell_ms, margin_ms(load));
+        let cell_ms = resolution.cell_ms;
+        let margin = margin_ms(load);
         // Values are read in whole cells, so the pushes must be too.
         let visible = self.visible_range(load.after - margin - cell_ms, cell_end(load.until + margin, cell_ms));
         let whole =
@@ -141,7 +143,9 @@ impl ProfileSource<'_> {
         if pushes.processes.iter().flat_map(|process| &process.periods).all(|period| period.duration_ns <= 0) {
             return Ok(None);
         }
-        let (now, ends, window_ms) = (self.querier.now().0.0, load.ends, load.window_ms());
+        let now = self.querier.now().0.0;
+        let ends = load.ends;
+        let window_ms = load.window_ms();
         let (pushes, spans, windows) = off_reactor(move || {
             let spans = Spans::new(&pushes.processes, now);
             let windows = Windows::new(ends, window_ms, &spans);
@@ -152,9 +156,11 @@ impl ProfileSource<'_> {
             return Ok(Some(Vec::new()));
         };
 
-        let (after, until) = (cell_end(first_ms, cell_ms) - cell_ms, cell_end(last_ms, cell_ms));
+        let after = cell_end(first_ms, cell_ms) - cell_ms;
+        let until = cell_end(last_ms, cell_ms);
         let Ok(range) = TimeRange::new(TimestampMs(after), TimestampMs(until)) else { return Ok(None) };
-        let (metric, selection) = (selected.metric, selection_of(selected, range));
+        let metric = selected.metric;
+        let selection = selection_of(selected, range);
         let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
         let names = self.group_by(metric, load, &selection, known).await?;
         let sample_labels = pushes.sample_labels.names();
@@ -248,7 +254,8 @@ impl Weighing {
             }
         }
         let name: Arc<str> = pushes.selected.metric.name().into();
-        let (mut all, mut samples) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut samples = 0;
         for (labels, parts) in contributions {
             let cells = parts.iter().flat_map(|(cohort, points)| points.iter().map(move |point| (*cohort, *point)));
             let points = windows.amounts(cells);

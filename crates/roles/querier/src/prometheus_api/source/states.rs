@@ -44,7 +44,8 @@ impl ProfileSource<'_> {
         let count_gaps = || self.caller.excluded.lock().len();
         let before = count_gaps();
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
-        let (between, series) = (count_gaps(), self.load_metric(selected, load).await?);
+        let between = count_gaps();
+        let series = self.load_metric(selected, load).await?;
         // A value that could not be read is not a zero.
         let has_own_gap = |gaps: &[String]| gaps[between..].iter().any(|gap| !gaps[before..between].contains(gap));
         if has_own_gap(&self.caller.excluded.lock()) {
@@ -83,14 +84,16 @@ struct Sender {
 impl Filling {
     fn fill(self, pushes: &Pushes, series: Vec<RangeSeries>) -> Result<Vec<RangeSeries>, StatusError> {
         let name: Arc<str> = pushes.selected.metric.name().into();
-        let (mut all, mut samples) = (Vec::new(), 0);
+        let mut all = Vec::new();
+        let mut samples = 0;
         for Sender { times, mut series, default_series } in self.senders(pushes, series).into_values() {
             let default_series = default_series.filter(|_| !self.in_subquery || series.is_empty());
             if let Some(labels) = &default_series
                 && !times.is_empty()
                 && series.iter().all(|one| one.labels != *labels)
             {
-                let (name, labels) = (Some(Arc::clone(&name)), labels.clone());
+                let name = Some(Arc::clone(&name));
+                let labels = labels.clone();
                 series.push(RangeSeries { name, labels, points: Arc::new([]), layout: Layout::Samples });
             }
             for one in &series {

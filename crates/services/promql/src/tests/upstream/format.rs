@@ -49,7 +49,8 @@ pub(super) enum Command {
 
 /// Parses a test file.
 pub(super) fn read(text: &str) -> Vec<Command> {
-    let (mut commands, mut step_ms) = (Vec::new(), 0);
+    let mut commands = Vec::new();
+    let mut step_ms = 0;
     for (number, line) in text.lines().enumerate() {
         let line = line.trim();
         let (first, rest) = word(line);
@@ -151,7 +152,8 @@ fn name_end(line: &str) -> usize {
         let has_name = line.starts_with(|char: char| char.is_ascii_alphabetic() || char == '_') && !is_number;
         return if has_name { name } else { 0 };
     }
-    let (mut quoted, mut escaped) = (false, false);
+    let mut quoted = false;
+    let mut escaped = false;
     for (at, char) in line.char_indices().skip(name) {
         match char {
             _ if escaped => escaped = false,
@@ -166,7 +168,8 @@ fn name_end(line: &str) -> usize {
 
 /// Parses values such as `0+10x3 _ stale 7 {{count:1}}x2`. The number after `x` says how many values follow the first one.
 fn values_of(text: &str) -> Vec<Option<Value>> {
-    let (mut values, mut rest) = (Vec::new(), text.trim());
+    let mut values = Vec::new();
+    let mut rest = text.trim();
     while !rest.is_empty() {
         let mut end = 0;
         while let Some(braces) = rest[end..].find("{{").filter(|at| !rest[end..end + at].contains(char::is_whitespace))

@@ -35,7 +35,8 @@ impl FunctionTrie {
         // A function that both sides have is judged even below a replaced one, unless a minifier chose its name.
         let of_name = |name| numbers.get(name).map(|it| (it.0 as u32, it.1 && !replaced.is_arbitrary(name)));
         let functions = Vec::from_iter(paths.names().map(of_name));
-        let (mut owners, mut calls) = (Vec::with_capacity(places.len()), vec![(0, NO_FUNCTION)]);
+        let mut owners = Vec::with_capacity(places.len());
+        let mut calls = vec![(0, NO_FUNCTION)];
         owners.push((0, NO_FUNCTION));
         for ((parent, name, _), place) in paths.iter_ids().zip(&places[1..]) {
             let is_replaced = || place.is_some_and(|(node, _)| contains(&replaced.paths, node as usize));
@@ -61,7 +62,8 @@ impl FunctionTrie {
 
     /// Takes the self values of common paths, and returns the sums in the order of the functions.
     pub(super) fn add_up(&self, values: &[(u32, i64)]) -> Vec<[f64; 2]> {
-        let (mut sums, mut of_nodes) = (vec![[0_i64; 2]; self.functions], Vec::with_capacity(values.len()));
+        let mut sums = vec![[0_i64; 2]; self.functions];
+        let mut of_nodes = Vec::with_capacity(values.len());
         for &(path, value) in values {
             let (node, function) = self.owners[path as usize];
             sums.get_mut(function as usize).into_iter().for_each(|[own, _]| *own = own.wrapping_add(value));

@@ -11,7 +11,8 @@ use crate::reading::{Measure, Reading};
 use crate::watch;
 
 pub(super) fn normal(random: &mut StdRng) -> f64 {
-    let (radius, angle): (f64, f64) = (random.random(), random.random());
+    let radius: f64 = random.random();
+    let angle: f64 = random.random();
     (-2.0 * (1.0 - radius).ln()).sqrt() * (std::f64::consts::TAU * angle).cos()
 }
 
@@ -19,7 +20,9 @@ pub(super) fn poisson(random: &mut StdRng, mean: f64) -> i64 {
     if mean > 100.0 {
         return (mean + mean.sqrt() * normal(random)).round() as i64;
     }
-    let (end, mut product, mut count) = ((-mean).exp(), random.random::<f64>(), 0);
+    let end = (-mean).exp();
+    let mut product = random.random::<f64>();
+    let mut count = 0;
     while product > end {
         product *= random.random::<f64>();
         count += 1;
@@ -56,7 +59,8 @@ impl Fleet {
     }
 
     fn observe(&self) -> Observations {
-        let (pods, profiles) = (self.costs.len(), self.costs[0].len());
+        let pods = self.costs.len();
+        let profiles = self.costs[0].len();
         let process = |(pod, profiles): (usize, &Vec<Vec<f64>>)| {
             let levels: Vec<f64> = profiles.iter().map(|costs| costs.iter().sum()).collect();
             let cost = levels.iter().sum();
@@ -64,7 +68,8 @@ impl Fleet {
         };
         let processes: Vec<ProcessCost> = self.costs.iter().enumerate().map(process).collect();
         let cost: f64 = processes.iter().map(|process| process.cost).sum();
-        let (together, is_rate) = (cost / profiles as f64, self.measure == Measure::Rate);
+        let together = cost / profiles as f64;
+        let is_rate = self.measure == Measure::Rate;
         let reading = Reading {
             sum: (cost * self.seconds * 1e9) as i64,
             profiles: (pods * profiles) as u64,
@@ -81,7 +86,8 @@ impl Fleet {
 
     /// Merges the profiles for whose pod and number `is_wanted` is true.
     fn merge(&self, is_wanted: impl Fn(usize, usize) -> bool) -> Tree {
-        let (mut sums, mut tree) = (vec![0.0; self.stacks.len()], Tree::new());
+        let mut sums = vec![0.0; self.stacks.len()];
+        let mut tree = Tree::new();
         for (pod, profiles) in self.costs.iter().enumerate() {
             for (_, costs) in profiles.iter().enumerate().filter(|(at, _)| is_wanted(pod, *at)) {
                 sums.iter_mut().zip(costs).for_each(|(sum, cost)| *sum += cost);
@@ -103,7 +109,8 @@ pub(super) fn compare_fleets(fleets: [&Fleet; 2], options: &CompareOptions) -> C
         cost: (fleets[0].measure == Measure::Rate).then_some(watch::Subject::Cpu),
         ..ComparisonSetup::default()
     };
-    let (sides, trees) = (fleets.map(Fleet::observe), fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]));
+    let sides = fleets.map(Fleet::observe);
+    let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
     let mut table = Table::new(&trees, subject.usual_sample());
     for (side, fleet) in fleets.into_iter().enumerate() {
         let step = fleet.costs[0].len().div_ceil(SLICES_MAX);

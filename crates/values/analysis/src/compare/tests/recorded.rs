@@ -52,7 +52,8 @@ fn compare_runs(runs: [&[Run]; 2]) -> [Comparison; 2] {
         ..ComparisonSetup::default()
     };
     let trees = runs.map(|runs| vec![(merge(runs).into(), 1.0)]);
-    let (mut table, sides) = (Table::new(&trees, subject.usual_sample()), [0, 1].map(|side| observe(side, runs[side])));
+    let mut table = Table::new(&trees, subject.usual_sample());
+    let sides = [0, 1].map(|side| observe(side, runs[side]));
     for (side, runs) in runs.into_iter().enumerate() {
         runs.chunks(1).for_each(|run| table.add(Row::Slice(side), &[merge(run).into()], 1000));
     }
@@ -65,9 +66,11 @@ fn compare_builds(old: &str, new: &str) -> [Comparison; 2] {
 
 /// Returns the percentage of random choices of six runs per side for which `is_counted` is true.
 fn percent(old: &str, new: &str, is_counted: impl Fn(&[Comparison; 2]) -> bool) -> f64 {
-    let (rounds, builds) = (flamelake_testkit::rounds(60, 400), [old, new].map(read_runs));
+    let rounds = flamelake_testkit::rounds(60, 400);
+    let builds = [old, new].map(read_runs);
     let counted = (0..rounds).filter(|seed| {
-        let (random, [mut before, mut after]) = (&mut StdRng::seed_from_u64(*seed), builds.clone());
+        let random = &mut StdRng::seed_from_u64(*seed);
+        let [mut before, mut after] = builds.clone();
         before.shuffle(random);
         after.shuffle(random);
         is_counted(&compare_runs([&before[..6], if old == new { &before[6..12] } else { &after[..6] }]))

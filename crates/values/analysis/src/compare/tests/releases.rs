@@ -63,7 +63,8 @@ fn draw_program(random: &mut StdRng) -> Vec<Stack> {
 /// Draws request rates per ten minutes: a daily wave, a random walk that returns to it, and some jitter. From one version to the next, a
 /// curve changes by about 30 %.
 fn draw_traffic(random: &mut StdRng, length: usize) -> Vec<f64> {
-    let (height, phase) = (random.random_range(0.2..0.5), random.random_range(0.0..std::f64::consts::TAU));
+    let height = random.random_range(0.2..0.5);
+    let phase = random.random_range(0.0..std::f64::consts::TAU);
     let mut walk = 0.0;
     let rate = |at: usize| {
         walk = 0.95 * walk + 0.04 * normal(random);

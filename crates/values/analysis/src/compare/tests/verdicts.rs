@@ -212,7 +212,8 @@ fn one_odd_pod_is_shown_but_not_blamed() {
 
 #[test]
 fn a_side_without_cost_gives_finite_numbers() {
-    let (idle, busy) = (exact(1, [1, 40], [0.0; 3]), exact(2, [1, 40], [0.5, 0.3, 0.2]));
+    let idle = exact(1, [1, 40], [0.0; 3]);
+    let busy = exact(2, [1, 40], [0.5, 0.3, 0.2]);
     for options in [OPTIONS, SAME_LOAD].map(|options| CompareOptions { all_functions: true, ..options }) {
         let found = compare_fleets([&idle, &busy], &options);
         assert_eq!(found.summary, "Total 0 cores before, 1.00 cores after.");

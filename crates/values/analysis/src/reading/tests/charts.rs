@@ -36,7 +36,8 @@ fn steps_of_the_past_are_the_same_after_a_refresh() {
         let known: Vec<Push> = pushes.iter().filter(|push| push.time_ms <= now * 1000).cloned().collect();
         read(CPU, &known, now, &[], Some(15_000)).series()
     };
-    let (first, second) = (series_at(3000), series_at(3037));
+    let first = series_at(3000);
+    let second = series_at(3037);
     for (before, after) in first[..first.len() - 3].iter().zip(second) {
         assert_near(after.unwrap(), before.unwrap(), 1e-9);
     }

@@ -8,7 +8,8 @@ use super::*;
 
 fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> Readings {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
-    let (profile_type, steps) = (ProfileType::parse(CPU).unwrap(), Steps::new(range, None));
+    let profile_type = ProfileType::parse(CPU).unwrap();
+    let steps = Steps::new(range, None);
     let scope = Scope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() };
     Readings::new(vec![Coverage { processes, ..Coverage::new(steps.cell_ms()) }], scope)
 }

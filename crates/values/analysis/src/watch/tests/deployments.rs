@@ -33,7 +33,8 @@ impl Service {
             for cell in cells.clone() {
                 let mut counts = Vec::new();
                 for (at, machine) in machine.iter().enumerate() {
-                    let (kind, (step, cost)) = (at / 6, STEPS[at % 6]);
+                    let kind = at / 6;
+                    let (step, cost) = STEPS[at % 6];
                     let fair = samples * cost * self.traffic[kind][cell as usize] * machine * self.dice.factor(0.03);
                     let factor = if (kind, step) == (1, "price") && !self.is_harmless { factor(cell) } else { 1.0 };
                     *self.extra.entry(cell).or_default() += fair * (factor - 1.0) / 60_000.0;

@@ -20,10 +20,14 @@ struct Age {
 type Habit = fn(&Age) -> f64;
 
 fn find_leaks(seed: u64, life_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
-    let (mut dice, mut storage) = (Dice::new(seed), Storage::default());
-    let (traffic, filled) = (dice.traffic(CELLS), dice.between(6.0, 20.0));
+    let mut dice = Dice::new(seed);
+    let mut storage = Storage::default();
+    let traffic = dice.traffic(CELLS);
+    let filled = dice.between(6.0, 20.0);
     for pod in 0..3 {
-        let (mut cells, mut served, born) = (0.0, 0.0, dice.between(0.0, 48.0) as i64);
+        let mut cells = 0.0;
+        let mut served = 0.0;
+        let born = dice.between(0.0, 48.0) as i64;
         for (cell, load) in (0..CELLS).zip(traffic.iter().copied()) {
             (cells, served) = if (cell + born) % (life_hours * CELLS_PER_HOUR) == 0 {
                 (0.0, 0.0)

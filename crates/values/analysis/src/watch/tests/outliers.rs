@@ -6,7 +6,8 @@ use super::*;
 type Oddity = fn(i64) -> [f64; 2];
 
 fn find_outliers(seed: u64, pods: usize, oddity: Oddity) -> Vec<(String, String)> {
-    let (mut dice, mut storage) = (Dice::new(seed), Storage::default());
+    let mut dice = Dice::new(seed);
+    let mut storage = Storage::default();
     let traffic = dice.traffic(6 * CELLS_PER_HOUR);
     for pod in 0..pods {
         let size = dice.factor(0.08);

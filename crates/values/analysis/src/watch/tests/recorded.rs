@@ -10,7 +10,8 @@ const SCALE: i64 = 25;
 
 /// Returns the release's rollout, and the texts of all regressions.
 fn release(old: &str, new: &str) -> (Rollout, Vec<String>) {
-    let (mut storage, mut cell) = (Storage::default(), 0);
+    let mut storage = Storage::default();
+    let mut cell = 0;
     let [mut before, mut after] = [old, new].map(read_runs);
     if old == new {
         after = before.split_off(before.len() - 8);

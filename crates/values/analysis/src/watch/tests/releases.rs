@@ -23,7 +23,8 @@ fn scale(stack: &str, is_hit: bool, factor: f64) -> Vec<(String, f64)> {
 }
 
 fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
-    let (mut dice, mut storage) = (Dice::new(seed), Storage::default());
+    let mut dice = Dice::new(seed);
+    let mut storage = Storage::default();
     let traffic: Vec<Vec<f64>> = (0..4).map(|_| dice.traffic(CELLS)).collect();
     let stack = |kind: usize, step: &str| {
         let (own, library) = step.split_at(step.find(';').unwrap_or(step.len()));
@@ -54,7 +55,8 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
 
 /// Judges all versions, and looks for changes in all profiles.
 pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> Search {
-    let (fleet, span) = (storage.fleet(600.0), Span::new(0, now_cell * CELL_MS));
+    let fleet = storage.fleet(600.0);
+    let span = Span::new(0, now_cell * CELL_MS);
     let due =
         fleet.processes.iter().map(|it| (fleet.version_of(it).to_owned(), name_environment(&it.labels))).collect();
     let mut search = Search {

@@ -67,7 +67,9 @@ impl CallTrie {
 
     /// Decodes what another process has sent. It is safe on untrusted input: memory use is bounded by a multiple of the input's length.
     pub fn decode(bytes: &[u8]) -> Result<Self, TreeDecodeError> {
-        let (mut reader, mut text, mut ends) = (Reader::new(bytes), String::new(), Vec::new());
+        let mut reader = Reader::new(bytes);
+        let mut text = String::new();
+        let mut ends = Vec::new();
         for _ in 0..reader.count(1)? {
             text.push_str(reader.text()?);
             ends.push(text.len());
@@ -85,7 +87,8 @@ impl CallTrie {
             return Err(reader.error("a node has an unknown name"));
         }
         let count = u32::try_from(node_names.len()).map_err(|_| reader.error("it has too many nodes"))?;
-        let (mut parents, mut node) = (Vec::from_iter((0..count).map(|node| node.saturating_sub(1))), 0_u64);
+        let mut parents = Vec::from_iter((0..count).map(|node| node.saturating_sub(1)));
+        let mut node = 0_u64;
         while reader.left() > 0 {
             node = node.saturating_add(reader.varint()?);
             let up = reader.varint()?;

@@ -106,7 +106,8 @@ impl Spans {
 
     /// Returns the times of the first and the last push that reach into the range of the windows.
     pub(super) fn pushes_within(&self, windows: &Windows) -> Option<(i64, i64)> {
-        let (start, end) = (*windows.edges.first()?, *windows.edges.last()?);
+        let start = *windows.edges.first()?;
+        let end = *windows.edges.last()?;
         let within = self.iter().filter(|span| span.until > start && span.from < end);
         Some((within.clone().map(|span| span.first_ms).min()?, within.map(|span| span.last_ms).max()?))
     }
@@ -322,7 +323,8 @@ mod tests {
 
     #[test]
     fn processes_that_follow_each_other_add_up() {
-        let (old, new) = (process(0, 630, 10, 10), process(630, 1230, 60, 10));
+        let old = process(0, 630, 10, 10);
+        let new = process(630, 1230, 60, 10);
         let ends = Steps::new(300_000, 1_200_000, 5000);
         assert_eq!(rates(&[old.clone(), new], ends, 300, LATER, 1), vec![1.0; ends.count]);
         let old = [old];
