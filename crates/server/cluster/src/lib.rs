@@ -1,10 +1,10 @@
-//! The life cycle of a process in a cluster: the order in which it starts and stops, and its registration in the ring. This crate also
+//! The lifecycle of a process in a cluster: the order in which it starts and stops, and its registration in the ring. This crate also
 //! finds the members that the roles call, and recovers the logs of lost ingesters.
 //!
 //! The server and the simulation both use it. All calls to other processes go through [`Remote`], and all time comes from a clock. It does
 //! not depend on settings, ports or routes.
 
-mod life;
+mod lifecycle;
 mod cluster;
 mod registration;
 mod admission;
@@ -21,7 +21,7 @@ mod inquiries;
 pub use cluster::{Cluster, ClusterConfig, ClusterDeps};
 pub use grpc::GrpcRemote;
 pub use inquiries::RingInquiries;
-pub use life::{Lifecycle, LifecycleError};
+pub use lifecycle::{Lifecycle, LifecycleError};
 pub use member_rpc::member_service;
 pub use members::RingMembers;
 pub use remote::Remote;

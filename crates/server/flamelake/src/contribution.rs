@@ -39,7 +39,7 @@ impl Contribution {
         name: &'static str,
         work: impl FnOnce(CancellationToken) -> F + Send + 'static,
     ) -> Self {
-        self.on_start(move |life| life.background(name, work))
+        self.on_start(move |lifecycle| lifecycle.background(name, work))
     }
 
     /// Adds a task that may finish early without stopping the process, for example because it has nothing to do here.

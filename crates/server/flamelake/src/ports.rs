@@ -53,7 +53,7 @@ pub(crate) struct Listening {
 impl Ports {
     /// Binds all ports. Until [`Ports::serve`] is called, the public port and the admin port only report the progress of the startup.
     pub(crate) async fn open(
-        life: &mut Lifecycle,
+        lifecycle: &mut Lifecycle,
         process: &Process,
         admin: &Admin,
         values: &Values,
@@ -85,9 +85,9 @@ impl Ports {
         let listening = Listening { public: public.local_addr(), has_tls: tls.http.is_some(), ports };
         let public_routes = DeferredRoutes::new(Arc::clone(clock));
         let admin_routes = DeferredRoutes::new(Arc::clone(clock));
-        run(life, "public port", &base, public, public_routes.router(early.clone()));
+        run(lifecycle, "public port", &base, public, public_routes.router(early.clone()));
         if let Some(admin) = admin {
-            run(life, "admin port", &base, admin, admin_routes.router(early));
+            run(lifecycle, "admin port", &base, admin, admin_routes.router(early));
         }
         let clock = Arc::clone(clock);
         Ok(Self { config: base, metrics, clock, public: public_routes, admin: admin_routes, internal, listening })
@@ -96,7 +96,7 @@ impl Ports {
     /// Starts to serve the contributed routes. The status routes of `admin` are on both the public port and the admin port.
     pub(crate) fn serve(
         self,
-        life: &mut Lifecycle,
+        lifecycle: &mut Lifecycle,
         settings: &ServerSettings,
         guard: Guard,
         health: &Health,
@@ -132,7 +132,7 @@ impl Ports {
         let operators = build(operators.guard(Some(guard.clone().for_admin_port())))?;
         self.public.set(build(public.guard(Some(guard)))?);
         if let Some(port) = self.internal {
-            run(life, "internal port", &self.config, port, build(members)?);
+            run(lifecycle, "internal port", &self.config, port, build(members)?);
         }
         self.admin.set(operators);
         Ok(())
@@ -169,8 +169,8 @@ async fn bind(host: &str, port: u16, config: ServerConfig, metrics: &ServerMetri
     Ok(Some(Server::bind_host(host, port, config, metrics.clone()).await?))
 }
 
-fn run(life: &mut Lifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
-    life.port(name, config.drain_timeout, |stop| port.run(app, stop));
+fn run(lifecycle: &mut Lifecycle, name: &'static str, config: &ServerConfig, port: Server, app: Router) {
+    lifecycle.port(name, config.drain_timeout, |stop| port.run(app, stop));
 }
 
 /// Declares the methods of the public API, so that those without a handler respond with `unimplemented`. The service for recording rules is

@@ -58,7 +58,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     let Process { settings, clock, registry, .. } = &process;
     query_budget::install(&process);
     let state = State::new();
-    let mut life = Lifecycle::new(Arc::clone(clock));
+    let mut lifecycle = Lifecycle::new(Arc::clone(clock));
 
     // 1. Open the ports, which report the progress of the startup.
     let admin = Admin {
@@ -68,18 +68,18 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
         ingester: None,
         config: Arc::new(config_texts(&given, settings, values)),
     };
-    let ports = Ports::open(&mut life, &process, &admin, values).await?;
+    let ports = Ports::open(&mut lifecycle, &process, &admin, values).await?;
     let listening = ports.listening.clone();
     private_folders::restrict(settings);
 
     // 2. Read the ring.
-    let cluster = Arc::new(life.unless_failed(membership::open(&process)).await??);
-    life.ring(&cluster);
+    let cluster = Arc::new(lifecycle.unless_failed(membership::open(&process)).await??);
+    lifecycle.ring(&cluster);
     state.readiness.set(RING, true);
 
     // 3. Build the roles. An ingester replays its older logs now.
     let built = Box::pin(wiring::build(&process, &cluster));
-    let system = life.unless_failed(built).await?.context("start")?;
+    let system = lifecycle.unless_failed(built).await?.context("start")?;
     let ingester = system.ingester.clone();
     let ownership = system.ownership.clone();
     state.readiness.set(REPLAY, true);
@@ -88,11 +88,11 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     let admin = Admin { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
     let (guard, mut parts) = parts(&process, &cluster, &admin, system)?;
     let tasks = std::mem::take(&mut parts.tasks);
-    ports.serve(&mut life, settings, guard, &state.health, &admin, parts)?;
-    tasks.into_iter().for_each(|begin| begin(&mut life));
-    state.report_shutdown(&mut life);
+    ports.serve(&mut lifecycle, settings, guard, &state.health, &admin, parts)?;
+    tasks.into_iter().for_each(|begin| begin(&mut lifecycle));
+    state.report_shutdown(&mut lifecycle);
     if let Some(ownership) = &ownership {
-        state.watch_ownership(ownership, &mut life);
+        state.watch_ownership(ownership, &mut lifecycle);
     }
 
     // 5. Join the ring, and accept pushes until the process is told to stop.
@@ -107,7 +107,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
         state.set_ready(false);
     };
     tokio::select! {
-        stopped = life.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
+        stopped = lifecycle.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
         signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
     }
     if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
@@ -176,11 +176,11 @@ impl State {
     }
 
     /// Marks a single server as not ready once another one has replaced it, so that load balancers stop sending it requests.
-    fn watch_ownership(&self, ownership: &Arc<Ownership>, life: &mut Lifecycle) {
+    fn watch_ownership(&self, ownership: &Arc<Ownership>, lifecycle: &mut Lifecycle) {
         let ownership = Arc::clone(ownership);
         let readiness = Arc::clone(&self.readiness);
         let health = self.health.clone();
-        life.background("ownership", |stop| async move {
+        lifecycle.background("ownership", |stop| async move {
             if stop.run_until_cancelled(ownership.until_replaced()).await.is_some() {
                 readiness.set(BUCKET, false);
                 health.set("", false);
@@ -190,9 +190,9 @@ impl State {
     }
 
     /// Reports the process as not ready when it stops, even if it stops because one of its parts failed.
-    fn report_shutdown(&self, life: &mut Lifecycle) {
+    fn report_shutdown(&self, lifecycle: &mut Lifecycle) {
         let state = Self { readiness: Arc::clone(&self.readiness), health: self.health.clone() };
-        life.on_stop_notify("readiness", async move {
+        lifecycle.on_stop_notify("readiness", async move {
             state.set_ready(false);
             state.health.end();
         });

@@ -141,9 +141,9 @@ impl ProcessContext {
 
     /// Runs an ingester until it is stopped or superseded.
     pub(crate) async fn ingester(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        let mut life = Lifecycle::new(Arc::clone(&self.clock));
+        let mut lifecycle = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Ingester]).await?;
-        life.ring(&cluster);
+        lifecycle.ring(&cluster);
         let members = Arc::downgrade(&cluster.members());
         let Storage { bucket, catalog, registry } = self.storage(move || members.upgrade()?.storage_format());
         let journal =
@@ -168,15 +168,15 @@ impl ProcessContext {
         let ingester = Ingester::start(&self.name, config, journal, deps).await;
         let ingester = Arc::new(ingester.map_err(|error| with_causes(&error))?);
         self.serve(&cluster, Some(cluster.admit(Arc::clone(&ingester) as _)));
-        life.ingester(&ingester, &cluster);
-        self.run_member(life, &cluster, Some(&ingester), stop).await
+        lifecycle.ingester(&ingester, &cluster);
+        self.run_member(lifecycle, &cluster, Some(&ingester), stop).await
     }
 
     /// Runs a front-end process, which combines a distributor, a querier and a store-gateway.
     pub(crate) async fn front(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        let mut life = Lifecycle::new(Arc::clone(&self.clock));
+        let mut lifecycle = Lifecycle::new(Arc::clone(&self.clock));
         let cluster = self.cluster(&[Role::Distributor, Role::Querier]).await?;
-        life.ring(&cluster);
+        lifecycle.ring(&cluster);
         let Storage { bucket, catalog, registry } = self.storage(|| None);
         let routes = RouteDeps {
             members: cluster.members(),
@@ -205,7 +205,7 @@ impl ProcessContext {
         let read = Querier::new(config, deps).http(Tenancy::Multi);
         self.serve(&cluster, None);
         self.endpoints.set_front(Front { write: Arc::new(write), admin: cluster.members(), read });
-        self.run_member(life, &cluster, None, stop).await
+        self.run_member(lifecycle, &cluster, None, stop).await
     }
 
     /// Runs a compactor, which merges blocks and sweeps the bucket.
@@ -249,7 +249,7 @@ impl ProcessContext {
     /// Runs as a member of the ring until the process is told to stop, or another process takes its id.
     async fn run_member(
         &self,
-        life: Lifecycle,
+        lifecycle: Lifecycle,
         cluster: &Cluster,
         ingester: Option<&Arc<Ingester>>,
         stop: oneshot::Receiver<ShutdownMode>,
@@ -263,7 +263,7 @@ impl ProcessContext {
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());
-        life.run(cluster, ingester, ready, stop_requested).await.map_err(|error| with_causes(&error))?;
+        lifecycle.run(cluster, ingester, ready, stop_requested).await.map_err(|error| with_causes(&error))?;
         Ok(why)
     }
 }

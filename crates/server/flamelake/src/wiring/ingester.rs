@@ -38,7 +38,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     let cluster = Arc::clone(deps.cluster);
     Ok((
         Some(LocalIngester { ingester, api, ownership }),
-        contribution.on_start(move |life| life.ingester(&running, &cluster)),
+        contribution.on_start(move |lifecycle| lifecycle.ingester(&running, &cluster)),
     ))
 }
 

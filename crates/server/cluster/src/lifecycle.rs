@@ -209,15 +209,15 @@ mod tests {
                 note(what);
             }
         };
-        let mut life = Lifecycle::new(SystemClock::shared());
-        life.port("port", Duration::ZERO, until_stopped("port"));
-        life.ring(&cluster);
-        life.background("work", until_stopped("work"));
+        let mut lifecycle = Lifecycle::new(SystemClock::shared());
+        lifecycle.port("port", Duration::ZERO, until_stopped("port"));
+        lifecycle.ring(&cluster);
+        lifecycle.background("work", until_stopped("work"));
         let told = note.clone();
-        life.on_stop_notify("news", async move { told("news") });
+        lifecycle.on_stop_notify("news", async move { told("news") });
         let ready = note.clone();
         let shutdown = note.clone();
-        life.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();
+        lifecycle.run(&cluster, None, || ready("ready"), async move { shutdown("asked") }).await.unwrap();
         let run_events = events.lock().clone();
         (run_events, is_member())
     }
