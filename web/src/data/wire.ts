@@ -1116,7 +1116,7 @@ export interface components {
         Moment: number | string;
         /** @description Something that a person must know to read an answer correctly. */
         Note: {
-            /** @description For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `older_members`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
+            /** @description For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
             kind: string;
             /** @description One or two sentences for people. */
             text: string;

@@ -97,7 +97,7 @@ impl Querier {
                 .read_processes(table, Row::Process(side), sides[side].sample_processes(&sides[1 - side]))
                 .await?;
         }
-        // Members of an older release cannot filter stacks. Names then decide what is own code.
+        // This query only refines the verdict. If it fails, for example for lack of memory, names decide what is own code.
         if cost.is_some()
             && let Ok(own_code) = Box::pin(after.read_own_code()).await
         {
@@ -124,7 +124,7 @@ impl Querier {
             }
         }
         let mut found = off_reactor(move || compare(sides.each_ref(), &table, &setup, &options)).await?;
-        // The verdict stands without the line, which members of an older release cannot read.
+        // The verdict stands without the line, so a failure to read it is not an error.
         if let Some((function, explanation)) = found.find_lead_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.write_line_filter())).await
         {

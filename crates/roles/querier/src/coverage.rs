@@ -2,12 +2,10 @@
 //! (docs/design/queries.md#rates-and-averages).
 
 use flamelake_analysis::reading::{Readings, Scope, Steps};
-use flamelake_model::coverage::{Coverage, CoverageQuery, GroupSums, ProcessCoverage, PushSummary};
+use flamelake_model::coverage::{Coverage, CoverageQuery};
 use flamelake_model::process::SampleLabels;
-use flamelake_model::query::{
-    ExemplarKind, PartialPoint, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery,
-};
-use flamelake_model::{ErrorCode, Labels, ProfileId, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
 use crate::Querier;
 use crate::hourly_sums::reads_sums;
@@ -52,14 +50,9 @@ impl Querier {
         }
         let mut cell_ms = steps.cell_ms();
         let mut sample_labels = SampleLabels::default();
-        let (parts, knows_processes) = loop {
-            if !self.members_know_coverage() {
-                break (self.fetch_sums(caller, input, steps).await?, false);
-            }
+        let parts = loop {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
-                Ok(parts) => break (parts, true),
-                // A member was rolled back meanwhile.
-                Err(_) if !self.members_know_coverage() => {}
+                Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.
@@ -71,8 +64,7 @@ impl Querier {
             }
         };
         let scope = Scope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
-        off_reactor(move || if knows_processes { Readings::new(parts, scope) } else { Readings::of_sums(parts, scope) })
-            .await
+        off_reactor(move || Readings::new(parts, scope)).await
     }
 
     /// Queries the pushes of each type. Sample labels that come to light are added to `sample_labels`, and the queries are repeated.
@@ -107,52 +99,4 @@ impl Querier {
         }
         Err(StatusError::invalid_argument("the selector depends on too many sample labels: use fewer matchers"))
     }
-
-    /// Fetches what a member of an older release can tell: the sum and the number of profiles of each group, but no durations.
-    async fn fetch_sums(
-        &self,
-        caller: &Caller,
-        input: &CoverageInput,
-        steps: Steps,
-    ) -> Result<Vec<Coverage>, StatusError> {
-        let start = steps.range().start().0;
-        let end = steps.range().end().0;
-        // A point holds the step before it. Whole steps reach at most a few milliseconds beyond the range.
-        let length = end.saturating_sub(start).max(1);
-        let count = steps.count().min(1000) as i64;
-        let step_ms = (length - 1) / count + 1;
-        let points = TimeRange::new(
-            TimestampMs(start.saturating_add(step_ms)),
-            TimestampMs(start.saturating_add(step_ms.saturating_mul(count))),
-        );
-        let range = points.map_err(|error| StatusError::from_coded(&error))?;
-        let mut all = Vec::new();
-        for selection in &input.selections {
-            let query = TimeSeriesQuery {
-                selection: Selection { range, ..selection.clone() },
-                filter: SampleFilter::default(),
-                group_by: input.group_by.clone(),
-                step_ms,
-                exemplars: ExemplarKind::None,
-            };
-            let answer: Vec<PartialTimeSeries> = self.execute(caller, PartialQuery::TimeSeries(query)).await?;
-            let processes = answer.into_iter().map(|series| as_process(series, &input.group_by, step_ms)).collect();
-            all.push(Coverage { processes, ..Coverage::new(step_ms) });
-        }
-        Ok(all)
-    }
-}
-
-/// Treats the time series of a group as one process whose profiles have no duration.
-fn as_process(series: PartialTimeSeries, group_by: &[String], step_ms: i64) -> ProcessCoverage {
-    let PartialTimeSeries { group, points } = series;
-    let labels = Labels::from_pairs(
-        group_by.iter().zip(&group).map(|(name, value)| (name, value.as_deref().unwrap_or_default())),
-    );
-    let summary = |point: &PartialPoint| PushSummary {
-        pushes: point.profiles.max(1),
-        ..PushSummary::of_push(point.timestamp.0 - step_ms / 2, 0)
-    };
-    let sums = (0..).zip(points.iter().map(|point| point.sum)).collect();
-    ProcessCoverage { labels, summaries: points.iter().map(summary).collect(), groups: vec![GroupSums { group, sums }] }
 }

@@ -224,10 +224,6 @@ impl Querier {
         result
     }
 
-    pub(crate) fn members_know_coverage(&self) -> bool {
-        self.shared.fan_out.ingesters.all_know_coverage()
-    }
-
     async fn within_timeout<T>(&self, call: impl Future<Output = Result<T, StatusError>>) -> Result<T, StatusError> {
         let timeout = self.shared.config.timeout;
         if timeout == Duration::ZERO {

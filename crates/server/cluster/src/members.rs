@@ -127,13 +127,6 @@ impl RingMembers {
         });
     }
 
-    /// Whether all members that answer queries read this format, and so know the queries that came with the same release.
-    fn all_sources_read(&self, format: u32) -> bool {
-        let snapshot = self.ring.snapshot();
-        let gateways = snapshot.with_role(Role::StoreGateway).filter(|seen| seen.is_usable());
-        snapshot.with_role(Role::Ingester).chain(gateways).all(|seen| seen.member.readable_format() >= format)
-    }
-
     /// The newest known list of ingesters, from etcd or from an ingester.
     fn view(&self) -> RingView {
         let snapshot = self.ring.snapshot();
@@ -286,14 +279,6 @@ impl QueryTargets for RingMembers {
             answer = self.remote.view(&known) => answer.is_ok(),
             () = self.clock.sleep(PROBE_TIMEOUT) => false,
         }
-    }
-
-    fn all_know_coverage(&self) -> bool {
-        self.all_sources_read(2)
-    }
-
-    fn all_filter_stacks(&self) -> bool {
-        self.all_sources_read(3)
     }
 
     fn is_recoverable(&self, name: &str) -> bool {

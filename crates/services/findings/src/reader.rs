@@ -17,9 +17,7 @@ use flamelake_model::query::{PartialQuery, PartialResult, SampleFilter, Selectio
 use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::{Granularity, Position, StackFilter};
 use flamelake_model::tree::Tree;
-use flamelake_model::{
-    ErrorCode, Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_state, label_name,
-};
+use flamelake_model::{Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, is_state, label_name};
 use tokio::sync::{mpsc, oneshot};
 use tracing::warn;
 
@@ -196,12 +194,9 @@ impl Reader {
         };
         let own_only = || Arc::new(StackFilter { is_own_only: true, ..StackFilter::default() });
         let filter = SampleFilter { stacks: part.is_own_only.then(own_only), ..SampleFilter::default() };
-        match self.read(PartialQuery::Tree { selection, filter }).await {
-            Ok(PartialResult::Tree(tree)) => Ok(tree),
-            Ok(_) => Err(mismatch()),
-            // Members of an older release cannot filter stacks. Names then decide what is own code.
-            Err(error) if part.is_own_only && error.code == ErrorCode::FailedPrecondition => Ok(Tree::new()),
-            Err(error) => Err(error),
+        match self.read(PartialQuery::Tree { selection, filter }).await? {
+            PartialResult::Tree(tree) => Ok(tree),
+            _ => Err(mismatch()),
         }
     }
 

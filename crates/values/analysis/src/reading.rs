@@ -88,7 +88,7 @@ pub struct Reading {
 /// Something that a person must know to read an answer correctly.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Note {
-    /// For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `older_members`,
+    /// For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`,
     /// `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others.
     pub kind: String,
     /// One or two sentences for people.
@@ -180,8 +180,6 @@ pub struct Readings {
     /// Number of profile types that were read.
     parts: usize,
     processes: Vec<Process>,
-    /// Whether `processes` are the real ones. See [`Readings::of_sums`].
-    knows_processes: bool,
     /// The time in which the selection has profiles. Every rate divides by its length.
     spans: Vec<(i64, i64)>,
     covered_ms_by_step: OnceLock<Vec<f64>>,
@@ -240,7 +238,6 @@ impl Readings {
             sample_labels,
             parts: part_count,
             processes,
-            knows_processes: true,
             spans,
             covered_ms_by_step: OnceLock::new(),
             cohorts: Vec::new(),
@@ -250,12 +247,6 @@ impl Readings {
         readings.form_groups(&group_by);
         readings.measure = readings.measure_of(&readings.total);
         readings
-    }
-
-    /// Like [`new`](Self::new), if only the sums and counts of groups are known, and each group is treated as a process. That is all that a
-    /// member of an older release can tell.
-    pub fn of_sums(parts: Vec<Coverage>, scope: Scope) -> Self {
-        Self { knows_processes: false, ..Self::new(parts, scope) }
     }
 
     fn form_groups(&mut self, group_by: &[String]) {
@@ -305,9 +296,9 @@ impl Readings {
         self.groups.iter().map(|(group, tally)| (group.clone(), self.read(tally))).collect()
     }
 
-    /// The processes of the selection. Empty if they are unknown.
+    /// The processes of the selection.
     pub fn processes(&self) -> &[Process] {
-        if self.knows_processes { &self.processes } else { &[] }
+        &self.processes
     }
 
     /// Whether some of the processes are pools. Only rates can be computed from these, and weight groups cannot select them.
@@ -322,11 +313,6 @@ impl Readings {
 
     /// Says what the numbers do not show by themselves.
     pub fn notes(&self) -> Vec<Note> {
-        if !self.knows_processes {
-            let text =
-                "Some servers of the cluster run an older release. Until they are upgraded, amounts are shown as sums.";
-            return vec![Note::new("older_members", text)];
-        }
         let range = self.steps.range();
         let range_ms = range.end().0.saturating_sub(range.start().0) as f64;
         let covered_ms = length(&self.spans) as f64;

@@ -4,10 +4,8 @@
 //! order of the names, and adding two is one pass without an allocation per row.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
 
 use crate::StatusError;
-use crate::function_series::FunctionSeries;
 
 /// Two wrapping sums for each function: its self value, and its total. A function whose sums are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -100,20 +98,10 @@ fn add(one: [i64; 2], other: [i64; 2]) -> [i64; 2] {
     [one[0].wrapping_add(other[0]), one[1].wrapping_add(other[1])]
 }
 
-impl From<&FunctionSeries> for FunctionSums {
-    /// Adds up all groups and points.
-    fn from(all: &FunctionSeries) -> Self {
-        let mut rows = BTreeMap::<&str, [i64; 2]>::new();
-        for series in &all.functions {
-            let sums = rows.entry(&series.function).or_default();
-            *sums = series.points.iter().map(|point| [point.self_value, point.total]).fold(*sums, add);
-        }
-        Self::of_sorted(rows.into_iter())
-    }
-}
-
 #[cfg(test)]
 mod tests {
+    use std::collections::BTreeMap;
+
     use proptest::prelude::*;
 
     use super::*;
@@ -121,7 +109,8 @@ mod tests {
     proptest! {
         #[test]
         fn tables_add_up_by_name(parts in prop::collection::vec(prop::collection::btree_map("[aä]{0,3}", [-1..2_i64, -1..2_i64], 0..9), 0..5)) {
-            let (mut all, mut model) = (FunctionSums::default(), BTreeMap::<&str, [i64; 2]>::new());
+            let mut all = FunctionSums::default();
+            let mut model = BTreeMap::<&str, [i64; 2]>::new();
             for part in &parts {
                 all.merge(FunctionSums::new(part.iter().map(|(name, sums)| (name.as_str(), *sums))).unwrap());
                 for (name, sums) in part {

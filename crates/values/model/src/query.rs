@@ -269,12 +269,10 @@ impl PartialResult {
         Some(tree_set)
     }
 
-    /// Converts any answer to a `FunctionSums` query, which an earlier release answers with one point per function. Returns `None` for
-    /// another kind of result.
+    /// Returns the answer to a `FunctionSums` query, or `None` for another kind of result.
     pub fn into_function_sums(self) -> Option<FunctionSums> {
         match self {
             Self::FunctionSums(sums) => Some(sums),
-            Self::FunctionSeries(series) => Some((&series).into()),
             _ => None,
         }
     }

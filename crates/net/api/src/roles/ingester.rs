@@ -150,14 +150,6 @@ pub trait QueryTargets: Send + Sync {
     async fn is_reachable(&self, _name: &str) -> bool {
         true
     }
-    /// Whether every ingester and store-gateway that a query can reach states a release that answers [`PartialQuery::Coverage`].
-    fn all_know_coverage(&self) -> bool {
-        true
-    }
-    /// The same for queries with a filter of stacks.
-    fn all_filter_stacks(&self) -> bool {
-        true
-    }
     /// Returns true if other ingesters would recover this ingester's rows after its loss. A query then waits for the recovery.
     fn is_recoverable(&self, _name: &str) -> bool {
         false

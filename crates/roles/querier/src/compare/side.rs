@@ -160,10 +160,6 @@ impl<'a> SideReader<'a> {
                     .map(|period| (period.first_ms, period.last_ms, period.until_ms - period.from_ms)),
             );
         }
-        // Members of an older release cannot tell the processes.
-        if readings.processes().is_empty() && total.profiles > 0 {
-            self.spans.push((total.first_ms, total.last_ms, 0));
-        }
     }
 
     /// Reads the whole trees with their weights, and returns them with what the coverage query has found.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_api::roles::OwnCodeCorrections;
 use flamelake_model::query::PartialQuery;
-use flamelake_model::{ErrorCode, StatusError, label_name};
+use flamelake_model::{StatusError, label_name};
 
 use super::{Caller, Querier};
 use crate::tenant_label::Corrections;
@@ -17,16 +17,12 @@ impl Querier {
         Self { own_code: Some(corrections), ..self }
     }
 
-    /// Checks that all members can filter, and returns the corrections of the selected services.
+    /// Returns the corrections of own code that the filter needs for the selected services.
     pub(super) async fn prepare_stack_filter(
         &self,
         caller: &Caller,
         query: &PartialQuery,
     ) -> Result<Corrections, StatusError> {
-        if !self.shared.fan_out.ingesters.all_filter_stacks() {
-            let why = "an ingester or store-gateway runs an earlier release, which has no filters of stacks and no lines: finish the upgrade";
-            return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
-        }
         let needs_origins = query.stacks().is_some_and(|stacks| stacks.needs_origins());
         let mut corrections = Corrections::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };

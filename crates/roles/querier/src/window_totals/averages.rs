@@ -32,12 +32,6 @@ impl Querier {
         if total.profiles == 0 {
             return Ok(Vec::new());
         }
-        // A recorded value cannot be corrected later, so the window waits instead of getting an estimate.
-        if readings.processes().is_empty() {
-            return Err(StatusError::unavailable(
-                "an average needs the pushes of each process, which a member of an older release cannot report: finish the upgrade",
-            ));
-        }
         if total.measure != Measure::Average {
             return Err(StatusError::from_coded(&RuleValue::refusal(&query.profile_type)));
         }

@@ -24,7 +24,7 @@ pub struct Demand {
     pub floor: i64,
     /// The paths of these nodes, unless their total is 0. Their values in the list mean nothing.
     pub listed: Option<Arc<LocalTopK>>,
-    /// Which whole trees may be sent instead. A querier of an earlier release cannot read them.
+    /// Which whole trees may be sent instead.
     pub whole: Option<WholeTrees>,
 }
 

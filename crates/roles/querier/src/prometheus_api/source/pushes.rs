@@ -17,7 +17,7 @@ use crate::prometheus_api::metrics::SelectedMetric;
 pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
     pub(super) profile_type: String,
-    /// Empty if there are no profiles, and also while a member of an older release cannot report its pushes.
+    /// Empty if there are no profiles.
     pub(super) processes: Vec<Process>,
     pub(super) sample_labels: SampleLabels,
 }
