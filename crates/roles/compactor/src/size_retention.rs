@@ -21,6 +21,8 @@ use crate::retention::overdue;
 const POLL: Duration = Duration::from_millis(100);
 /// The pause after a failure.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
+/// After this many failures in a row, a tenant that cannot be read counts as damaged.
+const TRIES_BEFORE_SKIPPING: u32 = 3;
 /// The storage is measured whenever this fraction of the limit has been written, and that much is freed in advance.
 const STEPS: u64 = 64;
 /// A block goes as a whole, so none may reach over more than this fraction of the limit. The newest blocks of this size always stay.
@@ -43,14 +45,18 @@ impl Compactor {
     /// Runs for ever. Without a limit, it does nothing.
     pub(crate) async fn keep_size(&self) {
         let Some(bytes_max) = self.stored_bytes_max else { return std::future::pending().await };
+        let mut failures = 0;
         loop {
             let written = self.deps.bucket.written_bytes();
-            if let Err(error) = Box::pin(self.shrink_to(bytes_max - bytes_max / STEPS)).await {
+            let may_skip = failures >= TRIES_BEFORE_SKIPPING;
+            if let Err(error) = Box::pin(self.shrink_to(bytes_max - bytes_max / STEPS, may_skip)).await {
+                failures += 1;
                 self.metrics.cleanup_failures_total.inc();
                 warn!(error = &error as &dyn std::error::Error, "the retention by size failed; it is tried again");
                 self.deps.clock.sleep(RETRY_PAUSE).await;
                 continue;
             }
+            failures = 0;
             let due = self.deps.clock.monotonic() + self.config.cleanup_interval;
             while self.deps.clock.monotonic() < due && self.deps.bucket.written_bytes() - written <= bytes_max / STEPS {
                 self.deps.clock.sleep(POLL).await;
@@ -58,7 +64,8 @@ impl Compactor {
         }
     }
 
-    async fn shrink_to(&self, bytes_max: u64) -> Result<(), CatalogError> {
+    /// If `may_skip` is true, a tenant whose catalog cannot be read keeps its blocks, and the others lose more of theirs.
+    async fn shrink_to(&self, bytes_max: u64, may_skip: bool) -> Result<(), CatalogError> {
         if self.measure().await? <= bytes_max {
             return Ok(());
         }
@@ -66,6 +73,8 @@ impl Compactor {
         for tenant in self.owned_tenants().await? {
             match self.destroy_merged_sources(&tenant).await {
                 Ok(state) => drop(states.insert(tenant, state)),
+                // A passing failure must not cost the other tenants their history in this one's place.
+                Err(error) if !may_skip => return Err(error),
                 // One damaged tenant must not let the disk fill up for all.
                 Err(error) => {
                     self.metrics.cleanup_failures_total.inc();
