@@ -1,11 +1,10 @@
 //! When the disk is full, pushes are rejected with advice on what to do, queries still work, and no acknowledged profile is lost. Once
 //! space is free again, the server recovers by itself. With a retention by size, the disk never becomes full.
-#![expect(clippy::disallowed_methods, reason = "it waits for a real process")]
 
 use std::fs::{self, File};
 use std::io::Write as _;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::{bail, ensure};
 use flamelake_integration_tests::answers::{Range, series_sum};
@@ -14,7 +13,8 @@ use flamelake_integration_tests::ledger::Pushers;
 use flamelake_integration_tests::pushes::{push, random_stacks};
 use flamelake_integration_tests::{Server, ServerOptions, cpu_profile, now_ns, push_cpu, push_request, until};
 
-const WITHIN: Duration = Duration::from_secs(30);
+/// Far more small pushes than fit into the space that the log has preallocated.
+const FILLERS_MAX: usize = 100_000;
 /// An upper bound on the number of zero bytes at the end of a log record.
 const RECORD_END_BYTES: u64 = 16;
 
@@ -31,11 +31,11 @@ pub(crate) fn fill(server: &Server, name: &str) -> anyhow::Result<PathBuf> {
 
 /// Pushes until a push is rejected with an error that says to free space.
 async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
-    let begun = Instant::now();
     let labels = [("__name__", "process_cpu"), ("service_name", "filler")];
     let mut last = String::new();
-    while begun.elapsed() < WITHIN {
-        // The time is outside the range that the ledger queries.
+    // The limit is a number of pushes and no time, so that a busy machine does not fail the test.
+    for _ in 0..FILLERS_MAX {
+        // The ledger looks only at the stacks below `main`.
         let request = push_request(&labels, vec![(cpu_profile("filler 1", now_ns() - 3_000_000_000_000), "")]);
         if let Err(error) = push(&server.client(), &request).await? {
             if error.code == "resource_exhausted"
@@ -45,19 +45,13 @@ async fn push_until_rejected(server: &Server) -> anyhow::Result<()> {
             }
             last = error.to_string();
         }
-        tokio::time::sleep(Duration::from_millis(5)).await;
     }
     bail!("no push was refused for want of space: {last:?}")
 }
 
 async fn wait_for_pushes(pushers: &Pushers) -> anyhow::Result<()> {
     let before = pushers.ledger().acknowledged();
-    let begun = Instant::now();
-    while pushers.ledger().acknowledged() < before + 20 {
-        ensure!(begun.elapsed() < WITHIN, "pushes do not go on");
-        tokio::time::sleep(Duration::from_millis(20)).await;
-    }
-    Ok(())
+    until("pushes go on", async || Ok(pushers.ledger().acknowledged() >= before + 20)).await
 }
 
 /// `server` is `None` if its file system could not be mounted. That skip has already been reported.

@@ -244,7 +244,8 @@ async fn a_full_disk_is_freed_by_a_delete_and_by_a_shorter_retention() -> anyhow
     let refusal = fill_up(&server, "shop", 1000).await?.context("a refusal")?;
     ensure!(refusal.contains("free some space"), "{refusal}");
     receipt(&server.client(), &delete(&server.client(), r#"{service_name="unwanted"}"#).await?).await?;
-    push_cpu(&server.client(), "shop", "main 1", now_ns()).await?;
+    // A merge can use the freed space until its sources are deleted.
+    until("pushes work", async || Ok(push_cpu(&server.client(), "shop", "main 1", now_ns()).await.is_ok())).await?;
 
     // Another program fills the reserve too, so that not even a commit fits on the disk.
     server.stop().await?;
