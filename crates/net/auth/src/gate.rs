@@ -7,7 +7,7 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::{Right, TokenGrant};
 
-/// A shorter tenant is not looked up among the tokens, which saves most requests the hashing.
+/// Shorter tenant names are not checked for being a misplaced token, which saves most requests a hash computation.
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Returns the words of a tenant header that are long enough to be a misplaced token.
@@ -53,19 +53,21 @@ pub enum TokenAuthor {
     Unknown,
 }
 
-/// All methods answer from memory.
+/// The tokens and the states of tenants that the admin API has stored, as the guard sees them. All methods answer from memory.
 pub trait Gate: Debug + Send + Sync {
     /// Returns the token with this hexadecimal SHA-256.
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the state of a tenant allows a request.
     fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
-    /// The number of the name's life, or `None` from the start of its erasure until it is created again.
+    /// The number of the tenant's current life. A tenant that is removed and created again under the same name begins a new life. `None`
+    /// from the start of the removal's erasure until the tenant is created again.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
     /// Records a request.
     fn note(&self, visit: Visit<'_>);
 }
 
-/// The lives for which a request was admitted. A slow request must not reach the next tenant of the same name.
+/// The life of each of a request's tenants when the request was admitted. If a tenant is removed and its name is used again, a slow
+/// request must not reach the new tenant's data.
 #[derive(Debug, Default)]
 pub struct AdmittedLives {
     gate: Option<Arc<dyn Gate>>,
@@ -81,7 +83,7 @@ impl AdmittedLives {
         Self { gate: Some(Arc::clone(gate)), lives: tenants.into_iter().map(with_life).collect() }
     }
 
-    /// Fails if one of the lives has ended.
+    /// Fails if one of the tenants has been removed since the request was admitted.
     pub fn check(&self) -> Result<(), StatusError> {
         match self
             .gate

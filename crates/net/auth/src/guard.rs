@@ -67,7 +67,7 @@ pub trait PortChecks {
     /// Succeeds if the request comes directly from a program on this machine. Otherwise returns the reason, worded for the client.
     fn check_local(&self) -> Result<(), &'static str>;
 
-    /// Where the request comes from, for people.
+    /// The client's address, for display.
     fn address(&self) -> String;
 }
 
@@ -84,8 +84,17 @@ pub struct Admission {
     pub visible_tenants: VisibleTenants,
     /// For [`Access::TenantAdmin`], the tenants of a caller who is not an operator.
     pub own_tenants: Option<Vec<TenantId>>,
-    /// The request may continue only while they last.
+    /// The lives of the request's tenants. The request is stopped if one of these tenants is removed.
     pub lives: AdmittedLives,
+}
+
+/// What [`Guard::admit`] has found out about a request before it consults the gate.
+#[derive(Clone, Copy, Debug)]
+struct RequestFacts {
+    tenancy: Tenancy,
+    required: Access,
+    /// The tenant header holds a token, so it must not be recorded.
+    hides_tenant: bool,
 }
 
 /// The tenants and the identity with which a request proceeds.
@@ -158,6 +167,7 @@ impl Guard {
         port: &impl PortChecks,
     ) -> Result<Admission, StatusError> {
         let required = (self.access)(request.uri().path());
+        // Tenant names appear in server logs, metrics and the bucket, so a secret that was sent in place of one must not get through.
         let hides_tenant =
             tenancy == Tenancy::Multi && required != Access::Open && self.names_a_token(request.headers());
         let admitted = match self.tokens {
@@ -168,7 +178,10 @@ impl Guard {
             None => self.admit_without_token(required, request.headers(), port),
         };
         let admitted = match self.gate.as_deref().filter(|_| required != Access::Open) {
-            Some(gate) => self.pass_gate(gate, admitted, (tenancy, required, hides_tenant), request.headers(), port),
+            Some(gate) => {
+                let facts = RequestFacts { tenancy, required, hides_tenant };
+                self.pass_gate(gate, admitted, facts, request.headers(), port)
+            }
             None => admitted,
         };
         let CallerIdentity { tenants, token } =
@@ -177,14 +190,16 @@ impl Guard {
         let own_tenants = token
             .as_ref()
             .filter(|_| required == Access::TenantAdmin)
-            .and_then(|it| find_own_tenants(it, tenancy))
+            .and_then(|identity| find_own_tenants(identity, tenancy))
             .map(<[_]>::to_vec);
+        // The tenants whose removal must stop this request. Operator requests have none, because they must be able to remove a tenant.
         let served = match (required, tenancy) {
             (Access::Open | Access::AnyToken | Access::Operator | Access::Needs(Right::Admin), _) => Vec::new(),
             (Access::TenantAdmin, _) => own_tenants.clone().unwrap_or_default(),
             (_, Tenancy::Single) => vec![TenantId::anonymous()],
             (_, Tenancy::Multi) => {
-                tenants.as_ref().and_then(|it| TenantId::parse_list(it.to_str().ok()?).ok()).unwrap_or_default()
+                let text = tenants.as_ref().and_then(|value| value.to_str().ok());
+                text.and_then(|text| TenantId::parse_list(text).ok()).unwrap_or_default()
             }
         };
         let lives = self.gate.as_ref().map(|gate| AdmittedLives::new(gate, served)).unwrap_or_default();
@@ -213,15 +228,17 @@ impl Guard {
         list_possible_secrets(tenants.as_bytes()).any(|word| looks_like_token(word) || is_token(word))
     }
 
-    /// Checks the state of the tenants, and leaves a trace of the token or of a refusal.
+    /// Checks that the state of the request's tenants, such as a suspension, allows it. Also records the use of the token or the refusal,
+    /// which the admin API shows.
     fn pass_gate(
         &self,
         gate: &dyn Gate,
         admitted: Result<CallerIdentity, StatusError>,
-        (tenancy, required, hides_tenant): (Tenancy, Access, bool),
+        facts: RequestFacts,
         headers: &HeaderMap,
         port: &impl PortChecks,
     ) -> Result<CallerIdentity, StatusError> {
+        let RequestFacts { tenancy, required, hides_tenant } = facts;
         let caller = admitted.as_ref().ok();
         let stated = caller
             .map_or(headers.get(TENANT_HEADER), |caller| caller.tenants.as_ref())
@@ -245,8 +262,9 @@ impl Guard {
             caller.map_or_else(|| self.find_name(headers), |caller| Some(Arc::clone(&caller.token.as_ref()?.name)));
         let token = token.as_deref().unwrap_or_default();
         if port.is_routed() && (refusal.is_some() || !token.is_empty()) {
-            // Each sign-in makes another session, and no list shows them.
-            let secret = credentials::token(headers).ok().filter(|it| !it.starts_with(SESSION_PREFIX.as_bytes()));
+            // Sessions are not recorded by hash, because each sign-in creates a new one and the list of tokens does not show them.
+            let secret =
+                credentials::token(headers).ok().filter(|secret| !secret.starts_with(SESSION_PREFIX.as_bytes()));
             let sha256 = secret.map(|secret| hash_token(&secret)).unwrap_or_default();
             gate.note(Visit { token, sha256: &sha256, address: port.address(), tenant, refusal });
         }
@@ -259,7 +277,7 @@ impl Guard {
         valid.or_else(|| self.find_former_name(&credentials::token(headers).ok()?))
     }
 
-    /// The name of a token that the file had, or that the API has in any state.
+    /// The name of a token that was deleted from the tokens file, or that the admin API has stored, even if it is revoked or expired.
     fn find_former_name(&self, token: &[u8]) -> Option<Arc<str>> {
         let deleted = self.tokens.as_ref()?.find_deleted(token);
         deleted.or_else(|| Some(self.find_stored(token)?.name))
@@ -304,7 +322,9 @@ impl Guard {
         match required {
             Access::Account => with(Right::Query).or_else(|error| {
                 with(Right::Admin)
-                    .and_then(|it| if tenancy == Tenancy::Single { check_operator_scope(it, tenancy) } else { Ok(it) })
+                    .and_then(|caller| {
+                        if tenancy == Tenancy::Single { check_operator_scope(caller, tenancy) } else { Ok(caller) }
+                    })
                     .map_err(|_| error)
             }),
             Access::Operator => check_operator_scope(with(Right::Admin)?, tenancy),
@@ -416,7 +436,7 @@ impl Guard {
     }
 }
 
-/// The tenants of an identity, or `None` if it has all that the server can have.
+/// The tenants to which an identity is restricted, or `None` if it may access every tenant that this server can have.
 fn find_own_tenants(identity: &Identity, tenancy: Tenancy) -> Option<&[TenantId]> {
     match &identity.grant.tenants {
         TenantScope::Some(own) if tenancy == Tenancy::Multi || !own.contains(&TenantId::anonymous()) => Some(own),
@@ -437,7 +457,8 @@ fn check_operator_scope(caller: CallerIdentity, tenancy: Tenancy) -> Result<Call
 fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<HeaderValue>, StatusError> {
     let about_data = match required {
         Access::Needs(Right::Push | Right::Query | Right::WriteSettings) => true,
-        // A legacy line can derive `delete` from `admin`, which applies to the whole process. The tenants of such a line do not matter.
+        // In the older format of the tokens file, `admin` implies `delete` and applies to the whole process, whatever tenants the line
+        // names. So check the tenant only if `delete` was granted explicitly.
         Access::Needs(Right::Delete) => identity.grant.rights.has(Right::Delete),
         Access::Needs(Right::Admin)
         | Access::AnyToken

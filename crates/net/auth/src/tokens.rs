@@ -153,7 +153,7 @@ impl Tokens {
             .grants
             .iter()
             .filter(|(holder, _)| !grants.contains_key(holder))
-            .map(|(holder, it)| (holder.clone(), Arc::clone(&it.name)));
+            .map(|(holder, token)| (holder.clone(), Arc::clone(&token.name)));
         let deleted = gone.chain(state.deleted.clone()).take(DELETED_MAX).collect();
         *state = State { text, grants, deleted };
         Ok(true)
@@ -228,7 +228,7 @@ impl fmt::Debug for Tokens {
 /// Whether a text has the form of a generated token or of a session, valid or not.
 pub(crate) fn looks_like_token(text: &[u8]) -> bool {
     text.len() > TOKEN_RANDOM_BYTES
-        && [PREFIX, crate::session::SESSION_PREFIX].iter().any(|it| text.starts_with(it.as_bytes()))
+        && [PREFIX, crate::session::SESSION_PREFIX].iter().any(|prefix| text.starts_with(prefix.as_bytes()))
 }
 
 /// The SHA-256 of a token, in hexadecimal digits.

@@ -140,6 +140,7 @@ impl<B> BoundedBody<B> {
                 Some(permit) => drop(self.share.permit.set(permit)),
                 None => self.refuse(self.share.memory.refuse().message),
             }
+            // A refused body is read too, but only to be discarded.
             self.start = ReadState::Granted;
         }
         Poll::Ready(())
@@ -180,6 +181,7 @@ where
         loop {
             return match Pin::new(&mut self.body).poll_frame(context) {
                 Poll::Ready(Some(Ok(frame))) => {
+                    // Data has arrived, so the idle timer restarts at the next wait. The timer for the whole body keeps running.
                     self.idle = None;
                     let bytes = frame.data_ref().map_or(0, bytes::Buf::remaining);
                     let Some(discarding) = &mut self.refused else {
@@ -199,6 +201,7 @@ where
                     self.share.record_fault(BodyFault::Broken);
                     Poll::Ready(Some(Err(error.into())))
                 }
+                // A refused body must end with an error. Otherwise the handler would take the part that it has read for the whole.
                 Poll::Ready(None) => Poll::Ready(self.refused.take().map(|refused| Err(refused.error.into()))),
                 Poll::Pending => self.poll_timeout(context).map(|error| {
                     self.share.record_fault(BodyFault::Slow);

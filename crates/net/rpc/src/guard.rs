@@ -116,7 +116,7 @@ async fn run_during(lives: &AdmittedLives, request: Request<Body>, next: Next) -
         Err(error) => Poll::Ready(Err(error)),
     });
     handled.await.unwrap_or_else(|error| {
-        error_response(error, &method, &HeaderMap::from_iter(content_type.map(|it| (header::CONTENT_TYPE, it))))
+        error_response(error, &method, &HeaderMap::from_iter(content_type.map(|value| (header::CONTENT_TYPE, value))))
     })
 }
 

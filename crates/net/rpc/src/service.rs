@@ -1,5 +1,5 @@
-//! The entry point of an RPC path. It checks the method, content type, encodings and timeout by the rules of the public API, and then calls
-//! the protocol engine (docs/compatibility/wire.md).
+//! The entry point of an RPC path. It checks the method, content type, encodings and timeout by the rules of the public API
+//! (docs/compatibility/wire.md). Then it calls the *engine*, which implements Connect, gRPC and gRPC-Web (`connect.rs`).
 
 use std::time::Duration;
 
@@ -42,6 +42,7 @@ async fn post(engine: Engine, otlp: bool, mut request: Request<Body>) -> Respons
         let accept_post = (HeaderName::from_static("accept-post"), ACCEPT_POST);
         return refuse(request, (StatusCode::UNSUPPORTED_MEDIA_TYPE, [accept_post]).into_response()).await;
     };
+    // Clients spell content types in several ways. The engine gets the spelling that it knows, and the response gets the canonical one.
     let canonical = HeaderValue::from_static(content_type.canonical);
     request.headers_mut().insert(header::CONTENT_TYPE, HeaderValue::from_static(content_type.engine));
     match content_type.protocol {
@@ -70,6 +71,7 @@ async fn grpc(engine: Engine, otlp: bool, mut request: Request<Body>, canonical:
     request.extensions_mut().insert(outcome.clone());
     let mut response = engine.call(request).await;
     response.headers_mut().insert(header::CONTENT_TYPE, canonical);
+    // gRPC reports errors with HTTP status 200, so attach the code for the outer layers, such as the metrics.
     if let Some(code) = outcome.code().or_else(|| grpc_status(response.headers())) {
         response.extensions_mut().insert(code);
     }
@@ -134,6 +136,7 @@ fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
 /// Drains a limited part of the request body, and then returns `response`.
 pub(crate) async fn refuse(request: Request<Body>, response: Response<Body>) -> Response<Body> {
     let body = Limited::new(request.into_body(), DRAIN_BYTES_MAX);
+    // The response is the same whether or not the body could be drained.
     let _ = tokio::time::timeout(DRAIN_TIME_MAX, body.collect()).await;
     response
 }

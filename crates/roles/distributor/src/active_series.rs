@@ -140,12 +140,12 @@ struct TenantSeries {
     /// The start of the current period.
     since: Duration,
     sampled: Population,
-    /// Series with only empty profiles are limited apart, so that they never take the place of one with samples.
+    /// Series with only empty profiles are counted separately, so that they never take the place of a series with samples.
     empty: Population,
     /// The series that were stored with their thread labels.
     threads: RecentHashes,
     labels: LabelValues,
-    /// Thread labels are counted apart, because a refusal must not name them as its cause.
+    /// Thread labels are counted separately, because a refusal must not name them as its cause.
     thread_labels: LabelValues,
 }
 

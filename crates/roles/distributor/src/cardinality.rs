@@ -17,7 +17,7 @@ pub(crate) struct Seen {
     pub(crate) labels: Vec<(String, ValueSample)>,
 }
 
-/// The parts are listed by distributor, and then by tenant. Several tenants have no common limit.
+/// The input has one list per distributor, with one entry per tenant. With several tenants there is no common limit to report.
 pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardinality {
     let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
     let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
@@ -39,7 +39,7 @@ pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardin
     Cardinality { services, series, thread_series, empty_series, labels, distributors_missing }
 }
 
-/// The largest set counts exactly, and the samples tell what the others add to it.
+/// Estimates the size of the union. The size of the largest set is exact, and the sampled hashes show how much the others add.
 fn count_union(sets: &[&(ValueSample, usize)]) -> usize {
     let Some((largest, exact)) = sets.iter().max_by_key(|set| set.1) else { return 0 };
     let mut all = ValueSample::default();

@@ -1,5 +1,7 @@
 //! Acts on what a client declares about its values: that they are states, or that they are cumulative.
 //!
+//! A *state* is a level at one moment, such as the memory in use. It is averaged over time instead of added up.
+//!
 //! Every protocol turns its declarations into the series labels `__states__` and `__delta__`, so the rules are here once.
 
 use std::collections::BTreeSet;
@@ -22,7 +24,7 @@ const CUMULATIVE: &str = "the profile declares cumulative values, but the server
 /// has no such type, so that the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
     let is_known = |kind: &&String| is_state(&format!("{name}:{kind}"));
-    // One word for a whole Go heap profile means its memory in use, not its allocations.
+    // If a whole Go heap profile is declared to be a state, that applies to its memory in use, not to its allocations.
     let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
     // The repairs for .NET turn dashes in sample types into underscores.
     let is_named = |kind: &str| declared.split(':').any(|one| one == kind || one.replace('-', "_") == kind);

@@ -74,6 +74,7 @@ impl Distributor {
         }
         let limits = self.limits.for_tenant(tenant);
         let content_type = content_type(&parts.headers);
+        // This first pass only finds the service, under which a refused body is reported. Errors in the query string are reported below.
         let named = query::parse(parts.uri.query().unwrap_or_default(), content_type, 0);
         let service = named.map(|(source, _)| source.service().to_owned()).unwrap_or_default();
         let body = self.receive_body(tenant, &service, body, &parts.headers, &limits).await?;
@@ -99,7 +100,7 @@ impl Distributor {
         warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in series.iter_mut().chain(&mut idle) {
-            // The label has done its work, and must not count against the limit of labels.
+            // The label was needed only up to here. Remove it, so that it does not count against the limit on labels.
             one.labels.retain(|(name, value)| name != label_name::DELTA || value != "true");
             if is_average && one.label(label_name::STATES).is_empty() {
                 one.labels.push((label_name::STATES.to_owned(), ALL_TYPES.to_owned()));
@@ -115,6 +116,7 @@ impl Distributor {
         })?;
         for message in &skipped {
             let reason = Reason::PartlyLeftOut;
+            // The size of a skipped part is unknown, unless it is the whole body.
             let bytes = if stored == 0 { bytes } else { 0 };
             self.metrics
                 .record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service: &service, message });
@@ -185,6 +187,7 @@ impl Distributor {
             let Ok(data) = frame.into_data() else { continue };
             if (whole.len() + data.len()) as u64 > max {
                 let bytes = (whole.len() + data.len()) as u64;
+                // Free the memory first, because draining a slow client can take long.
                 drop((whole, data));
                 discard(&mut body).await;
                 return Err(too_large(bytes));

@@ -1,4 +1,4 @@
-//! Counts the different values of each label of a tenant in bounded memory, to show which label makes its series.
+//! Counts the different values of each label of a tenant in bounded memory, to show which label causes most series.
 //!
 //! A label keeps the hashes of its values. When they become too many, it keeps only every second hash, and each then stands for two values.
 //! Small counts are therefore exact, and large ones are typically within 2 %.

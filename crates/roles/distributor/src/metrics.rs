@@ -155,7 +155,8 @@ impl Metrics {
         ended.iter().for_each(|tenant| self.usage_groups.lock().forget(tenant));
         for counters in self.counters.by_tenant() {
             for series in counters.collect().iter().flat_map(|family| family.get_metric()) {
-                let labels: HashMap<&str, &str> = series.get_label().iter().map(|it| (it.name(), it.value())).collect();
+                let labels: HashMap<&str, &str> =
+                    series.get_label().iter().map(|label| (label.name(), label.value())).collect();
                 if labels.get("tenant").is_some_and(|tenant| ended.contains(*tenant)) {
                     counters.remove(&labels).ok();
                 }

@@ -13,7 +13,7 @@ use crate::request::Request;
 /// Why a profile is not stored.
 #[derive(Debug)]
 pub(crate) enum NotStored {
-    /// The profile has no samples, and a rule or a limit keeps it from being stored. The push succeeds.
+    /// The profile has no samples, and a rule or a limit refused it. No data is lost, so the push succeeds.
     Empty,
     /// The profile is dropped on purpose. The push succeeds.
     Dropped(DroppedData),

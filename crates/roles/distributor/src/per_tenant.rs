@@ -11,10 +11,10 @@ use xxhash_rust::xxh3::xxh3_64;
 
 const SHARDS: usize = 64;
 
-/// Each state with the number of the life that it belongs to.
+/// Each tenant's state, with the number of the tenant's life (`TenantLife`) to which it belongs.
 type Shard<T> = RwLock<HashMap<TenantId, (u64, Arc<Mutex<T>>)>>;
 
-/// One `T` for each tenant that has needed one. A new life of a name begins without it.
+/// One `T` for each tenant that has needed one. A tenant that is removed and created again under the same name starts without it.
 #[derive(Debug)]
 pub(crate) struct PerTenant<T> {
     shards: Vec<Shard<T>>,

@@ -40,7 +40,7 @@ pub(crate) struct PreparedProfile {
     pub(crate) frames: Vec<AppendFrame>,
     /// The number of samples in all frames. If it is 0, the push succeeds even if the frames cannot be stored.
     pub(crate) samples: u64,
-    /// Its size without compression, with its labels.
+    /// The uncompressed size of the profile, including its labels.
     pub(crate) bytes: u64,
 }
 
@@ -60,7 +60,10 @@ impl Preparer {
         Self { decoders: Mutex::default(), limiter, series, clock, metrics }
     }
 
-    /// Runs the steps and counts the outcome. It stops halfway if `may_pause` and the profile has frames that a source map could name.
+    /// Runs the steps and counts the outcome.
+    ///
+    /// If `may_pause` is true and the profile has stack frames of scripts that a source map could rename, this returns
+    /// [`Progress::Paused`] after the checks. The caller then fetches the original names and calls [`Self::finish`].
     pub(crate) fn prepare(&self, request: &Request, mut job: Job, may_pause: bool) -> Progress {
         // Do not decompress further profiles once the request has exceeded its size limit.
         if let Err(error) = request.check_size() {
@@ -106,7 +109,8 @@ impl Preparer {
 /// How far [`Preparer::prepare`] has come.
 pub(crate) enum Progress {
     Done(Result<Option<PreparedProfile>, PushError>),
-    /// Source maps are in the bucket, and a decoding thread must not wait for that.
+    /// The profile waits for the original names of these stack frames. Source maps are read from the bucket, and a decoding thread must
+    /// not block on that.
     Paused(Box<HalfPrepared>, Vec<ScriptFrame>),
 }
 
@@ -120,7 +124,7 @@ pub(crate) struct HalfPrepared {
 }
 
 impl HalfPrepared {
-    /// Gives the frames the names that source maps have for them.
+    /// Replaces the stack frames of scripts with the originals that the source maps gave.
     pub(crate) fn rename(&mut self, originals: Originals) {
         self.decoder.replace_script_frames(&originals.frames);
         let note = |problem| DroppedData::new(Reason::SourceMapUnused, 0, problem);
@@ -145,7 +149,9 @@ struct Passage<'a> {
 }
 
 impl Passage<'_> {
+    /// The first half of the steps: decodes the profile, and checks whether it may be stored.
     fn admit(&mut self, content: Content) -> Result<AdmittedProfile, NotStored> {
+        // Both values describe the content as it was sent, which `unpack` consumes.
         let hash = self.request.usage.hash(&content);
         let estimate = self.request.rate_estimate(&content, &self.job.labels);
         let time_ns = self.unpack(content)?;
@@ -157,12 +163,14 @@ impl Passage<'_> {
         Ok(AdmittedProfile { time_ns, decision, language })
     }
 
+    /// The second half of the steps: repairs and normalises an admitted profile, and turns it into frames.
     fn convert(&mut self, admitted: &AdmittedProfile) -> Result<PreparedProfile, NotStored> {
         let AdmittedProfile { time_ns, decision, language } = admitted;
         self.decoder.repair(*language, &self.job.labels);
         self.drop_types()?;
         let samples = self.normalise(decision)?;
-        // An empty profile only records that a process was idle. If a rule or a limit is against it, nothing is lost.
+        // An empty profile only records that a process was idle. If a rule or a limit refuses it, no data is lost, so the client gets no
+        // error.
         self.store(samples, decision, *time_ns).map_err(|why| if samples == 0 { NotStored::Empty } else { why })
     }
 
@@ -192,6 +200,7 @@ impl Passage<'_> {
         };
         let stats = stats.inspect_err(|error| {
             if matches!(error, DecodeError::TooLarge { .. }) {
+                // Decompression stopped at the limit, so the limit is all that is known of the size.
                 self.tally.bytes = bytes_max as u64;
             }
         })?;
@@ -213,8 +222,10 @@ impl Passage<'_> {
         let limiter = &self.tools.limiter;
         let rate = limits.rate;
         let bytes = rate_bytes.unwrap_or(self.tally.bytes);
+        // The first profile to arrive here charges the whole request. The other profiles reuse its decision.
         if rate_decision.get_or_init(|| limiter.take(tenant, rate, bytes)).is_ok() {
-            // Nested gzip, or gzip with several members, is larger than its trailer says.
+            // The estimate comes from the gzip trailer, which understates nested gzip and gzip with several members. Charge the
+            // difference, so that such input cannot bypass the limit.
             if rate_bytes.is_some() && self.tally.bytes > estimate {
                 limiter.overdraw(tenant, rate, self.tally.bytes - estimate);
             }
@@ -245,6 +256,7 @@ impl Passage<'_> {
     fn validate(&mut self) -> Result<Language, NotStored> {
         let language = self.decoder.language(&self.job.labels);
         let mut limits = self.request.limits.at(self.tools.clock.unix_nanos());
+        // A long recording becomes many profiles. Widen the window by its length, so that its first profiles are not refused as too old.
         if !limits.reject_older_than.is_zero() {
             limits.reject_older_than = limits.reject_older_than.saturating_add(self.request.recording_span);
         }
@@ -252,7 +264,7 @@ impl Passage<'_> {
         Ok(language)
     }
 
-    /// Refuses a profile that no query would ever show. A profile without a time is current.
+    /// Refuses a profile that is older than the retention period, because no query would show it. A profile without a time counts as new.
     fn check_retention(&self, time_ns: i64) -> Result<(), NotStored> {
         let retention = self.request.limits.retention;
         let age = Duration::from_nanos(self.tools.clock.unix_nanos().saturating_sub(time_ns).max(0).unsigned_abs());

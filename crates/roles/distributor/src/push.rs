@@ -27,7 +27,7 @@ use crate::request::{Job, Request, recording_span};
 use crate::route::to_client_error;
 use crate::{Distributor, PushBatch, PushSeries, RawProfile};
 
-/// The size of the frames that `distributor.push.timeout` is meant for. A larger push waits a multiple of it.
+/// `distributor.push.timeout` applies to this many bytes of encoded frames. A larger push gets a multiple of the timeout.
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
 /// The service of the first profile, which represents the request in `/api/v1/discarded`.
@@ -46,8 +46,10 @@ impl Distributor {
         report.and_then(PushReport::into_result).map_err(|error| error.status)
     }
 
-    /// Stores what a decoder found in a request. `idle` has the empty profiles that it derived. They pass the limits together with the
-    /// others, but their own failures are not reported.
+    /// Stores the profiles that a decoder found in a request.
+    ///
+    /// `idle` holds the empty profiles that the decoder added to record that a process was running but did no work. They count against the
+    /// same limits as the others. Their failures are not reported, because the client did not send them.
     pub(crate) async fn push_decoded(
         &self,
         tenant: &TenantId,
@@ -59,6 +61,7 @@ impl Distributor {
         if is_only_idle { Ok(PushReport::default()) } else { report }
     }
 
+    /// Takes a request through all steps: check its limits, prepare each profile, store the frames, and collect the failures.
     async fn push_each(
         &self,
         tenant: &TenantId,
@@ -78,12 +81,15 @@ impl Distributor {
         let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
         let mut request = Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules));
         request.recording_span = recording_span;
+        // The rate limit admits or refuses a request as a whole, before all of its profiles are decompressed, so it needs an estimate. For
+        // a single profile, the exact size is known in time.
         request.rate_bytes =
             (jobs.len() > 1).then(|| jobs.iter().map(|job| request.rate_estimate(&job.content, &job.labels)).sum());
         let request = Arc::new(request);
         let _inflight = self.reserve(&request, &jobs)?;
         let span = tracing::trace_span!(target: "flamelake::span", "decode", profiles = jobs.len());
         let prepared = self.prepare(&request, jobs, limits.push_max_concurrency).instrument(span).await;
+        // The uncompressed size is known only now. Nothing has been sent to an ingester yet, so the whole request can still be refused.
         if let Err(error) = request.check_size() {
             let (profiles, bytes) = request.totals();
             let reason = Reason::BodySizeLimitExceeded;
@@ -92,27 +98,34 @@ impl Distributor {
                 .record_discarded(tenant, DiscardReport { reason, profiles, bytes, service: "", message: &message });
             return Err(StatusError::from_coded(&error).into());
         }
-        let sizes = Vec::from_iter(prepared.iter().map(|one| Some(one.as_ref().ok()?.as_ref()?.bytes)));
+        let sizes = Vec::from_iter(prepared.iter().map(|result| match result {
+            Ok(Some(profile)) => Some(profile.bytes),
+            Ok(None) | Err(_) => None,
+        }));
         let outcomes = self.store(tenant, prepared).await;
+        // The tenant's usage counts only the profiles that were stored, not those that were dropped or failed.
         for ((labels, bytes), outcome) in labels.iter().zip(sizes).zip(&outcomes) {
             if let (Some(bytes), Ok(())) = (bytes, outcome) {
                 let now_ms = self.clock.unix_nanos() / 1_000_000;
                 let service = refusals::service(labels);
                 self.meter().count(now_ms, tenant, service, |work| {
-                    (work.profiles, work.bytes) = (work.profiles + 1, work.bytes + bytes)
+                    work.profiles += 1;
+                    work.bytes += bytes;
                 });
             }
         }
         let rate_wait = request.rate_decision.get().and_then(|decision| decision.err());
-        // The names end before the empty profiles.
+        // `names` has no entries for the idle profiles, which come last, so `zip` leaves their outcomes out of the report.
         Ok(PushReport::new(names.into_iter().zip(outcomes), rate_wait))
     }
 
+    /// Refuses the request if the tenant stores more than `max_stored_bytes`. While the stored size is unknown, the request passes.
     fn check_stored_bytes(&self, tenant: &TenantId, limits: &Limits, jobs: &[Job]) -> Result<(), StatusError> {
         let max = limits.max_stored_bytes.0;
-        let Some(stored) =
-            (max > 0).then(|| self.meter().stored_bytes(tenant)).flatten().filter(|stored| *stored > max)
-        else {
+        if max == 0 {
+            return Ok(());
+        }
+        let Some(stored) = self.meter().stored_bytes(tenant).filter(|stored| *stored > max) else {
             return Ok(());
         };
         let [stored, max] = [stored, max].map(|bytes| binary_units(bytes as f64));
@@ -168,18 +181,22 @@ impl Distributor {
         tenant: &TenantId,
         prepared: Vec<Result<Option<PreparedProfile>, PushError>>,
     ) -> Vec<Outcome> {
+        // The ingester answers with one outcome per frame. Remember how many frames each profile has, to map the outcomes back.
         let mut frames = Vec::new();
         let mut take_frames = |mut profile: PreparedProfile| {
             let count = profile.frames.len();
             frames.append(&mut profile.frames);
             (count, profile.samples == 0)
         };
-        let counts: Vec<_> =
-            prepared.into_iter().map(|one| one.map(|one| one.map_or((0, true), &mut take_frames))).collect();
+        let counts: Vec<_> = prepared
+            .into_iter()
+            .map(|result| result.map(|profile| profile.map_or((0, true), &mut take_frames)))
+            .collect();
         let request = AppendRequest { tenant: tenant.clone(), frames };
         let mut appended = if request.frames.is_empty() { Vec::new() } else { self.append(request).await }.into_iter();
         let mut next = || appended.next().unwrap_or_else(|| Err(missing_outcome())).map_err(PushError::Storage);
         let mut outcome = |(frames, is_empty): (usize, bool)| {
+            // Consume all outcomes of this profile even after a failure. Otherwise the next profile would get the remaining ones.
             let stored = (0..frames).map(|_| next()).fold(Ok(()), Result::and);
             if is_empty { Ok(()) } else { stored }
         };
@@ -233,6 +250,8 @@ fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<Job> {
         if one.profiles.is_empty() {
             continue;
         }
+        // `labels::prepare` may shorten or drop the session id. The profile's id needs the original, so that equal profiles of two
+        // processes are not mistaken for a retry.
         let session = one.labels.iter().find(|(name, id)| name == label_name::SESSION_ID && !id.is_empty()).cloned();
         let labels = Arc::new(labels::prepare(one.labels, limits.max_sessions_per_series as u64));
         let sent_labels = session.map(|session| Arc::new(labels::with_session(&labels, session)));
@@ -254,7 +273,8 @@ fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<Job> {
     jobs
 }
 
-/// Counts equal profiles of one request (see `profile_id`).
+/// Numbers the identical profiles of one request. The number becomes part of the profile's id (see `profile_id`), so that the ingester
+/// stores each of them instead of treating all but the first as retries.
 #[derive(Default)]
 struct RepeatCounter(HashMap<u128, u64>);
 

@@ -129,7 +129,7 @@ impl Refusals {
     }
 }
 
-/// Groups those of the last hour by service, reason and outcome. The refusals and the result are newest first.
+/// Groups the refusals of the last hour by service, reason and outcome. Both the input and the result are ordered newest first.
 pub(crate) fn summarise(refusals: &[Refusal], now_ms: i64) -> Vec<RefusalSummary> {
     let oldest_ms = now_ms - RECENT_MS;
     let mut groups: Vec<RefusalSummary> = Vec::new();

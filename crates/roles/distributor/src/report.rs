@@ -38,7 +38,7 @@ impl ProfileRef {
 pub(crate) struct PushReport {
     failed: Vec<(ProfileRef, PushError)>,
     has_stored: bool,
-    /// When the request would pass the rate limit, if that refused it.
+    /// If the rate limit refused the request, how long the client must wait until it would pass.
     rate_wait: Option<Duration>,
 }
 
@@ -98,6 +98,7 @@ impl PushReport {
             }
             let separator = if at > 0 { "; " } else { "" };
             let place = match &*name.id {
+                // With one failure and no success, the client does not need to be told which profile is meant.
                 _ if failed.len() == 1 && !self.has_stored => String::new(),
                 "" => format!("series {}: ", name.series),
                 id => format!("series {}, profile {id}: ", name.series),

@@ -65,7 +65,7 @@ pub fn report_routes(members: Arc<dyn Inquiries>, tenancy: Tenancy, clock: Share
 }
 
 impl Reports {
-    /// `join` gets the parts by distributor, and then by tenant, and the number of those that are missing.
+    /// `join` receives each distributor's answers, one per tenant, and the number of distributors that did not answer.
     async fn respond<T: DeserializeOwned, R: Serialize>(
         &self,
         report: Report,

@@ -79,7 +79,8 @@ impl PendingFrame {
     }
 }
 
-/// The ingesters for a service: its shards first, then their neighbours as fallbacks.
+/// The ingesters for a service. The first `shards` members share its series. The others are their neighbours in the ring, which serve as
+/// fallbacks.
 struct Candidates {
     members: Arc<[Member<dyn IngesterAppendApi>]>,
     shards: usize,
@@ -120,11 +121,14 @@ impl RoutedIngesters {
         Self { members, tenant_rates, service_rates, passed_on }
     }
 
+    /// Chooses the candidate ingesters for each frame. Also returns one slot per frame for its outcome, which is already filled if the
+    /// frame's header is invalid.
     fn pending(&self, request: AppendRequest) -> (Vec<PendingFrame>, Vec<Option<Outcome>>) {
         let AppendRequest { tenant, frames } = request;
         let mut outcomes = vec![None; frames.len()];
         let bytes = frames.iter().map(|frame| frame.encoded.len() as u64).sum();
         let tenant_needs = self.tenant_rates.tenant_shards(&tenant, bytes);
+        // Frames of one service usually have the same candidates, so search the ring once per service and numbers of shards.
         let mut known: BTreeMap<(String, usize, usize), Candidates> = BTreeMap::new();
         let mut pending = Vec::with_capacity(frames.len());
         for (at, AppendFrame { encoded: frame, shard_key, .. }) in frames.into_iter().enumerate() {
@@ -139,6 +143,7 @@ impl RoutedIngesters {
                 tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
             let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
             let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
+            // Ask for more members than shards, so that even the last shard has fallbacks after it.
             let candidates =
                 known.entry((service, tenant_shards, shards)).or_insert_with_key(|(service, ..)| Candidates {
                     members: self
@@ -161,7 +166,8 @@ impl RoutedIngesters {
             match one.candidate() {
                 Some(member) => {
                     let group = groups.entry(member.name.clone());
-                    group.or_insert_with(|| (Arc::clone(&member.api), Vec::new())).1.push(one);
+                    let (_, frames) = group.or_insert_with(|| (Arc::clone(&member.api), Vec::new()));
+                    frames.push(one);
                 }
                 None => settled.push((one, Err(no_ingester_error()))),
             }
@@ -206,6 +212,7 @@ async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Byte
     }
 }
 
+/// Whether the ingester declined the frame without storing it, so that another ingester may be tried.
 fn is_refusal(error: &StatusError) -> bool {
     matches!(error.code, ErrorCode::ResourceExhausted | ErrorCode::FailedPrecondition)
 }
@@ -233,6 +240,7 @@ impl IngesterAppendApi for RoutedIngesters {
         self.members.until_writable().await;
         let tenant = request.tenant.clone();
         let (mut pending, mut outcomes) = self.pending(request);
+        // Each round settles a frame or moves it to its next candidate, so there are at most `INGESTERS_MAX` rounds.
         while !pending.is_empty() {
             let settled = self.send_round(&tenant, std::mem::take(&mut pending)).await;
             for (mut one, outcome) in settled {

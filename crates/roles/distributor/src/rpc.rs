@@ -32,7 +32,7 @@ pub fn register(router: RpcRouter, distributor: Arc<Distributor>, body_bytes_max
             async move {
                 let tenant = context.tenants.single()?;
                 let batch = PushBatch::from(request);
-                // The response has no field for a warning.
+                // Unlike OTLP, this response has no field for a warning, so the returned text is not used.
                 report_cumulative(&distributor.metrics, tenant, &batch.series);
                 distributor.push(tenant, batch).await?;
                 Ok(PushResponse {})
@@ -59,6 +59,7 @@ async fn export(
     let now_ns = distributor.clock.unix_nanos();
     let bytes = request.encoded_len() as u64;
     let is_newest = otlp::has_version_header(&context.headers);
+    // The blocking thread does not inherit the request's memory account, so pass it along.
     let memory = RequestMemory::current();
     let batch =
         flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::decode_batch(&request, is_newest, now_ns)))

@@ -8,7 +8,7 @@ use flamelake_model::label_name;
 
 use crate::labels::{self, Pairs};
 
-/// The sample labels of one profile that have one of some meanings.
+/// Selects the sample labels of one profile by their meaning, such as those that name a thread.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct SampleLabels<'a> {
     meanings: &'static [Meaning],
@@ -29,7 +29,7 @@ impl<'a> SampleLabels<'a> {
         }
     }
 
-    /// A label of the whole push tells processes apart, so it does not count, whatever its name.
+    /// A label of the whole push distinguishes processes, so it is never selected, whatever its name.
     pub(crate) fn contains(&self, name: &str) -> bool {
         let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || own.replace('.', "_") == name);
         self.meanings.iter().any(|meaning| meaning.has(name)) && !is_of_push()

@@ -33,7 +33,7 @@ pub struct DistributorDeps {
     pub distributors: Distributors,
     /// Where metrics are registered.
     pub registry: Registry,
-    /// Names the functions of bundled JavaScript, unless uploads are switched off.
+    /// Finds the original function names of bundled JavaScript in uploaded source maps, unless uploads are disabled.
     pub source_maps: Option<Arc<dyn SourceMaps>>,
 }
 

@@ -1,4 +1,7 @@
-//! The write path: open the tenant's mark, deduplicate, reserve memory, write the log, apply to the head, acknowledge.
+//! The write path: open the tenant's mark, reserve memory, deduplicate, write the log, apply to the head, acknowledge.
+//!
+//! A *mark* is an entry in the tenant's catalog that tells queries to ask this ingester (see `marks.rs`). A log is *sealed* when another
+//! process has closed it for good, in order to recover its rows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -38,7 +41,7 @@ struct Batch {
     frames: Vec<Bytes>,
     decoded: DecodedFrames,
     tickets: Vec<PushTicket>,
-    /// The log for which the tenant has a mark.
+    /// The log to write to. It is chosen before the mark is opened, because a mark is valid for one log only.
     journal: Result<Arc<Journal>, IngesterError>,
     mark: Option<MarkHold>,
     _reservation: Reservation,
@@ -50,6 +53,7 @@ struct Batch {
 /// of the frames the sealed log contains, so no frame counts twice.
 pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
     let AppendRequest { tenant, frames } = &request;
+    // The first attempt consumes the request. The copy is cheap, because it shares the encoded bytes.
     let again = AppendRequest::new(tenant.clone(), frames.iter().map(|frame| frame.encoded.clone()).collect());
     let AppendResult { outcomes, sealed } = append_once(shared, request).await?;
     let Some(log) = sealed else { return Ok(outcomes) };
@@ -61,6 +65,7 @@ pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Resu
     if is_open { Ok(append_once(shared, again).await?.outcomes) } else { Ok(outcomes) }
 }
 
+/// Makes one attempt to write the request to the log that is currently open.
 async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<AppendResult, StatusError> {
     let to_status = |error: IngesterError| StatusError::from_coded(&error);
     if shared.stopping.is_cancelled() {
@@ -69,6 +74,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     shared.bucket.check_free_space().map_err(|error| StatusError::from_coded(&error))?;
     let head = shared.open_tenant(&request.tenant).await.map_err(to_status)?;
     let journal = shared.journal();
+    // Open the mark before writing. Otherwise a query could miss rows that have been acknowledged.
     let mark = match &journal {
         Ok(journal) if shared.needs_marks => {
             Some(marks::hold(shared, &head, &journal.log_name()).await.map_err(to_status)?)
@@ -76,6 +82,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
         _ => None,
     };
     let bytes: u64 = request.frames.iter().map(|frame| frame.encoded.len() as u64).sum();
+    // Reserve before writing, because a frame that is in the log can no longer be refused.
     let reservation = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();
         shared.flush_wanted.notify_one();
@@ -98,13 +105,14 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     let tenant = batch.tenant.clone();
     let was_half_full = shared.half_full_log().is_some();
     let (written, sealed) = write(shared, batch).instrument(span).await;
-    // A small log can fill its other half before the next tick.
+    // Wake the flush task now, because a small log could fill its other half before the next periodic check.
     if !was_half_full && shared.half_full_log().is_some() {
         shared.flush_wanted.notify_one();
     }
     if written.is_ok() {
         trace_until_flushed(shared, &tenant);
     }
+    // Wait for duplicates only after this request's own write. Two requests that share frames could otherwise wait for each other.
     let mut settled = Vec::with_capacity(outcomes.len());
     for outcome in outcomes {
         settled.push(match outcome {
@@ -123,12 +131,17 @@ fn trace_until_flushed(shared: &Shared, tenant: &TenantId) {
     }
 }
 
+/// Where the outcome of a frame comes from.
 enum FrameState {
+    /// The frame is new, and gets the outcome of this request's write.
     First,
+    /// The outcome is already known: the frame is invalid, or was stored earlier.
     Settled(Outcome),
+    /// The same frame is being written right now, and this one gets the outcome of that write.
     Retry(tokio::sync::watch::Receiver<Option<Outcome>>),
 }
 
+/// Looks the frame up among the recent profile ids, and adds it to the batch if it is new.
 fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     let header = match Frame::peek_header(&frame.encoded) {
         Ok(header) => header,
@@ -139,9 +152,9 @@ fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     };
     match shared.dedup.begin(shared.dedup_key(&batch.tenant, header.service_name, header.id)) {
         DedupStatus::First(ticket) => {
-            batch
-                .decoded
-                .push(frame.decoded.and_then(|decoded| shared.decoded_budget.keep(decoded, frame.encoded.len())));
+            // Keeping the decoded frame saves decoding it again when it is applied to the head.
+            let kept = frame.decoded.and_then(|decoded| shared.decoded_budget.keep(decoded, frame.encoded.len()));
+            batch.decoded.push(kept);
             batch.frames.push(frame.encoded);
             batch.tickets.push(ticket);
             FrameState::First
@@ -157,8 +170,10 @@ fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     }
 }
 
-/// Writes the batch to the log. Also returns the name of the log if it is sealed. The write runs in its own task, so that a cancelled
-/// caller does not leave an id in flight.
+/// Writes the batch to the log. Also returns the name of the log if it is sealed.
+///
+/// The write runs in its own task, so that it records its outcome even if the caller is cancelled. Retries of the same profiles wait for
+/// that outcome.
 async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) {
     if batch.frames.is_empty() {
         return (Ok(()), None);
@@ -172,6 +187,7 @@ async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) 
             }
             Err(error) => Err(error),
         };
+        // The rows are now in the head or have failed, so this push no longer has to keep the mark open.
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

@@ -37,13 +37,13 @@ pub(crate) struct AppliedEpoch {
     pub(crate) log: String,
     /// All segments up to and including this one are in the head.
     pub(crate) seq: u64,
-    /// The segments without rows that purges have written.
+    /// The segments without rows. The purge that ends a delete writes one, so that all earlier segments can be removed.
     empty: BTreeSet<u64>,
 }
 
 impl AppliedEpoch {
-    /// The last segment with rows up to `seq`. Deletion stops there: no watermark reaches an empty segment, so a replay would take its
-    /// absence for damage.
+    /// The last segment with rows up to `seq`. The log may be deleted only up to there. No watermark covers an empty segment, so a replay
+    /// would report the log as damaged if that segment were missing.
     pub(crate) fn last_with_rows(&self, seq: u64) -> u64 {
         (0..=seq).rev().find(|seq| !self.empty.contains(seq)).unwrap_or(0)
     }
@@ -59,8 +59,10 @@ impl Apply for HeadApplier {
             error!(seq, "a segment came before its epoch");
             return;
         };
+        // Group the frames by tenant, so that a query sees all of a tenant's rows in this segment or none of them.
         let mut by_tenant: Vec<(TenantId, Vec<Arc<Frame>>)> = Vec::new();
         for (entry, attachment) in entries {
+            // A distributor in the same process may have attached the decoded frames. Only the others need decoding.
             let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
             let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
             let frames = entry.frames.iter().filter_map(|bytes| match decoded.next().flatten() {

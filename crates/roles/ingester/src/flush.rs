@@ -1,7 +1,7 @@
 //! Writes a tenant's head into a block, or into several if it has very many services.
 //!
-//! One catalog commit adds the blocks and advances the watermarks. A query therefore finds each row either in the head or in a block, never
-//! in both or in neither (promise P2).
+//! One catalog commit adds the blocks and advances the *watermarks*: for each log, the last segment that blocks cover. A query therefore
+//! finds each row either in the head or in a block, never in both or in neither (promise P2 in ARCHITECTURE.md).
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ const COMMIT_ATTEMPTS_MAX: u32 = 5;
 /// Flushes one tenant. Returns once all rows that its head held at the time of the call are in a committed block.
 pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
     let _one_at_a_time = tenant.flush.lock().await;
-    // Take the spans before the cut, so that the rows of all their pushes are part of this flush.
+    // Take the tracing spans before `cut` closes the open generations, so that the rows of all traced pushes are part of this flush.
     let traces = tenant.traces.take();
     let generations = tenant.cut();
     if generations.is_empty() {
@@ -48,6 +48,7 @@ pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>)
             Ok(())
         }
         Err(error) => {
+            // The rows are still in the head, so their spans stay open until the next attempt.
             traces.into_iter().for_each(|trace| tenant.traces.track(|| trace));
             shared.metrics.flush_failures_total.inc();
             tenant.retry.lock().record_failure(shared.clock.monotonic());
@@ -66,8 +67,8 @@ async fn commit_blocks(
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
     let mut generations = generations.to_vec();
     for _ in 0..COMMIT_ATTEMPTS_MAX {
-        // A peer may have covered one of several logs, and only a listing finds its commit if an earlier commit was lost. A block built
-        // without that knowledge would be partly a duplicate, which a repair cannot use.
+        // With several logs, a peer may have recovered one of them. If an earlier commit is missing from the bucket, only a listing finds
+        // the peer's commit. A block built without it would partly duplicate the peer's rows, and a repair could not use that block.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded =
             if has_several_logs { shared.catalog.load_listed(tenant).await } else { shared.catalog.load(tenant).await };
@@ -87,6 +88,7 @@ async fn commit_blocks(
         let ids = add.iter().map(|meta| meta.ulid.to_string()).collect::<Vec<_>>().join(" ");
         let bytes: u64 = add.iter().map(|meta| meta.bytes).sum();
         let profiles: u64 = add.iter().flat_map(|meta| &meta.partitions).map(|partition| partition.profiles).sum();
+        // Name the old watermark as well as the new one, so that the commit is refused if another process has moved it meanwhile.
         let covered = ranges.iter().map(|range| (range.log.clone(), (state.watermark(&range.log), range.to))).collect();
         let commit = Commit { add, covered, ..Commit::default() };
         match shared.catalog.commit(tenant, commit).await.map_err(catalog_error)? {
@@ -98,16 +100,16 @@ async fn commit_blocks(
                 return Ok(state.version);
             }
             CommitOutcome::AlreadyDone(state) => return Ok(state.version),
-            // A block id is below the catalog's floor, or part of the logs has been covered meanwhile. Reload the catalog and rebuild the
-            // blocks from the remaining rows.
+            // A block id is older than the oldest that the catalog still accepts (its floor), or part of the logs has been covered
+            // meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
             other => warn!(%tenant, blocks = ids, outcome = ?other, "the block has to be built again"),
         }
     }
     Err(catalog_error(CatalogError::Contention { tenant: tenant.clone(), attempts: COMMIT_ATTEMPTS_MAX }))
 }
 
-/// Returns evidence that the catalog has lost commits, if any. A generation begins where this ingester's last commit ended, so it cannot
-/// begin above the watermark otherwise.
+/// Returns a description of the gap if the catalog has lost commits. A generation begins where this ingester's last commit ended, so it
+/// begins above the watermark only if that commit is missing.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
     let is_ahead = |range: &LogRange| range.from > state.watermark(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;

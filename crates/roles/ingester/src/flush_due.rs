@@ -16,8 +16,8 @@ use crate::head::TenantHead;
 use crate::shared::Shared;
 use crate::small_heads::{WaitingRoom, may_hold_copies, within_the_day};
 
-/// Maximum number of tenants that one round flushes for memory, and also for all other reasons together. Rounds stay short, so that
-/// thousands of tenants that are due at once do not delay the answer to a shortage.
+/// Maximum number of tenants that one round flushes to free memory. The same limit applies again to all other reasons together. Short
+/// rounds keep thousands of tenants that are due at once from delaying the reaction to low memory.
 const ROUND_TENANTS_MAX: usize = 256;
 
 /// A tenant with rows that are not in a committed block.
@@ -69,6 +69,7 @@ pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
             }
         }
     }
+    // Only after a success, so that failing flushes do not cause a busy loop.
     if flushed && (has_more || memory.held() > memory.near_full_bytes()) {
         shared.flush_wanted.notify_one();
     }
@@ -120,7 +121,7 @@ fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantH
 /// Keeps the tenants whose rows are large enough, are old enough, or are in the oldest segments of a long log. Large ones come first, and
 /// then the oldest.
 fn keep_due(shared: &Shared, backlogs: &mut Vec<Backlog>) {
-    // Going down to a quarter lets more rows share each block.
+    // Flushing begins when the log is half full, and continues down to a quarter, so that it runs less often and writes larger blocks.
     let journal = shared.half_full_log();
     let oldest_segments = journal.map(|journal| journal.oldest_segments(shared.log_bytes_max / 4)).unwrap_or_default();
     let is_large = |backlog: &Backlog| backlog.rows_bytes >= shared.config.flush_bytes.0;

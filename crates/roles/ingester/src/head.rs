@@ -58,7 +58,7 @@ impl Head {
         self.tenants.read().get(tenant).cloned()
     }
 
-    /// Removes a tenant's head, unless it has rows that are not in blocks.
+    /// Removes a tenant's head, unless it has rows that are not in blocks. Returns true if the tenant has no head afterwards.
     pub(crate) fn forget(&self, tenant: &TenantId) -> bool {
         let mut tenants = self.tenants.write();
         if tenants.get(tenant).is_some_and(|head| head.uncovered_logs().is_empty()) {
@@ -175,9 +175,11 @@ pub(crate) struct TenantState {
     flushed_version: u64,
 }
 
+/// The symbol table to which a service's new rows are added.
 #[derive(Debug)]
 struct LiveSymbols {
     symbols: Arc<PartitionSymbols>,
+    /// How often the table has been replaced. Rows that use different tables go into different partitions.
     rollovers: u32,
     used_at: Duration,
     /// The next row of the service starts a new table, so that this one is released with its rows.
@@ -259,6 +261,7 @@ impl TenantHead {
             state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !removed.is_empty() {
+            // The head no longer knows which rows of this log it has dropped, so it must refuse queries planned before the last flush.
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }
@@ -286,8 +289,10 @@ impl TenantHead {
             *dropped = generation.to.max(*dropped);
             memory.shrink(generation.bytes);
         }
+        // Each partition holds a reference to its table, so a count of 1 means that no rows use it.
         state.symbols.retain(|_, live| Arc::strong_count(&live.symbols) > 1 || live.used_at > idle_cutoff);
-        // The map is not counted without its entries, so it must not keep the size of a burst of services.
+        // The memory account counts entries, not the map's spare capacity. Shrink the map, so that a burst of services leaves no uncounted
+        // memory behind.
         let room = 4 * state.symbols.len();
         state.symbols.shrink_to(room);
     }
@@ -340,7 +345,9 @@ impl TenantHead {
     pub(crate) fn uncommitted(&self) -> (u64, Option<Duration>) {
         let state = self.state.lock();
         let generations = || state.open.values().chain(state.flushing.iter().map(Arc::as_ref));
-        (generations().map(|g| g.bytes).sum(), generations().filter_map(|g| g.opened_at).min())
+        let bytes = generations().map(|generation| generation.bytes).sum();
+        let oldest = generations().filter_map(|generation| generation.opened_at).min();
+        (bytes, oldest)
     }
 }
 

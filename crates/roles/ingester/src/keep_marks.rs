@@ -1,4 +1,5 @@
-//! Decides when the marks of tenants are reviewed: at the start, once per flush interval, and when a log has ended for good.
+//! Decides when this ingester's marks in the tenants' catalogs (see `marks.rs`) are reviewed: at the start, once per flush interval, and
+//! when a log has ended for good.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,7 +18,7 @@ const CONCURRENT_TENANTS: usize = 64;
 const TICKS_PER_INTERVAL: u32 = 15;
 const TICK_MIN: Duration = Duration::from_secs(1);
 
-/// Gives all replayed rows a mark. This must succeed before the ingester tells the ring that it opens marks.
+/// Opens marks for all replayed rows. This must succeed before the ingester announces in the ring that queries can rely on its marks.
 pub(crate) async fn open_replayed(shared: &Arc<Shared>) -> Result<(), IngesterError> {
     let open = |head: Arc<TenantHead>| async move { open_for_replayed(shared, &head).await };
     let outcomes: Vec<_> =

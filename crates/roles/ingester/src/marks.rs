@@ -1,7 +1,10 @@
 //! Opens and closes this ingester's marks in a tenant's catalog (docs/design/tenants.md#open-marks).
 //!
+//! A *mark* is an entry in the catalog that names a write-ahead log. A log's *watermark* is its last segment that the tenant's blocks
+//! cover.
+//!
 //! The rule: a log with acknowledged rows above its watermark has an open mark. Queries rely on it, because they ask only the ingesters
-//! that marks name. A mark without rows only costs a needless call.
+//! whose logs have a mark. A mark without rows only costs a needless call.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -27,6 +30,7 @@ impl Drop for MarkHold {
 /// Returns once the tenant's catalog has a mark for `log`. That takes a commit only for the first push after a pause.
 pub(crate) async fn hold(shared: &Shared, head: &Arc<TenantHead>, log: &str) -> Result<MarkHold, IngesterError> {
     let now = shared.clock.monotonic();
+    // Count the push before looking at the mark, so that a concurrent `review` does not close the mark under it.
     let hold = {
         let mut state = head.mark.state.lock();
         state.pushes += 1;
@@ -36,10 +40,12 @@ pub(crate) async fn hold(shared: &Shared, head: &Arc<TenantHead>, log: &str) -> 
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log() == Some(log));
     if !is_open() {
         let _turn = head.mark.turn.lock().await;
+        // Another push may have opened the mark while this one waited for the lock.
         if !is_open() {
-            // Even a commit that fails can arrive, so its mark must be closed some day.
+            // A commit that reports a failure may still have been stored. Schedule the review first, so that its mark is closed in any
+            // case.
             head.mark.state.lock().review_at.get_or_insert(now + shared.config.flush_interval);
-            // A mark that the catalog already has is of no use: a commit that closes it may still be on its way.
+            // Always create a new mark. A commit that closes an existing one may still be in flight.
             let mark = shared.catalog.new_mark(log);
             commit(shared, head, std::slice::from_ref(&mark), &[]).await?;
             head.mark.state.lock().current = Some(mark);
@@ -61,7 +67,7 @@ pub(crate) async fn review(
     let _turn = head.mark.turn.lock().await;
     let state = shared.catalog.load_checked(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Look at the log only now: no push can open a mark for a later one until this turn ends.
+    // Ask for the open log only now. While this task holds the lock `turn`, no push can open a mark for a newer log.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
@@ -86,18 +92,20 @@ pub(crate) async fn open_for_replayed(shared: &Shared, head: &TenantHead) -> Res
     Ok(())
 }
 
-/// Records a move of the tenant if another ingester has opened a mark. Both ingesters may then hold a copy of a repeated push.
+/// Records the time if the tenant's pushes may have moved between ingesters: `has_moved` is true, or another ingester has opened a new
+/// mark. Both ingesters may then hold a copy of a retried push.
 fn note_move(shared: &Shared, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
     let of_others = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
     let of_others: BTreeSet<OpenMark> = of_others.cloned().collect();
-    let mut own: _ = head.mark.state.lock();
+    let mut own = head.mark.state.lock();
     if has_moved || !of_others.is_subset(&own.of_others) {
         own.moved_at = Some(shared.clock.monotonic());
     }
     own.of_others = of_others;
 }
 
-/// Whether a block of another ingester was written within `ingester.dedup-window`, as by one that has just left.
+/// Whether another ingester wrote a block within `ingester.dedup-window`. This reveals an ingester that has just left and closed its
+/// marks.
 fn has_recent_rows_of_others(shared: &Shared, state: &CatalogState, own_log: &str) -> bool {
     let since =
         Duration::from_nanos(shared.clock.unix_nanos().unsigned_abs()).saturating_sub(shared.config.dedup_window);
@@ -106,6 +114,7 @@ fn has_recent_rows_of_others(shared: &Shared, state: &CatalogState, own_log: &st
     recent.flat_map(|meta| &meta.log_ranges).any(|range| is_of_another(&range.log, own_log))
 }
 
+/// Whether `log` belongs to another ingester. The name of a log is `<ingester>/<epoch>`.
 fn is_of_another(log: &str, own_log: &str) -> bool {
     log.split('/').next() != own_log.split('/').next()
 }
@@ -113,7 +122,8 @@ fn is_of_another(log: &str, own_log: &str) -> bool {
 /// Returns the logs that have uncovered rows or may get some. If the current mark is lost or will be closed, the next push opens another.
 fn needed_logs(shared: &Shared, head: &TenantHead, state: &CatalogState, open_log: Option<String>) -> BTreeSet<String> {
     let now = shared.clock.monotonic();
-    // Under this lock, a push has either left its rows in the head, is counted, or has yet to look at the current mark.
+    // While this lock is held, each push is in one of three states: its rows are in the head, it is counted in `pushes`, or it has not yet
+    // checked the current mark. So no push is overlooked.
     let mut own = head.mark.state.lock();
     let mut needed = head.uncovered_logs();
     let is_in_use = own.pushes > 0 || own.pushed_at.is_some_and(|at| now < at + shared.config.flush_interval);
@@ -122,6 +132,7 @@ fn needed_logs(shared: &Shared, head: &TenantHead, state: &CatalogState, open_lo
     needed
 }
 
+/// Creates a mark for each of the `logs` that has no mark in the catalog.
 fn missing_marks(shared: &Shared, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenMark> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_mark(log)).collect()
@@ -137,7 +148,7 @@ async fn commit(
         return Ok(());
     }
     let tenant = &head.tenant;
-    // Nothing can make this commit invalid, so every outcome means that it is done.
+    // A commit of marks cannot conflict with other commits, so every outcome means success.
     let outcome = shared.catalog.commit(tenant, Commit::of_marks(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");

@@ -1,4 +1,4 @@
-//! The life cycle of an ingester: replay old logs, open a new one, serve requests, flush, and stop.
+//! Runs an ingester from start to stop: replay old logs, open a new one, serve requests, flush, and stop.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -124,7 +124,10 @@ impl Shared {
         }
     }
 
-    /// A profile of a removed tenant is new to the next tenant of that name. Logs are replayed before the numbers of lives are known.
+    /// The key by which a retry of a profile is recognised.
+    ///
+    /// It changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. It uses the number of
+    /// removals that this process has seen, because logs are replayed before the number of the tenant's life is known.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.count_endings(tenant), service_name, id)
     }

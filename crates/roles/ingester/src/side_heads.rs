@@ -133,6 +133,7 @@ impl SideHeads {
     /// Reads the log until the head has all rows that it held at the time of the call. Returns `false` if the head has rows of a deleted
     /// log. The catalog may have dropped that log's watermark, so those rows would count twice.
     async fn catch_up(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
+        // Read the counter before waiting for the lock, to recognise a pass that begins while this call waits.
         let passes_started = side.passes_started.load(Ordering::Acquire);
         let mut progress = side.progress.lock().await;
         if progress.is_too_large {

@@ -19,13 +19,14 @@ const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
 const SEGMENTS_MAX: u64 = 30_000;
 /// A waiting head may keep `1 / LOG_SHARE` of `log.bytes-max`.
 const LOG_SHARE: u64 = 8;
-/// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head. This is half of what a stand-in has for all rows of an ingester.
+/// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head's memory. That is half of what another ingester can hold when it
+/// answers for this one (`side_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// How long after midnight in UTC the last profiles of a day have usually arrived.
 const DAY_ENDS_AFTER: Duration = Duration::from_secs(5 * 60);
-/// Rows that arrive within this time after a move of their tenant can be repetitions of rows on the other ingester.
+/// For this time after a tenant's pushes have moved between ingesters, a push may be a retry of one that the other ingester has stored.
 const REPEATED_WITHIN: Duration = Duration::from_secs(10 * 60);
 
 /// Shortens the wait so that it ends with the day. Otherwise the compactor would merge that day twice.
@@ -39,8 +40,8 @@ pub(crate) fn may_hold_copies(head: &TenantHead, opened_at: Duration) -> bool {
     head.mark.state.lock().moved_at.is_some_and(|at| at + REPEATED_WITHIN >= opened_at)
 }
 
-/// Returns the age at which a small head is flushed. By default it does not wait in two cases. A disk can be lost with the rows in its log,
-/// and an operator who has shortened `ingester.flush-interval` wants blocks early.
+/// Returns the age at which a small head is flushed. By default, small heads do not wait longer than others in two cases: if the log is on
+/// a local disk, which can be lost with its rows, and if the operator has shortened `ingester.flush-interval` to get blocks early.
 pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool) -> Duration {
     let is_urgent = has_local_log || config.flush_interval < IngesterConfig::default().flush_interval;
     match config.small_flush_interval {
@@ -50,7 +51,7 @@ pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool)
     }
 }
 
-/// The room that small heads have for waiting, during one round of flushes.
+/// The budget of log length and memory that decides which small heads may keep waiting, during one round of flushes.
 #[derive(Debug)]
 pub(crate) struct WaitingRoom {
     interval: Duration,
@@ -69,7 +70,7 @@ impl WaitingRoom {
         Self { interval, log, first_seq, free_bytes: head_bytes_max / MEMORY_SHARE }
     }
 
-    /// Returns whether a head may wait, and if so, takes room for it.
+    /// Returns whether a head may wait, and if so, deducts its rows from the budget.
     pub(crate) fn admit(&mut self, head: &TenantHead, rows_bytes: u64, age: Duration) -> bool {
         let may_wait = age < self.interval
             && rows_bytes < SMALL_BYTES.min(self.free_bytes)

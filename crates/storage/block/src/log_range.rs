@@ -53,7 +53,7 @@ pub struct LogRange {
     pub from: u64,
     /// Inclusive end.
     pub to: u64,
-    /// Only blocks of version 3 limit the times.
+    /// The times of the rows. Blocks before version 3 always cover all times.
     #[serde(default, skip_serializing_if = "Period::is_always")]
     pub period: Period,
 }
@@ -82,6 +82,8 @@ impl LogRange {
         if !self.overlaps(hole) {
             return vec![self];
         }
+        // A range is a rectangle of segments and times. Up to four parts remain: the segments before and after the hole, and, for the
+        // common segments, the times before and after it.
         let common = Self { from: hole.from.max(self.from), to: hole.to.min(self.to), ..self.clone() };
         let earlier = hole.period.first_ns.checked_sub(1).map(|last_ns| Period { last_ns, ..Period::ALWAYS });
         let later = hole.period.last_ns.checked_add(1).map(|first_ns| Period { first_ns, ..Period::ALWAYS });
@@ -90,7 +92,8 @@ impl LogRange {
         other_segments.into_iter().filter(|rest| rest.from < rest.to).chain(other_times).collect()
     }
 
-    /// Joins the ranges that touch, first in time and then in their logs.
+    /// Merges adjacent or overlapping ranges: first those with the same segments whose periods touch, then those with the same period
+    /// whose segments touch.
     pub fn join(mut ranges: Vec<Self>) -> Vec<Self> {
         ranges.sort_by(|a, b| (&a.log, a.from, a.to, a.period).cmp(&(&b.log, b.from, b.to, b.period)));
         ranges.dedup_by(|next, last| {
@@ -113,7 +116,8 @@ impl LogRange {
     }
 }
 
-/// The ranges of logs that a block covers. Clones share the list, because the shards of a window have the same ranges.
+/// The ranges of logs that a block covers. Clones share the list, because the blocks of all shards of one time window have the same
+/// ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogRanges(Arc<[LogRange]>);
 

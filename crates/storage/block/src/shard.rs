@@ -1,4 +1,4 @@
-//! Shards: the parts into which the hash of their names divides a tenant's services (docs/design/shards.md#shards).
+//! A tenant's services are divided into *shards* by the hash of their names (docs/design/shards.md#shards).
 //!
 //! A shard is a prefix of the hash. So two shards either have no service in common, or one contains the other.
 
@@ -83,6 +83,7 @@ impl Shard {
 
     /// The shards that remain of this one without `part`, which it must contain.
     pub fn without(self, part: Self) -> impl Iterator<Item = Self> {
+        // Walk up the binary tree of prefixes from `part`. The siblings along that path cover exactly the rest.
         let path = [part].into_iter().chain(part.ancestors()).take_while(move |step| step.bits > self.bits);
         path.map(|step| Self { index: step.index ^ 1, ..step })
     }

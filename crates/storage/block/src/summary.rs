@@ -1,4 +1,5 @@
-//! What a catalog keeps in the place of a block's partitions (docs/design/shards.md#the-catalog-lists-blocks).
+//! The summary of a block, which the catalog stores instead of the full list of its partitions
+//! (docs/design/shards.md#the-catalog-lists-blocks).
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD as BASE64;
@@ -72,6 +73,7 @@ impl NameFilter {
 /// The bits of a name in a filter of `bytes` bytes, which must not be 0.
 fn probes(name: &str, seed: u64, bytes: usize) -> impl Iterator<Item = usize> + use<> {
     let hash = xxh3_64_with_seed(name.as_bytes(), seed);
+    // Double hashing: the two halves of one hash give all probes. The step is made odd, so that it is never 0.
     let first = hash >> 32;
     let step = hash & 0xffff_ffff | 1;
     (0..PROBES).map(move |probe| ((first + probe * step) % (bytes as u64 * 8)) as usize)

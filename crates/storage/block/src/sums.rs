@@ -1,6 +1,10 @@
-//! What a merge sums ahead, and which of it can answer a range (docs/formats/block.md#sums).
+//! The sums that the compactor precomputes when it merges blocks, and which of them can answer a query (docs/formats/block.md#sums).
 //!
-//! Each stored step is complete within its partition. So `block.json` alone tells whether a query needs single profiles, and for which times.
+//! Sums are stored per *step*, a fixed interval such as an hour. A query divides its range into *cells*, one for each value that it
+//! returns. A step that the edge of a cell or of the range cuts in two is a *gap*, and must be read from single profiles. A *pool* is a
+//! group of series whose pushes are summed together.
+//!
+//! A stored step has sums for the whole partition. So `block.json` alone shows whether a query needs single profiles, and for which times.
 
 use flamelake_model::coverage::PushSummary;
 use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
@@ -9,15 +13,15 @@ use crate::meta::PartitionMeta;
 
 /// A partition with fewer profiles is read as quickly without sums.
 pub const PROFILES_MIN: u64 = 1000;
-/// The rate of a pool can miss one interval of its agents. So it must cover this much time.
+/// Pools are used only for ranges of at least this length, because a rate computed from a pool can be off by one push interval.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 
-/// Whose pushes a section of the table `pushes` has.
+/// Which series a section of the table `pushes` describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pushers {
     /// Each row assigns a series to its pool: `total` is the pool's first series, and `duration_ns` its weight.
     Members,
-    /// Pools, each under its first series.
+    /// The pools. Each is identified by its first series.
     Pools,
     /// Each series that is in no pool.
     Unpooled,
@@ -25,7 +29,7 @@ pub enum Pushers {
     Pooled,
 }
 
-/// Rows of `pushes` with one step in milliseconds.
+/// A section of the table `pushes`: which series it describes, and its step in milliseconds.
 pub type Section = (Pushers, i64);
 
 /// The sections in the order of their rows.
@@ -45,9 +49,9 @@ pub(crate) const SECTIONS: [Section; 8] = [
 pub struct PushRow {
     /// The series.
     pub series: u32,
-    /// The first series of their pushes with the same type. A push counts only in its owner.
+    /// A push can be split into several series. This is the first of them with the same profile type, and the push is counted only there.
     pub owner: u32,
-    /// Their times.
+    /// The times of the profiles.
     pub summary: PushSummary,
     /// The wrapping sum of their totals.
     pub total: i64,
@@ -60,7 +64,7 @@ pub struct Cells {
     pub from_ms: i64,
     /// The end.
     pub to_ms: i64,
-    /// At least 1. `i64::MAX` leaves the range whole.
+    /// The length of a cell, at least 1. With `i64::MAX`, the whole range is one cell.
     pub cell_ms: i64,
 }
 
@@ -69,7 +73,7 @@ pub struct Cells {
 pub enum UsableSums {
     /// The pushes of each series.
     Pushes(Cells),
-    /// The same, but pools in place of their members.
+    /// Like `Pushes`, but with the sums of pools in place of those of their members.
     Pools(Cells),
     /// The stacks of whole services.
     Stacks(Cells),
@@ -78,9 +82,10 @@ pub enum UsableSums {
 /// Where the pushes of some series are read from.
 #[derive(Clone, Debug, Default)]
 pub struct PushPlan {
-    /// Their rows count if they are in the range, but in none of the gaps.
+    /// The sections to read. A row counts if it is in the range and not in a gap.
     pub sections: Vec<Section>,
-    /// The steps that are cut, ascending and inclusive. Within the range, they are read from single profiles.
+    /// The first and last millisecond of each step that the edge of a cell or of the range cuts, ascending. The part of a gap that is in
+    /// the range is read from single profiles.
     pub gaps: Vec<(i64, i64)>,
 }
 
@@ -97,7 +102,7 @@ impl Cells {
         Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms }
     }
 
-    /// The instants of a gap that are in the range.
+    /// Returns the first and last nanosecond of the part of a gap that is in the range.
     pub fn clip(self, (from_ms, to_ms): (i64, i64)) -> (TimestampNs, TimestampNs) {
         (TimestampMs(from_ms.max(self.from_ms)).to_ns(), TimestampMs(to_ms.min(self.to_ms)).last_ns())
     }
@@ -115,9 +120,10 @@ impl Cells {
         })
     }
 
-    /// Lists the steps that an end of the range or of a cell cuts between profiles.
+    /// Lists the steps that the edge of the range or of a cell cuts in two, where the partition may have profiles on both sides.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
         let (first_ms, last_ms) = span_of(partition);
+        // If cells are multiples of the step, only the two ends of the range can cut a step.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
         let edges = cells.each(partition).flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
         let cuts = edges.filter(|edge| first_ms < *edge && *edge <= last_ms && edge % step_ms != 0);
@@ -129,14 +135,18 @@ impl Cells {
 
     /// Plans the pushes of a partition: those of its pools, if they may be used, and those of the other series.
     pub fn plan_pushes(self, partition: &PartitionMeta, may_pool: bool) -> (Option<PushPlan>, PushPlan) {
-        let stored = || SECTIONS.into_iter().zip(partition.tables.push_sections).filter(|it| it.1 > 0).map(|it| it.0);
+        let stored = || {
+            let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
+            row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
+        };
         let plan = |whose: &[Pushers]| {
             let own = || stored().filter(|section| whose.contains(&section.0));
-            // A step that does not divide the cells is worth its gaps if most steps stay whole.
+            // Prefer the longest step that divides the cells, because their edges cause no gaps. Otherwise use the shortest step, if a
+            // cell holds at least four of them, so that most steps stay whole.
             let shortest = || own().next_back().filter(|section| section.1 * 4 <= self.cell_ms);
             let (_, step_ms) = own().find(|section| self.cell_ms % section.1 == 0).or_else(shortest)?;
             Some(PushPlan {
-                sections: own().filter(|it| it.1 == step_ms).collect(),
+                sections: own().filter(|section| section.1 == step_ms).collect(),
                 gaps: self.gaps(partition, step_ms),
             })
         };
@@ -153,7 +163,7 @@ impl Cells {
 }
 
 impl UsableSums {
-    /// The sections of `pushes` that are read of a partition, and whether its single profiles are.
+    /// Returns the sections of `pushes` that a query reads from a partition, and whether it also needs single profiles.
     pub(crate) fn plan(self, partition: &PartitionMeta) -> (Vec<Section>, bool) {
         match self {
             Self::Stacks(cells) => {
@@ -170,6 +180,7 @@ impl UsableSums {
     }
 }
 
+/// The times of the partition's first and last profile, in milliseconds.
 pub(crate) fn span_of(partition: &PartitionMeta) -> (i64, i64) {
     (TimestampNs(partition.min_time_ns).to_ms().0, TimestampNs(partition.max_time_ns).to_ms().0)
 }

@@ -1,4 +1,7 @@
 //! Writes rows to the files of a block, one partition at a time.
+//!
+//! A *partition* holds the rows of one service together with the symbols that they use. A *rollup* is a precomputed sum of the samples in
+//! a time bucket, which a query reads instead of the individual profiles.
 
 mod column;
 mod exact;
@@ -150,10 +153,10 @@ impl std::fmt::Debug for BlockWriter {
     }
 }
 
-/// A partition whose symbols are written, and which takes series.
+/// A partition whose symbols have been written, and to which series can be added.
 pub struct OpenPartition {
     rows: SeriesWriter,
-    /// The row in `stacks` of each id of the symbols.
+    /// Maps each stack id of the source's symbols to its row in the table `stacks`.
     new_stacks: Vec<u32>,
     types: BTreeSet<String>,
     /// The partition's first row in each table.
@@ -183,7 +186,8 @@ impl BlockWriter {
         Ok(self)
     }
 
-    /// Makes it also compute rollups over 6 hours and a day, which readers of version 1 take for damage, and the [sums](crate::sums).
+    /// Makes the writer also compute rollups over 6 hours and over a day, and the [sums](crate::sums). Readers that know only block
+    /// version 1 report such rollups as damage.
     #[must_use]
     pub fn with_long_rollups(self) -> Self {
         Self { with_long_rollups: true, ..self }
@@ -259,6 +263,7 @@ impl BlockWriter {
     /// Adds the next series, in the order of the labels.
     pub fn write_series(&mut self, open: &mut OpenPartition, series: SeriesRows) -> Result<(), WriteError> {
         open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
+        // The callback cannot return an error, so keep the first one and skip the remaining writes.
         let mut failed = Ok(());
         open.rows.write(series, &open.new_stacks, &mut |columns| {
             if failed.is_ok() {
@@ -276,6 +281,7 @@ impl BlockWriter {
             self.on_table(table, TableWriter::end_partition)?;
         }
         let mut tables = meta.tables;
+        // A table that was opened during this partition has no entry in `first_rows`, and starts at row 0.
         for (writer, first) in self.tables.iter().zip(first_rows.into_iter().chain(std::iter::repeat(0))) {
             // `block.json` leaves out an optional table without rows.
             if writer.rows() > first || TABLES.contains(&writer.table()) {
@@ -329,7 +335,8 @@ impl BlockWriter {
         })
     }
 
-    /// The files are begun only when a partition needs them, so a small tenant has no further requests to the bucket.
+    /// Writes the tables that sum up the whole service, if the partition has enough profiles. Their files are created only when a
+    /// partition needs them, so a small tenant causes no extra requests to the bucket.
     fn write_sums(&mut self, part: u16, rows: &mut SeriesWriter) -> Result<PartitionTables, WriteError> {
         let mut tables = PartitionTables::default();
         let Some(rollups) = rows.service_rollups.take() else { return Ok(tables) };
@@ -387,6 +394,7 @@ impl BlockWriter {
         // A partition without profiles has no time range.
         let timed = || self.partitions.iter().filter(|partition| partition.profiles > 0);
         let meta = BlockMeta {
+            // Use the lowest version that can describe the block, so that older releases can read as many blocks as possible.
             version: match shard {
                 _ if identity.log_ranges.iter().any(|range| !range.period.is_always()) => VERSION_PERIODS,
                 Some(ShardIdentity { is_hourly: true, .. }) => VERSION_PERIODS,
@@ -411,6 +419,7 @@ impl BlockWriter {
             files: metas,
         };
         let json = meta.to_json_with_footers(&files);
+        // `block.json` goes last, because its presence in the bucket marks the block as complete.
         files.push((META_FILE.to_owned(), Bytes::from(json)));
         Ok(FinishedBlock { meta, files })
     }

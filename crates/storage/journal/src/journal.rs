@@ -1,4 +1,7 @@
-//! The open epoch of the log, with group commit.
+//! The open epoch of the write-ahead log, with group commit.
+//!
+//! An *epoch* is the log that one run of an ingester writes, until it stops or a write fails for good. It consists of numbered *segments*,
+//! each of which holds a group of pushes and is made durable by one write. A segment is *covered* once all its rows are in blocks.
 //!
 //! There are three stages, each in its own task:
 //!
@@ -89,7 +92,8 @@ struct Shared {
     failed: watch::Sender<Option<JournalError>>,
 }
 
-/// A segment whose put succeeded too late to be trusted. Its callers were told that the log is sealed.
+/// A segment whose put was confirmed so late that a peer may have sealed, recovered and deleted the log meanwhile. The put alone then does
+/// not prove that its rows are kept, so its callers were told that the log is sealed.
 #[derive(Clone, Debug)]
 pub struct LateSegment {
     /// Number of the segment.
@@ -142,6 +146,7 @@ impl Journal {
         let queue_bytes = Arc::new(Semaphore::new(permits.clamp(1, u32::MAX as usize >> 3)));
         let slots = Arc::new(Semaphore::new(entries));
         let (queue, waiting) = mpsc::channel(entries);
+        // The collector closes a group only when the writer is about to be free, so one slot is enough.
         let (to_write, groups) = mpsc::channel(1);
         let (to_apply, durable) = mpsc::channel(APPLY_QUEUE);
         let stages = Tasks::default();
@@ -188,6 +193,7 @@ impl Journal {
         if uncovered >= bytes_max {
             return Err(JournalError::UncoveredFull { bytes: uncovered, bytes_max });
         }
+        // Refuse instead of waiting when the queue is full. Waiting pushes would hold memory without a limit.
         let permits = (bytes / PERMIT_BYTES + 1) as u32;
         let bytes_permit = Arc::clone(&self.queue_bytes)
             .try_acquire_many_owned(permits)
@@ -246,6 +252,7 @@ impl Journal {
             return open.log.delete_through(through).await;
         }
         let ended = self.shared.ended.lock().iter().find(|(id, _)| id.name() == log_name).cloned();
+        // An ended epoch is deleted as a whole, once its last segment is covered.
         let Some((id, last)) = ended.filter(|(_, last)| *last <= through) else { return Ok(()) };
         // In a bucket, a suspended writer may still hold the sealed log, so cleanup is left to the next start.
         if self.shared.store.can_restart_epoch() {
@@ -270,7 +277,8 @@ impl Journal {
         }
     }
 
-    /// Returns the last segment if its put succeeded too late. The result is final after [`close`](Self::close).
+    /// Returns the last segment if its put succeeded too late to be trusted (see [`LateSegment`]). The result is final after
+    /// [`close`](Self::close).
     pub fn late_segment(&self) -> Option<LateSegment> {
         self.shared.late.lock().clone()
     }
@@ -280,7 +288,7 @@ impl Journal {
         self.stages.failed().await
     }
 
-    /// Refuses new entries, writes the queued ones, and ends the epoch with a tombstone. Idempotent.
+    /// Refuses new entries, writes the queued ones, and ends the epoch with a tombstone, which marks the end of the log. Idempotent.
     pub async fn close(&self) {
         self.stop.cancel();
         self.stages.join().await;

@@ -222,11 +222,13 @@ impl ObjectLog {
         match self.shared.bucket.put_if_absent(&key, bytes.clone()).await {
             Ok(PutOutcome::Created) => Ok(PutAttempt::Durable),
             Ok(PutOutcome::AlreadyExists) => match self.shared.read(&self.id, seq).await? {
+                // An earlier attempt succeeded, but its response was lost.
                 Some(found) if found == *bytes => Ok(PutAttempt::Durable),
                 // Either a tombstone, or an earlier group of ours that was written although its put failed. Both end the epoch.
                 Some(_) => Ok(PutAttempt::Sealed),
                 None => Ok(PutAttempt::Retry),
             },
+            // Only on the first attempt does this prove that nothing was written. An earlier attempt may still take effect.
             Err(StorageError::OutOfSpace { .. }) if first => {
                 Ok(PutAttempt::NotWritten(JournalError::OutOfSpace { log: self.id.name() }))
             }
@@ -277,6 +279,7 @@ impl Log for ObjectLog {
 
     async fn delete_through(&self, seq: u64) -> Result<(), JournalError> {
         let KnownChain { last, first, .. } = *self.known.lock();
+        // Keep the newest segment, so that a peer that seals the log can see where it ends.
         let gone: Vec<u64> = (first..=seq.min(last.saturating_sub(1))).collect();
         for some in gone.chunks(DELETE_AT_ONCE) {
             self.shared.delete(&self.id, some).await?;
@@ -323,7 +326,11 @@ impl OldObjectLog {
             }
             match self.shared.read(&self.id, at).await? {
                 Some(found) if Segment::is_tombstone(&found) => return Ok(at),
-                Some(_) => (at, absent) = (at + 1, 0),
+                // The owner is still writing, and has taken this number for a segment.
+                Some(_) => {
+                    at += 1;
+                    absent = 0;
+                }
                 // The object was deleted meanwhile, or the store contradicts itself.
                 None => {
                     absent += 1;
@@ -442,6 +449,7 @@ impl OldLog for OldObjectLog {
             if sealed {
                 return Ok(highest - 1);
             }
+            // List again afterwards, because the tombstone seals the log only if it is the highest object.
             self.put_tombstone(highest).await?;
         }
     }
@@ -467,6 +475,7 @@ impl OldLog for OldObjectLog {
         let Some((highest, tombstone)) = listed.pop() else { return Ok(true) };
         let covered: Vec<u64> = listed.into_iter().map(|(seq, _)| seq).collect();
         self.shared.delete(&self.id, &covered).await?;
+        // The tombstone must outlast any pause of the former owner, which could otherwise wake up and append again.
         if !self.shared.store_time.is_older(&tombstone, self.shared.tombstone_keep) {
             return Ok(false);
         }

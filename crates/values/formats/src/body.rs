@@ -122,7 +122,7 @@ fn decode_form(
 
 /// Finds the profile in a form that does not follow the SDKs' conventions. `None` unless exactly one part could be the profile.
 fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
-    // Under an unknown part name, text without counts is too ambiguous to accept.
+    // Any text would parse as one stack per line. Under an unknown part name, accept text only if it has a more specific format.
     let is_stacks = |text: &[u8]| !is_text(text) || Format::of(text).is_ok_and(|format| format != Format::Lines);
     let is_profile = |part: &&multipart::Part| match part.name.as_str() {
         "profile" | "jfr" => !part.content.is_empty(),
@@ -150,7 +150,8 @@ fn decode_file(
             Err(_) => Err(refused),
         });
     }
-    // Captures are often too large to unpack, or unfinished.
+    // The raw capture of a profiler such as heaptrack must be converted before it is pushed. It is often truncated or too large to
+    // decompress, so try to recognise it anyway, and report that instead of the decompression error.
     let plain = unpacked(body, limits.body_bytes_max).map_err(|refused| {
         packed_capture(body).map_or(refused, |capture| FormatError::malformed(capture.to_string()))
     })?;

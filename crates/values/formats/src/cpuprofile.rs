@@ -150,9 +150,10 @@ impl Node<'_> {
 
     /// Lists the lines that were hit, each with its share of the node's own time.
     fn line_shares(&self) -> Vec<(i64, f64)> {
-        let hit = || self.position_ticks.iter().flatten().filter(|it| it.line.0 >= 1.0 && it.ticks.0 > 0.0);
-        let all: f64 = hit().map(|it| it.ticks.0).sum();
-        hit().filter(|_| all.is_finite()).map(|it| (it.line.0 as i64, it.ticks.0 / all)).collect()
+        let hit =
+            || self.position_ticks.iter().flatten().filter(|position| position.line.0 >= 1.0 && position.ticks.0 > 0.0);
+        let all: f64 = hit().map(|position| position.ticks.0).sum();
+        hit().filter(|_| all.is_finite()).map(|position| (position.line.0 as i64, position.ticks.0 / all)).collect()
     }
 }
 

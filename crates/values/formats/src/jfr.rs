@@ -70,8 +70,8 @@ pub(crate) fn series(
             result => result?,
         }
         has_chunk = true;
-        if let Some(time) = schedule.add(&raw) {
-            let finished = profiles.take_series(time)?;
+        if let Some((time_nanos, duration_nanos)) = schedule.add(&raw) {
+            let finished = profiles.take_series(time_nanos, duration_nanos)?;
             bytes +=
                 finished.iter().flat_map(|one| &one.profiles).map(|one| one.content.bytes() as usize).sum::<usize>();
             if bytes > bytes_max {
@@ -93,8 +93,8 @@ pub(crate) fn series(
             "the recording is unfinished: it has no complete chunk; stop it, or copy it with `jcmd PID JFR.dump`",
         ));
     }
-    if let Some(time) = schedule.finish() {
-        series.extend(profiles.take_series(time)?);
+    if let Some((time_nanos, duration_nanos)) = schedule.finish() {
+        series.extend(profiles.take_series(time_nanos, duration_nanos)?);
     }
     // An agent, which always states the time, sends empty recordings when the program is idle. A user who uploads a file needs to know that
     // it is empty.

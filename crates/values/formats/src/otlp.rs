@@ -90,6 +90,7 @@ fn are_attributes_used_elsewhere(export: &Export) -> bool {
             *referenced = true;
         }
     }
+    // Entry 0 of each table is a placeholder that nothing has to reference.
     referenced.iter().skip(1).all(|referenced| *referenced)
 }
 

@@ -177,7 +177,7 @@ impl Decoder {
         let is_event = || {
             ["sample", "event", "exception", "contention", "alloc"]
                 .iter()
-                .any(|it| self.text(period_type.kind).contains(it))
+                .any(|word| self.text(period_type.kind).contains(word))
         };
         self.tables.is_none()
             && sample_types[..] == [*period_type]

@@ -46,8 +46,10 @@ pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &
 pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     let texts = Texts { message, rewritten };
     let text = |at: i64| {
-        str::from_utf8(Some(texts.get(profile.strings[at as usize])).filter(|it| it.len() <= TEXT_BYTES_MAX)?).ok()
+        str::from_utf8(Some(texts.get(profile.strings[at as usize])).filter(|bytes| bytes.len() <= TEXT_BYTES_MAX)?)
+            .ok()
     };
+    // Each entry is the name, the last part of the path, the whole path, the start line, and the index of the function.
     let mut all = Vec::from_iter(profile.functions.iter().enumerate().filter_map(|(at, function)| {
         let file = text(function.filename).filter(|file| is_script(file))?;
         Some((text(function.name).filter(|name| !name.is_empty())?, end_of(file, 1), file, function.start_line, at))
@@ -58,16 +60,19 @@ pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rew
     for namesakes in all.chunk_by(|one, other| one.0 == other.0) {
         let (name, _, first_file, first_line, _) = namesakes[0];
         let is_special = name.starts_with("__") && name.ends_with("__");
-        if !is_special && namesakes.iter().all(|it| (it.2, it.3) == (first_file, first_line)) {
+        if !is_special && namesakes.iter().all(|&(_, _, file, line, _)| (file, line) == (first_file, first_line)) {
             continue;
         }
         for alike in namesakes.chunk_by(|one, other| one.1 == other.1) {
             let files = Vec::from_iter(alike.chunk_by(|one, other| one.2 == other.2));
             let are_distinct = |parts: &usize| {
-                Map::from_iter(files.iter().map(|it| (end_of(it[0].2, *parts), ()))).len() == files.len()
+                Map::from_iter(files.iter().map(|in_file| (end_of(in_file[0].2, *parts), ()))).len() == files.len()
             };
+            // Show as few parts of the path as are needed to tell the files apart.
             let parts = (1..=4).find(are_distinct).unwrap_or(usize::MAX);
-            for (own, &(_, _, file, line, at)) in files.iter().flat_map(|own| own.iter().map(move |it| (own, it))) {
+            for (own, &(_, _, file, line, at)) in
+                files.iter().flat_map(|own| own.iter().map(move |function| (own, function)))
+            {
                 let line = if own[0].3 == own[own.len() - 1].3 { String::new() } else { format!(":{line}") };
                 bytes += name.len() + file.len();
                 names.extend(

@@ -104,6 +104,8 @@ impl Inflater {
     }
 
     fn gzip(&mut self, input: &[u8], limit: usize) -> Result<(), DecodeError> {
+        // One byte beyond the limit reveals that the output is too large. The ratio keeps a tiny input with a forged trailer from
+        // allocating a large buffer.
         let most = limit.saturating_add(1).min(input.len().saturating_mul(RATIO_MAX));
         let hint = size_hint(input).ok_or(DecodeError::Gzip("it is cut short"))?;
         self.reserve(hint.min(most).max(1));
@@ -121,6 +123,7 @@ impl Inflater {
         }
     }
 
+    /// The slow path: decompresses all gzip members, and grows the buffer as needed.
     fn stream(&mut self, input: &[u8], limit: usize) -> Result<(), DecodeError> {
         let mut stream = flate2::bufread::MultiGzDecoder::new(input);
         loop {
@@ -140,6 +143,7 @@ impl Inflater {
     }
 }
 
+/// The uncompressed size that the last four bytes declare, modulo 2³². `None` if the input is too short to be gzip.
 fn size_hint(input: &[u8]) -> Option<usize> {
     let trailer = input.get(MEMBER_BYTES_MIN - 4..)?.last_chunk::<4>()?;
     Some(u32::from_le_bytes(*trailer) as usize)

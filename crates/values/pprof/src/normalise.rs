@@ -139,6 +139,7 @@ impl NormalisedSamples {
         self.sample_stacks.clear();
         self.sample_sets.clear();
         self.sample_values.clear();
+        // Set 0 is always the empty set, for samples without labels.
         self.label_set_ends.push(0);
     }
 
@@ -191,6 +192,7 @@ impl NormalisedSamples {
         if at == new {
             self.label_set_ends.push(self.label_pairs.len() as u32);
         } else {
+            // The set is already known, so remove the copy that was appended for the lookup.
             self.label_pairs.truncate(start);
         }
         at
@@ -227,6 +229,7 @@ fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
         if !stack.is_empty() && stack.len() <= depth_max {
             continue;
         }
+        // Append the repaired stack instead of editing it in place, so that the other samples' ranges stay valid.
         let start = stacks.len();
         if stack.is_empty() {
             stacks.push(no_stack);
@@ -239,7 +242,8 @@ fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
             stacks.extend_from_within(stack.end - root..stack.end);
         }
         let Ok(end) = u32::try_from(stacks.len()) else { return };
-        (sample.locations_start, sample.locations_end) = (start as u32, end);
+        sample.locations_start = start as u32;
+        sample.locations_end = end;
     }
 }
 

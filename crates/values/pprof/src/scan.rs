@@ -95,7 +95,8 @@ pub struct RawProfile {
     pub(crate) functions: Vec<RawFunction>,
     pub(crate) locations: Vec<RawLocation>,
     pub(crate) lines: Vec<RawLine>,
-    /// The position in `lines` and the column of each line that has one. Only profilers of JavaScript send them, and they are not stored.
+    /// For each line that has a column number: its index in `lines`, and the column. Only JavaScript profilers send columns. They are
+    /// needed for source maps, and are not stored.
     pub(crate) line_columns: Vec<(u32, u32)>,
     pub(crate) samples: Vec<RawSample>,
     /// Location indexes, leaf first. `ABSENT` where the id matches no location.
@@ -161,6 +162,7 @@ impl RawProfile {
                 return Err(DecodeError::Malformed(what.to_owned()));
             }
         }
+        // Samples may come before the locations that they use, so their ids can be resolved only now.
         self.stack_ids.resolve(&mut self.stack_locations, self.locations.iter().map(|location| location.id));
         Ok(())
     }
@@ -192,13 +194,22 @@ impl RawProfile {
     /// Passes every string index through `to`.
     pub(crate) fn remap_strings(&mut self, to: impl Fn(i64) -> i64) {
         let value_types = self.sample_types.iter_mut().chain([&mut self.period_type]);
-        value_types.for_each(|t| (t.kind, t.unit) = (to(t.kind), to(t.unit)));
-        self.mappings.iter_mut().for_each(|m| (m.filename, m.build_id) = (to(m.filename), to(m.build_id)));
-        for f in &mut self.functions {
-            (f.name, f.system_name, f.filename) = (to(f.name), to(f.system_name), to(f.filename));
+        for value_type in value_types {
+            value_type.kind = to(value_type.kind);
+            value_type.unit = to(value_type.unit);
+        }
+        for mapping in &mut self.mappings {
+            mapping.filename = to(mapping.filename);
+            mapping.build_id = to(mapping.build_id);
+        }
+        for function in &mut self.functions {
+            function.name = to(function.name);
+            function.system_name = to(function.system_name);
+            function.filename = to(function.filename);
         }
         for label in &mut self.labels {
-            (label.key, label.str) = (text_index(to(label.key.into())), text_index(to(label.str.into())));
+            label.key = text_index(to(label.key.into()));
+            label.str = text_index(to(label.str.into()));
         }
         for own in [&mut self.default_sample_type, &mut self.drop_frames, &mut self.keep_frames] {
             *own = to(*own);
@@ -242,15 +253,20 @@ impl RawProfile {
         stack_ids.clear();
         values.clear();
         labels.clear();
-        (*time_nanos, *duration_nanos, *period, *default_sample_type) = (0, 0, 0, 0);
-        (*drop_frames, *keep_frames) = (0, 0);
+        *time_nanos = 0;
+        *duration_nanos = 0;
+        *period = 0;
+        *default_sample_type = 0;
+        *drop_frames = 0;
+        *keep_frames = 0;
         *period_type = RawValueType::default();
     }
 
     #[inline(always)]
     fn field(&mut self, reader: &mut Reader<'_>, message: &[u8]) -> Result<(), Fault> {
         let (number, wire) = reader.tag()?;
-        // The guard prevents a jump table, which the CPU predicts less well than a chain of comparisons.
+        // The numbers are those of pprof's `Profile` message: 6 is a string, 2 a sample, 4 a location and 5 a function. The match guard
+        // prevents a jump table, which the CPU predicts less well than a chain of comparisons.
         match number {
             6 => {
                 let len = reader.message(wire)?.rest.len() as u32;
@@ -303,6 +319,7 @@ impl RawProfile {
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;
             match number {
+                // Field 1 holds the location ids, packed or one by one. Field 2 holds the values, and field 3 a label.
                 1 if wire == BYTES => {
                     let len = reader.bytes()?.len();
                     self.packed_ids(&message[end - reader.rest.len() - len - 1..], len)?;
@@ -353,7 +370,7 @@ impl RawProfile {
         while let Some(message) = reader.optional_message(4)? {
             self.line(message)?;
         }
-        // Go writes the mapping last.
+        // Go's encoder writes the mapping id after the lines.
         location.mapping_id = reader.optional_int(2)?.unwrap_or(location.mapping_id);
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;

@@ -41,7 +41,13 @@ pub(crate) fn list(profile: &RawProfile, texts: Texts<'_>, language: Language) -
         let function = inner.map_or(&*name, |(_, function)| function).to_owned();
         Some(ScriptFrame { function, file: file.into_owned(), start_line, start_column, line: sampled })
     };
-    profile.line_columns.iter().take(FRAMES_MAX).map(|it| to_frame(it).unwrap_or_default()).chain(scripts).collect()
+    profile
+        .line_columns
+        .iter()
+        .take(FRAMES_MAX)
+        .map(|position| to_frame(position).unwrap_or_default())
+        .chain(scripts)
+        .collect()
 }
 
 fn list_scripts(profile: &RawProfile, texts: Texts<'_>) -> Vec<ScriptFrame> {

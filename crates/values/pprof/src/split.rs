@@ -20,7 +20,7 @@ mod rebase;
 /// Maximum size of the labels of all groups of a profile together. A profile names a text once and can use it in every sample, so
 /// its own size does not limit them, and a small push could take the memory that all tenants share.
 const LABEL_BYTES_MAX: usize = 64 << 20;
-/// What a label counts besides its name and its value.
+/// The bytes that each label counts against [`LABEL_BYTES_MAX`] in addition to its name and value.
 const LABEL_OVERHEAD_BYTES: usize = 16;
 
 /// A profile's samples, grouped by labels. The caller may change labels and remove groups before the frames are written.
@@ -49,21 +49,23 @@ pub(crate) struct SetIds {
 }
 
 impl SetIds {
-    /// Stores the id of a label, and returns whether the label is used up. If not, it is a label of the series.
+    /// Stores the span id or trace id that a label holds. Returns true if the label is consumed, and false if it remains a label of the
+    /// series.
     fn take(&mut self, label: IdLabel, value: &[u8]) -> bool {
         let is_datadog = matches!(label, IdLabel::DatadogSpan | IdLabel::DatadogRoot);
         match label.parse(value) {
             Some(Id::Span(span)) if !is_datadog || self.span == 0 || self.span == span => self.span = span,
             Some(Id::Trace(trace)) if !is_datadog || self.trace == [0; 16] || self.trace == trace => self.trace = trace,
-            // A sample has room for one span and one trace. A selector still finds a further id of dd-trace as a label.
+            // A sample has room for one span id and one trace id. A further id from Datadog's tracers (dd-trace) stays a label, so that
+            // selectors can still find it.
             _ => return !is_datadog,
         }
         true
     }
 }
 
-/// Returns the ids that the series labels give to all samples, and the labels that remain. `profile_id` has a new value for each push of
-/// the SDKs that send it, so it does not remain.
+/// Returns the span id and trace id that the series labels give to all samples, and the labels that remain. A `profile_id` that holds a
+/// span id is removed, because SDKs send a new value with each push, and each value would create a series.
 fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, String)]>) {
     let mut ids = SetIds::default();
     let mut labels = Cow::Borrowed(series);
@@ -91,6 +93,7 @@ pub(crate) fn split(
     let (of_series, series) = take_series_ids(series);
     let mut split = Split { groups: Vec::new(), sets: vec![of_series; used.len()] };
     let mut numbers: HashMap<Vec<(u32, u32)>, u32, foldhash::fast::RandomState> = HashMap::default();
+    // The labels of the current set that are not ids. Sets in which these are equal form one group.
     let mut own = Vec::new();
     let series_bytes = measure(series.iter().map(|(name, value)| (name.as_bytes(), value.as_bytes())));
     let mut label_bytes = 0;
@@ -110,6 +113,7 @@ pub(crate) fn split(
             None => {
                 let number = split.groups.len() as u32;
                 let pairs = own.iter().map(|(key, value)| (text(*key), text(*value)));
+                // Each group gets its own copy of the series labels. Check the size before making that copy.
                 label_bytes += series_bytes + measure(pairs.clone());
                 if label_bytes > LABEL_BYTES_MAX {
                     return Err(DecodeError::TooManyLabelBytes { limit: LABEL_BYTES_MAX });

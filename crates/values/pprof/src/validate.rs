@@ -76,11 +76,12 @@ pub(crate) fn validate(
         return malformed("string 0 should be empty string");
     }
     check_indexes(profile)?;
+    // This comes last, because it uses the string indexes that were just checked.
     check_not_compared(profile, message)
 }
 
-/// `pprof -diff_base` saves both sides in one profile, and negates the samples of the base. Without them, the rest would look like the
-/// difference.
+/// Refuses a comparison saved by `pprof -diff_base`, which holds both profiles and negates the samples of the base. Negative values count
+/// as 0 here, so the stored result would not be the difference that the user expects.
 fn check_not_compared(profile: &RawProfile, message: &[u8]) -> Result<(), DecodeError> {
     let is_mark = |span: Span| message.get(span.start as usize..(span.start + span.len) as usize) == Some(BASE_LABEL);
     let has_base = profile.labels.iter().any(|label| is_mark(profile.strings[label.key as usize]));
@@ -95,11 +96,13 @@ fn malformed<T>(what: impl Into<String>) -> Result<T, DecodeError> {
     Err(DecodeError::Malformed(what.into()))
 }
 
+/// Checks that the profile's time is within the ingestion window. A profile without a time gets the current one.
 fn check_time(profile: &mut RawProfile, limits: &ProfileLimits) -> Result<(), DecodeError> {
     if profile.time_nanos <= 0 {
         profile.time_nanos = limits.now_ns;
         return Ok(());
     }
+    // 128 bits keep the sums below from overflowing, whatever the limits are.
     let time = i128::from(profile.time_nanos);
     let now = i128::from(limits.now_ns);
     let older = limits.reject_older_than;
@@ -130,6 +133,7 @@ fn cut_texts(strings: &mut [Span], message: &[u8], max: usize) {
     for span in strings.iter_mut().filter(|span| exceeds(span.len as usize, max)) {
         let end = (span.start + span.len) as usize;
         let mut start = end - max;
+        // In UTF-8, bytes of the form 10xxxxxx continue a character.
         while start < end && message[start] & 0xc0 == 0x80 {
             start += 1;
         }

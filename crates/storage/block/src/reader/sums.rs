@@ -1,4 +1,4 @@
-//! Reads the [sums](crate::sums) of a partition. That needs its series, but not its profiles.
+//! Reads the [sums](crate::sums) of a partition. This needs the partition's list of series, but not its much longer list of profiles.
 
 use std::ops::Range;
 
@@ -39,13 +39,14 @@ impl BlockReader {
     /// Returns the position of a section, and its rows in the file.
     pub(super) fn find_section(&self, part: u16, section: Section) -> Result<(usize, Range<u64>), ReadError> {
         let tables = &self.partition(part)?.tables;
-        let at = SECTIONS.iter().position(|it| *it == section);
+        let at = SECTIONS.iter().position(|known| *known == section);
         let at = at.ok_or_else(|| self.damaged_meta(format!("no section {section:?}")))?;
         let first = tables.pushes.first + tables.push_sections[..at].iter().copied().map(u64::from).sum::<u64>();
         Ok((at, first..first + u64::from(tables.push_sections[at])))
     }
 
-    /// Like [`summed`](Self::summed), for all series that have the type of `series` and their stacks. Returns the times that it has left out.
+    /// Like [`summed`](Self::summed), but sums all series of the service that have the profile type of `series`. Returns the time ranges
+    /// that the rollups do not cover, which the caller must read from single series.
     pub async fn summed_service(
         &self,
         part: u16,
@@ -59,6 +60,7 @@ impl BlockReader {
         Ok(gaps)
     }
 
+    /// Chooses the service's rollups that cover the range, and returns them with the time ranges that remain.
     pub(super) async fn cover_service(
         &self,
         part: u16,
@@ -73,12 +75,14 @@ impl BlockReader {
             let rows = [self.rows(part, Table::ServiceRollups)?];
             let columns = self.table(Table::ServiceRollups).await?.read(&ROLLUP_COLUMNS, &rows).await?;
             Rollups::decode(&columns, self.rows(part, Table::ServiceSamples)?)
-                .inspect(|it| self.count_cached(it.memory_bytes()))
+                .inspect(|cached| self.count_cached(cached.memory_bytes()))
         };
         let all = self.kept(part)?.service_rollups.get_or_try_init(|| Box::pin(read())).await?;
         let entries = &self.series_index(part).await?.entries;
-        let type_of = |series: u32| entries.get(series as usize).and_then(|it| it.labels.get(label_name::PROFILE_TYPE));
-        // Beyond the partition's profiles, a rollup may reach out of the range.
+        let type_of =
+            |series: u32| entries.get(series as usize).and_then(|entry| entry.labels.get(label_name::PROFILE_TYPE));
+        // If the range includes the partition's first or last profile, widen it on that side. A rollup may then extend beyond the range,
+        // because it has no profiles there.
         let (first_ms, last_ms) = span_of(partition);
         let from = TimestampMs(if range.from_ms <= first_ms { first_ms - DAY_MS } else { range.from_ms }).to_ns();
         let to = TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns();
@@ -88,7 +92,7 @@ impl BlockReader {
         rollups.iter_mut().for_each(|rollup| rollup.time_ns = rollup.time_ns.max(partition.min_time_ns));
         let gaps = range.gaps(partition, i64::from(partition.tables.service_step_s) * 1000);
         Ok((
-            rollups.into_iter().map(|it| (series, it)).collect(),
+            rollups.into_iter().map(|rollup| (series, rollup)).collect(),
             gaps.into_iter().map(|gap| range.clip(gap)).collect(),
         ))
     }

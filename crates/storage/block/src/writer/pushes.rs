@@ -1,4 +1,9 @@
-//! Computes the table `pushes`: the times and totals of a partition's profiles by step, for each series and for pools of steady processes.
+//! Computes the table `pushes`: the times and totals of a partition's profiles per step, for each series and for pools of steady
+//! processes.
+//!
+//! Rates and averages need to know how much time the profiles cover. A process is *steady* if its profiles follow each other without
+//! pauses. Its *weight* is the elapsed time divided by the time that its profiles declare. Steady processes of about the same weight form
+//! a *pool*, which a query reads as one series.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +18,9 @@ use crate::table::PUSH_COLUMNS;
 
 /// A step is stored only if it reduces the number of rows by at least this factor.
 const REDUCTION_MIN: usize = 6;
-/// The profiles of a steady process stand for this multiple of their duration. With more, the missing ones could be in another block.
+/// The weights that a steady process can have. A higher weight means that profiles are missing, and they could be in another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
-/// The weights within a pool differ by at most this much, as those within a weight group do.
+/// The weights within a pool differ by at most this much. Queries use the same tolerance when they group processes by weight.
 const WEIGHT_TOLERANCE: f64 = 0.02;
 
 /// The profiles of one series, in the order of time.
@@ -26,7 +31,9 @@ pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
 struct Pool {
     /// The series of each process.
     processes: Vec<Vec<u32>>,
+    /// The sum of the totals of all its profiles, plus 1 per process so that it is never 0.
     cost: f64,
+    /// The sum of each process's cost times its weight. Divided by `cost`, it gives the weight of the pool.
     weighted_cost: f64,
 }
 
@@ -38,6 +45,7 @@ struct Pushes<'a> {
 
 /// Returns the columns, and the number of rows in each section. Returns `None` if the table would save too little.
 pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
+    // An empty partition, or one that is already reduced to hourly profiles, gets no table.
     series.first().filter(|(labels, _)| !hourly::is_hourly(labels))?;
     let pushes = Pushes { series, owners: find_owners(series) };
     let count = |some: &mut dyn Iterator<Item = u32>| some.map(|at| series[at as usize].1.len()).sum::<usize>();
@@ -68,12 +76,12 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
     let sections = SECTIONS.map(|(pushers, step_ms)| match pushers {
         Pushers::Members => members.clone(),
-        Pushers::Pools => {
-            Some(join(of_pools.clone(), step_ms)).filter(|it| it.len() * REDUCTION_MIN <= pooled).unwrap_or_default()
-        }
+        Pushers::Pools => Some(join(of_pools.clone(), step_ms))
+            .filter(|joined| joined.len() * REDUCTION_MIN <= pooled)
+            .unwrap_or_default(),
         Pushers::Unpooled | Pushers::Pooled => {
             let rows = if step_ms == HOUR_MS { &long } else { &short };
-            let is_pooled = |row: &PushRow| members.binary_search_by_key(&row.series, |it| it.series).is_ok();
+            let is_pooled = |row: &PushRow| members.binary_search_by_key(&row.series, |member| member.series).is_ok();
             rows.iter()
                 .copied()
                 .filter(|row| rows.len() * REDUCTION_MIN <= all && is_pooled(row) == (pushers == Pushers::Pooled))
@@ -85,7 +93,7 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
     let first = part_column(part, sections.iter().map(Vec::len).sum());
     Some((
         [first].into_iter().chain((0..PUSH_COLUMNS.len()).map(column)).collect(),
-        sections.each_ref().map(|it| it.len() as u32),
+        sections.each_ref().map(|section| section.len() as u32),
     ))
 }
 
@@ -95,6 +103,7 @@ fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
         series.into(),
         owner.into(),
         first_ms,
+        // Differences are smaller than absolute times, and so take less space.
         last_ms - first_ms,
         end_ms - last_ms,
         pushes as i64,
@@ -104,7 +113,7 @@ fn encode(&PushRow { series, owner, summary, total }: &PushRow) -> [i64; 9] {
     ]
 }
 
-/// Sorts rows, and joins those that belong together within a step.
+/// Sorts the rows, and merges consecutive ones of the same series and owner within a step.
 fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
     rows.sort_by_key(|row| (row.series, row.owner, row.summary.first_ms));
     rows.dedup_by(|next, row| {
@@ -116,6 +125,8 @@ fn join(mut rows: Vec<PushRow>, step_ms: i64) -> Vec<PushRow> {
     rows
 }
 
+/// Returns, for each profile of each series, the first series that the same push was split into. Profiles belong to one push if they have
+/// the same type, time and id.
 fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
     let mut by_type = BTreeMap::<_, Vec<(i64, u32, u32)>>::new();
     for (at, (labels, rows)) in (0..).zip(series) {
@@ -123,7 +134,7 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
         own.extend((0..).zip(*rows).map(|(number, row)| (row.time_ns, at, number)));
     }
     let mut owners: Vec<Vec<u32>> = series.iter().map(|(_, rows)| vec![0; rows.len()]).collect();
-    let id = |it: &(i64, u32, u32)| series[it.1 as usize].1[it.2 as usize].id;
+    let id = |&(_, at, number): &(i64, u32, u32)| series[at as usize].1[number as usize].id;
     for mut profiles in by_type.into_values() {
         profiles.sort_by(|left, right| left.0.cmp(&right.0).then_with(|| id(left).cmp(&id(right))));
         for push in profiles.chunk_by(|left, right| left.0 == right.0 && id(left) == id(right)) {
@@ -142,8 +153,10 @@ impl Pushes<'_> {
         })
     }
 
-    /// Groups the series that share a push, or that differ only in being empty.
+    /// Groups the series by process. Two series belong to one process if they share a push, or if their labels differ only in the marker
+    /// of empty profiles.
     fn find_processes(&self) -> impl Iterator<Item = Vec<u32>> {
+        // A union-find structure, in which the root of each set is its lowest series.
         let mut roots: Vec<u32> = (0..self.series.len() as u32).collect();
         let mut by_labels: _ = BTreeMap::new();
         let find = |roots: &mut [u32], mut at: u32| {
@@ -171,7 +184,7 @@ impl Pushes<'_> {
         for process in self.find_processes() {
             let Some(weight) = self.weigh_if_steady(&process) else { continue };
             let labels = self.series[process[0] as usize].0;
-            // Two profilers have other labels, and a reader must be able to warn of them.
+            // Different profilers use different label names. Keep them in separate pools, so that a query can warn when it mixes them.
             let names: Vec<&str> =
                 labels.iter().map(|label| &*label.name).filter(|name| !name.starts_with("__")).collect();
             let pool = pools
@@ -179,13 +192,15 @@ impl Pushes<'_> {
                 .or_default();
             let cost =
                 1.0 + process.iter().flat_map(|at| self.rows_of(*at)).map(|row| (row.total as f64).abs()).sum::<f64>();
-            (pool.cost, pool.weighted_cost) = (pool.cost + cost, pool.weighted_cost + weight * cost);
+            pool.cost += cost;
+            pool.weighted_cost += weight * cost;
             pool.processes.push(process);
         }
         pools.into_values().filter(|pool| pool.processes.len() > 1)
     }
 
-    /// A process is steady if each of its profiles ends about when the next begins.
+    /// Returns the weight of a process, or `None` if it is not steady. In a steady process, each profile lasts at most about a minute, and
+    /// ends about when the next begins.
     fn weigh_if_steady(&self, process: &[u32]) -> Option<f64> {
         let is_special = |labels: &Labels| {
             is_state_series(labels)
@@ -202,17 +217,18 @@ impl Pushes<'_> {
         let is_short = |push: &PushSummary| (1..=MINUTE_MS + MINUTE_MS / 10).contains(&(push.end_ms - push.first_ms));
         let (last, others) = pushes.split_last()?;
         let weight = (last.first_ms - pushes[0].first_ms) as f64 * 1e6
-            / others.iter().map(|it| it.duration_ns as f64).sum::<f64>();
+            / others.iter().map(|other| other.duration_ns as f64).sum::<f64>();
         (pushes.windows(2).all(follows) && pushes.iter().all(is_short) && STEADY_WEIGHTS.contains(&weight))
             .then_some(weight)
     }
 
-    /// One row for each minute.
+    /// Sums the pushes of all processes of a pool into one row per minute.
     fn summarise_pool(&self, pool: &Pool) -> Vec<PushRow> {
         let first = pool.processes[0][0];
         let mut all = Vec::new();
         let mut joined = 0;
         let to_pool = |row: PushRow| {
+            // A push that was split into several series adds all their totals, but is counted only once, in its owner.
             let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
             PushRow {
                 series: first,

@@ -123,7 +123,7 @@ impl Rows {
         }
     }
 
-    /// Assigns the rollups that were pushed since the last call.
+    /// Records that the rollups pushed since the last call belong to `series`.
     pub(super) fn end_series(&mut self, series: u32) {
         self.series.resize(self.step_s.len(), series);
     }
@@ -193,10 +193,14 @@ impl PeriodSums {
                 self.touched.iter().map(|stack| (*stack, self.dense[*stack as usize])),
             );
         }
+        // Reset only the stacks that were used, because a period usually has few of the partition's stacks.
         for stack in self.touched.drain(..) {
             self.dense[stack as usize] = 0;
         }
-        (self.parts, self.profiles, self.samples, self.is_inexact) = (0, 0, 0, false);
+        self.parts = 0;
+        self.profiles = 0;
+        self.samples = 0;
+        self.is_inexact = false;
     }
 
     /// Returns the period's start in nanoseconds, or `None` if the period extends beyond the range of `i64`.

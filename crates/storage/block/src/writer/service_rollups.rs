@@ -1,4 +1,7 @@
-//! Computes the rollups of a whole service: the sums of all series of a type over a day, 6 hours, an hour and 5 minutes.
+//! Computes the rollups of a whole service: for each profile type, the sums of all its series over a day, 6 hours, an hour and 5 minutes.
+//!
+//! These four lengths are the *steps*, and one interval of a step is a *period*. A step is stored only if it has far fewer rows than the
+//! samples that it replaces.
 
 use std::collections::BTreeMap;
 
@@ -7,29 +10,31 @@ use flamelake_model::{Labels, SECOND_NS, label_name};
 use super::rollups::Rows;
 
 const STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// The first steps are *long*. The second is stored only if no shorter one is.
+/// The number of *long* steps at the start of `STEPS_S`: a day and 6 hours. The step of 6 hours is stored only if no shorter step is.
 const LONG_STEPS: usize = 2;
 /// All steps together have at most one row for this many samples. The shortest steps are left out first.
 const REDUCTION_MIN: usize = 16;
-/// The same if only long steps are left. They matter most, because they spare a long range the profiles of each partition. So they need to
-/// save no more than the rollups of a series do.
+/// Replaces `REDUCTION_MIN` if only long steps are left. They matter most, because they save a query over a long range from reading the
+/// profiles of every partition. So they only have to reduce the rows as much as the rollups of a single series do.
 const LONG_REDUCTION_MIN: usize = 4;
 
-/// By the first series of the type and the number of the period: the number of profiles, and their stacks and values.
+/// The sums of each period. The key is the first series of the profile type and the number of the period. The value is the number of
+/// profiles, and their stacks with values.
 type Periods = BTreeMap<(u32, i64), (u32, Vec<(u32, i64)>)>;
 
 /// Collects the samples of a partition at the shortest step that may still be worth storing.
 #[derive(Default)]
 pub(super) struct ServiceRollups {
-    /// Empty if nothing is worth storing, or if a sum would differ from that of the samples.
+    /// The steps that are still candidates, longest first. Empty if no step is worth storing, or if a sum would differ from that of the
+    /// samples.
     steps_s: &'static [u32],
     first_of_type: BTreeMap<String, u32>,
-    /// That of the current series, unless queries leave the series out.
+    /// The first series with the same profile type as the current one. `None` if queries leave the current series out.
     current: Option<u32>,
     periods: Periods,
     rows: usize,
     samples: usize,
-    /// All 0 between two uses.
+    /// Scratch space for `add_up`, indexed by stack. All entries are 0 between calls.
     dense: Vec<i64>,
 }
 
@@ -54,6 +59,7 @@ impl ServiceRollups {
         *profiles += 1;
         sums.extend(stacks.iter().zip(values).map(|(stack, value)| (*stack, value * scale)));
         self.rows += stacks.len();
+        // Bound the memory: merge equal stacks, and move to longer steps while there are still too many rows.
         if self.rows > 2 * self.rows_max(self.steps_s.len()) {
             self.add_up();
             while self.rows > self.rows_max(self.steps_s.len()) {
@@ -75,11 +81,14 @@ impl ServiceRollups {
         let rows_of =
             |steps: usize| (0..steps).filter(|at| is_stored(*at, steps)).map(|at| levels[at].1).sum::<usize>();
         let steps = (1..=levels.len()).rev().find(|steps| rows_of(*steps) <= self.rows_max(*steps))?;
-        let levels = Vec::from_iter((0..steps).zip(levels).filter(|(at, _)| is_stored(*at, steps)).map(|(_, it)| it));
+        let levels =
+            Vec::from_iter((0..steps).zip(levels).filter(|(at, _)| is_stored(*at, steps)).map(|(_, level)| level));
         let shortest_s = levels.last()?.0;
         let mut rows = Rows::default();
-        let mut all: Vec<_> =
-            levels.into_iter().flat_map(|(step_s, _, own)| own.into_iter().map(move |it| (step_s, it))).collect();
+        let mut all: Vec<_> = levels
+            .into_iter()
+            .flat_map(|(step_s, _, own)| own.into_iter().map(move |period| (step_s, period)))
+            .collect();
         all.sort_by_key(|(_, ((series, _), _))| *series);
         for (step_s, ((series, number), (profiles, mut sums))) in all {
             sums.sort_unstable();
@@ -94,7 +103,7 @@ impl ServiceRollups {
         self.samples / if steps > LONG_STEPS { REDUCTION_MIN } else { LONG_REDUCTION_MIN }
     }
 
-    /// Leaves one row for each stack of a period.
+    /// Adds up the rows of equal stacks, so that each period has one row per stack.
     fn add_up(&mut self) {
         for (_, sums) in self.periods.values_mut() {
             sums.retain(|&(stack, value)| {
@@ -105,6 +114,7 @@ impl ServiceRollups {
             });
             sums.iter_mut().for_each(|(stack, sum)| *sum = std::mem::take(&mut self.dense[*stack as usize]));
             sums.shrink_to_fit();
+            // A saturated sum is not exact, so give up all rollups of this partition.
             if sums.iter().any(|(_, sum)| *sum == i64::MAX) {
                 self.steps_s = &[];
             }
@@ -112,7 +122,7 @@ impl ServiceRollups {
         self.rows = self.periods.values().map(|(_, sums)| sums.len()).sum();
     }
 
-    /// Gives up the shortest step.
+    /// Drops the shortest step, and merges its periods into those of the next longer one.
     fn lengthen(&mut self) {
         let shorter = std::mem::take(&mut self.periods);
         if let [.., long_s, short_s] = self.steps_s {

@@ -60,6 +60,7 @@ pub(super) async fn run(
         let mut ready = std::pin::pin!(ready);
         let mut turn = gather(&mut fair_queue, &mut queue, flush_bytes, ready.as_mut()).await;
         let (waiting, packed) = pack(&mut packer, &shared.ingester, fair_queue.take(flush_bytes)).await;
+        // The group filled up and was encoded early. It must still wait for the previous write.
         if turn.is_none() {
             turn = ready.await;
         }
@@ -87,6 +88,7 @@ async fn next(queue: &mut mpsc::Receiver<PendingPush>, stop: &CancellationToken)
     queue.recv().await
 }
 
+/// Waits until the next group may be written: `not_before` has passed, and the previous write has finished.
 async fn turn(turns: &Arc<Semaphore>, clock: &SharedClock, not_before: Duration) -> Option<OwnedSemaphorePermit> {
     let pause = not_before.saturating_sub(clock.monotonic());
     if !pause.is_zero() {
@@ -132,6 +134,7 @@ async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) ->
         return (waiting, packed);
     }
     let ingester = ingester.to_owned();
+    // The blocking task must own the packer. It hands it back, so that its buffers are reused.
     let mut lent = std::mem::take(packer);
     let done = flamelake_runtime::spawn_blocking(move || (lent.pack(&ingester, &entries), lent)).await;
     let (packed, lent) = done.expect("packing does not panic, and blocking work is not cancelled");

@@ -29,6 +29,7 @@ pub(super) async fn run(
     let mut writer = Writer { shared, to_apply, state: State::Open { open, last: 1 } };
     while let Some(Group { packed, waiting, turn }) = groups.recv().await {
         let written = writer.write(packed, &waiting).await;
+        // Let the collector close the next group now, so that its write overlaps with applying this one.
         drop(turn);
         match written {
             Ok(seq) => {
@@ -87,6 +88,7 @@ impl Writer {
                 self.shared.count_durable(&open.id.name(), seq, size);
                 Ok(seq)
             }
+            // The segment is certainly not stored, so the next group can use the same number.
             Err(PutError::NotWritten(error)) => Err(error),
             Err(PutError::Ended(error)) => {
                 let id = open.id.clone();

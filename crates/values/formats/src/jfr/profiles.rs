@@ -197,10 +197,7 @@ impl<'a> Profiles<'a> {
     }
 
     /// Finishes the profiles of the chunks so far, with this start and duration. Later chunks start new ones.
-    pub(crate) fn take_series(
-        &mut self,
-        (time_nanos, duration_nanos): (i64, i64),
-    ) -> Result<Vec<PushSeries>, FormatError> {
+    pub(crate) fn take_series(&mut self, time_nanos: i64, duration_nanos: i64) -> Result<Vec<PushSeries>, FormatError> {
         let source = self.source;
         let writers = std::mem::take(&mut self.writers);
         let event = self.settings.event();
