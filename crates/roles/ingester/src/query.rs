@@ -1,4 +1,5 @@
-//! Answers a query from exactly the rows above its watermarks (docs/design/catalog.md#each-row-once).
+//! Answers a query from the rows that are not yet in the blocks that the querier reads. The request has a *watermark* for each log, up to
+//! which those blocks cover it. Only rows above it count, so each row is read once (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{QueryNames, SymbolisedSource};
@@ -21,7 +22,9 @@ pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery)
     let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
     let names = QueryNames::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
+    // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedSource::new(&source, &names, &results);
+    // This is a closure because `within_budget` may run the query again in a mode that needs less memory.
     let attempt = || shared.cores.share(request.tenant.clone(), execute_cached(&source, &request.query, &results));
     let answer = within_budget(attempt).await.map_err(|error| StatusError::resource_exhausted(error.to_string()))?;
     let mut answer = answer.map_err(|error| match error {
@@ -31,10 +34,13 @@ pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery)
     shared.metrics.sums_computed.inc_by(results.computed_sums());
     shared.metrics.sums_reused.inc_by(results.reused_sums());
     shared.metrics.result_cache_bytes.set(shared.results.memory_bytes() as i64);
+    // Rows of a damaged log are missing from the head, so the answer must say that it may be incomplete.
     answer.stats.excluded.extend(shared.damaged_logs());
     Ok(answer)
 }
 
+/// Selects the rows above the request's watermarks. Fails if the head has already dropped some of them after a flush, which makes the
+/// querier plan again with a newer catalog.
 fn snapshot(head: &Head, request: &IngesterQuery) -> Result<HeadSnapshot, IngesterError> {
     let Some(tenant) = head.tenant(&request.tenant) else { return Ok(HeadSnapshot::empty()) };
     let stale =

@@ -12,7 +12,8 @@ use crate::hourly_sums::reads_sums;
 use crate::merge::off_reactor;
 use crate::service::Caller;
 
-/// Each round can reveal further sample labels only through those of the round before, so two or three are the rule.
+/// A sample label is one that differs between the samples of one push. Knowing some can reveal more in the next round, but two or three
+/// rounds usually find all.
 const ROUNDS_MAX: usize = 8;
 /// If an answer has too many points, the query is repeated with cells that are this many times as long.
 const COARSER: i64 = 8;
@@ -26,7 +27,7 @@ pub(crate) struct CoverageInput {
     pub(crate) group_by: Vec<String>,
     /// `None` lets the range decide.
     pub(crate) step_ms: Option<i64>,
-    /// Whether the caller can do without single processes.
+    /// If true, the caller does not need each process, so similar processes may be returned as one pool.
     pub(crate) may_pool: bool,
 }
 
@@ -38,7 +39,7 @@ impl CoverageInput {
 }
 
 impl Querier {
-    /// Computes the readings of a selection. It reads the rows of profiles, but no samples.
+    /// Computes the rates or averages of a selection. It reads the time, duration and total of each profile, but no samples.
     pub(crate) async fn read_coverage(&self, caller: &Caller, input: &CoverageInput) -> Result<Readings, StatusError> {
         let first = input.selections.first().and_then(|first| Some((first.range, first.profile_type.clone()?)));
         let (range, profile_type) =
@@ -54,6 +55,7 @@ impl Querier {
             match self.fetch_coverage(caller, input, cell_ms, &mut sample_labels).await {
                 Ok(parts) => break parts,
                 Err(error) if error.code != ErrorCode::ResourceExhausted => return Err(error),
+                // The answer was too large. First lower its resolution to that of the chart, which keeps the number of points.
                 Err(_) if cell_ms < steps.step_ms() => cell_ms = steps.step_ms(),
                 // A chart of a very large fleet gets fewer points instead of an error.
                 Err(_) if input.step_ms.is_none() && steps.count() > COARSER as usize => {
@@ -67,7 +69,8 @@ impl Querier {
         off_reactor(move || Readings::new(parts, scope)).await
     }
 
-    /// Queries the pushes of each type. Sample labels that come to light are added to `sample_labels`, and the queries are repeated.
+    /// Queries the pushes of each profile type. If an answer reports new sample labels, they are added to `sample_labels` and all queries
+    /// are repeated, because these labels change which series count as one process.
     pub(crate) async fn fetch_coverage(
         &self,
         caller: &Caller,
@@ -82,7 +85,7 @@ impl Querier {
                 let query = CoverageQuery {
                     selection: selection.clone(),
                     profile_ids: input.profile_ids.clone(),
-                    // The readings take the share that sampling rules keep from the last label.
+                    // `Readings::new` expects this label last. Its value says which share of the profiles a sampling rule has kept.
                     group_by: [&input.group_by[..], &[label_name::SAMPLED_BY.to_owned()]].concat(),
                     cell_ms,
                     sample_labels: sample_labels.clone(),

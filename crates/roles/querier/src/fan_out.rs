@@ -82,12 +82,14 @@ impl FanOut {
         samples_max: u64,
     ) -> Result<PartialAnswer, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
-        for some in tenants.chunks(TENANTS_CONCURRENT_MAX) {
-            let some = some.iter().filter_map(|tenant| TenantQuery::new(tenant, query, tenants.len() > 1));
-            let some = Vec::from_iter(some.map(|own| own.correct_own_code(corrections)));
-            parts.extend(gather(Vec::from_iter(some.iter().map(|own| self.query_labelled(own, samples_max)))).await?);
+        for batch in tenants.chunks(TENANTS_CONCURRENT_MAX) {
+            let queries = batch.iter().filter_map(|tenant| TenantQuery::new(tenant, query, tenants.len() > 1));
+            let queries = Vec::from_iter(queries.map(|own| own.correct_own_code(corrections)));
+            parts
+                .extend(gather(Vec::from_iter(queries.iter().map(|own| self.query_labelled(own, samples_max)))).await?);
         }
         let answer = merge(query, parts).instrument(span!("merge", tenants = tenants.len())).await?;
+        // Most size limits are checked during the merge. The rest can only be checked on the final result.
         Bounds::of_memory(flamelake_runtime::memory::limit()).check_whole(&answer.result)?;
         self.metrics.samples.inc_by(answer.stats.samples);
         self.metrics.profiles.inc_by(answer.stats.profiles);
@@ -111,6 +113,7 @@ impl FanOut {
         samples_max: u64,
     ) -> Result<PartialAnswer, StatusError> {
         let mut replans = 0;
+        // The catalog version at which a file of a block was last found missing.
         let mut missed = None;
         let until = self.clock.monotonic() + self.failover_timeout;
         loop {
@@ -118,7 +121,7 @@ impl FanOut {
             let IngesterSet { epoch, members, marking } = self.ingesters.all();
             let ring = Arc::clone(&self.ingesters);
             let clock = Arc::clone(&self.clock);
-            // With partial results, the query does not wait for an unreachable ingester, but a stand-in may still answer.
+            // With partial results, the query does not wait for an unreachable ingester. Another ingester may still answer from its log.
             let until = if self.partial { Duration::ZERO } else { until };
             let failover = Some(FailoverDeadline { ring, epoch, clock, until });
             let ingesters = AllIngesters { members, marking, partial: self.partial, failover };
@@ -143,7 +146,8 @@ impl FanOut {
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
-                // Each of these rounds needs a change of the ring. They are rare, so the deadline limits them instead of the count.
+                // Each such retry needs another change of the ring, which is rare. So until the deadline, these retries do not count
+                // towards `REPLANS_MAX`.
                 ReplanCause::RingChanged if self.clock.monotonic() < until => continue,
                 ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }
@@ -184,6 +188,7 @@ impl FanOut {
                 Either::Left((newest, early)) => (newest?, Either::Left(early)),
                 Either::Right((answer, newest)) => (newest.await?, Either::Right(answer)),
             };
+            // The catalog returns the same `Arc` if nothing has changed. Only then is the early answer valid.
             if Arc::ptr_eq(&newest, &known) {
                 let answer = match early {
                     Either::Left(early) => early.await,

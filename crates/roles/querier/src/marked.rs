@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use flamelake_api::roles::IngesterQuery;
 use flamelake_catalog::CatalogState;
 
-/// The ingesters that one version of a tenant's catalog names in its open marks.
+/// The ingesters that have an open mark in one version of a tenant's catalog. An open mark announces that an ingester may hold rows of the
+/// tenant that are not in blocks yet, so queries can skip the ingesters without one.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum MarkedIngesters {
     /// Any ingester may hold rows.
@@ -20,14 +21,16 @@ impl MarkedIngesters {
         state.marked_ingesters().map_or(Self::Unknown, owned)
     }
 
-    /// Returns whether a query must reach the member of a given name. `marking` has those of the `members` that open marks.
+    /// Returns a test of whether a query must be sent to the ingester of a given name. `marking` lists the `members` that announce their
+    /// tenants with marks. All other members are always queried.
     pub(crate) fn among<'a>(
         &'a self,
         members: &BTreeSet<&str>,
         marking: &'a BTreeSet<String>,
     ) -> impl Fn(&str) -> bool + use<'a> {
         let marked = match self {
-            // An unknown name may be a member that this process has missed. The answers of the others then name a newer ring.
+            // A marked name that is not among the members may have just joined. All members are then queried, so that their answers reveal
+            // the newer version of the ring.
             Self::Known(marked) if marked.iter().all(|name| members.contains(name.as_str())) => Some(marked),
             Self::Known(_) | Self::Unknown => None,
         };

@@ -14,7 +14,7 @@ use crate::merge::{gather, merge};
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
     pub(crate) members: Vec<Member<dyn IngesterQueryApi>>,
-    /// The members that hold no rows of a tenant without an open mark.
+    /// The members that open a mark in the catalog of a tenant before they hold its rows. Without such a mark, a query can skip them.
     pub(crate) marking: BTreeSet<String>,
     /// If true, an unreachable ingester is reported in the answer instead of failing the query.
     pub(crate) partial: bool,
@@ -38,10 +38,12 @@ impl AllIngesters {
             return Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() });
         }
         let mut shared = request.clone();
+        // The ingesters share one allowance for whole trees, so each gets an equal part of it.
         shared.query.limit_whole_trees(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
-            // The only ingester of a server without a ring need not be named like its log.
+            // Each ingester needs only the watermarks of its own logs. A single ingester gets all of them, because in a server without a
+            // ring its name may differ from that of its log.
             let own = (self.members.len() > 1).then(|| request_for(&member.name, request));
             let request = own.as_ref().unwrap_or(request);
             let answer = match &self.failover {

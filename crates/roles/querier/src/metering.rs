@@ -15,11 +15,12 @@ tokio::task_local! {
     static CURRENT: (Arc<Meter>, i64);
 }
 
-/// Runs a call. Each of several tenants gets an equal part of its time.
+/// Runs a call and adds it to the usage of its tenants. If it has several tenants, its duration is split equally among them.
 pub(crate) async fn run_metered<T>(
     meter: &Arc<Meter>,
     clock: &SharedClock,
-    (tenants, method): (&[TenantId], &str),
+    tenants: &[TenantId],
+    method: &str,
     call: impl Future<Output = T>,
 ) -> T {
     if OWN_METHODS.contains(&method) {
@@ -32,7 +33,8 @@ pub(crate) async fn run_metered<T>(
         (clock.monotonic().saturating_sub(started).as_secs_f64() * 1000.0 / tenants.len() as f64).round() as u64;
     for tenant in tenants {
         meter.count(now_ms, tenant, "", |work| {
-            (work.queries, work.query_ms) = (work.queries + 1, work.query_ms + part_ms)
+            work.queries += 1;
+            work.query_ms += part_ms;
         });
     }
     answer

@@ -63,13 +63,15 @@ pub(crate) struct Plan {
     pub(crate) marked: MarkedIngesters,
     /// `None` when no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
-    /// The query for blocks in which only some hourly sums may have the labels of the selector. It selects only sums that have them.
+    /// The query for blocks whose hourly sums may have dropped a label that the selector uses. It selects only the series that still have
+    /// those labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
     /// The answer for the blocks that need no store-gateway.
     pub(crate) known: Option<PartialAnswer>,
     /// An estimate of the rows that the query covers in blocks. The rows of ingesters are few, because memory limits them.
     rows: u64,
-    /// The planned blocks whose entries have only a summary. `rows` does not include them before [`complete`](Self::complete).
+    /// The planned blocks whose catalog entries have only a summary instead of a list of partitions. `rows` includes them only after
+    /// [`complete`](Self::complete).
     summarised: Vec<Arc<BlockMeta>>,
 }
 
@@ -82,6 +84,7 @@ impl Plan {
         let mut blocks = Vec::new();
         let mut known = None;
         let mut narrowed = None;
+        // The catalog has the first and last time of each block, so this query needs no store-gateway.
         if matches!(query, PartialQuery::TimeSpan(_)) {
             // A block that has only empty profiles lists no type, and does not count as data.
             let with_data = may_match.filter(|(_, block)| match &block.summary {
@@ -95,9 +98,11 @@ impl Plan {
             known = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
-                // A sum that has lost a label must not pass for a profile without that label.
+                // Hourly sums drop some labels. A matcher such as `pod!="a"` would match a sum that has lost `pod`, although the sum may
+                // include that pod.
                 let selector = &query.selection().selector;
-                let lost = Vec::from_iter(selector.matchers().iter().filter(|it| block.may_lack_label_of(it)));
+                let lost =
+                    Vec::from_iter(selector.matchers().iter().filter(|matcher| block.may_lack_label_of(matcher)));
                 if lost.is_empty() {
                     blocks.push(ulid.to_string());
                 } else if block.hourly_labels.is_none() {
@@ -153,7 +158,7 @@ fn require_labels(query: &PartialQuery, matchers: &[&Matcher]) -> PartialQuery {
     query
 }
 
-/// What counts as the work of a query.
+/// Which rows a query reads, and which therefore count towards `max_query_samples`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Work {
     Nothing,
@@ -253,8 +258,10 @@ impl<'a> BlockFilter<'a> {
         if !self.selects(service, types, (min_ns, max_ns)) {
             return 0.0;
         }
+        // Both ends are inclusive. Adding 1 also avoids a division by zero for a partition with a single timestamp.
         let length = |from: i64, to: i64| to.abs_diff(from) as f64 + 1.0;
-        length(min_ns.max(self.from.0), max_ns.min(self.to.0)) / length(min_ns, max_ns) * rows as f64
+        let overlap_ns = length(min_ns.max(self.from.0), max_ns.min(self.to.0));
+        overlap_ns / length(min_ns, max_ns) * rows as f64
     }
 
     fn overlaps(&self, min_ns: i64, max_ns: i64) -> bool {

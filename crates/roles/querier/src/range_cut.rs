@@ -86,14 +86,15 @@ pub(crate) fn record_sums(text: Option<&str>) {
     });
 }
 
-/// Joins the sentence of a cut and those about hourly sums.
-pub(crate) fn join((cut, sums): (Option<RangeCut>, Option<String>)) -> Option<String> {
+/// Joins the sentence that says how the range was shortened with the sentences about hourly sums.
+pub(crate) fn join(cut: Option<RangeCut>, sums: Option<String>) -> Option<String> {
     cut.map(|cut| cut.to_string()).into_iter().chain(sums).reduce(|cut, sums| format!("{cut} {sums}"))
 }
 
 /// Returns what the current request has recorded so far.
 pub(crate) fn recorded() -> Option<String> {
-    RECORDED.try_with(|recorded| join(recorded.borrow().clone())).ok().flatten()
+    let (cut, sums) = RECORDED.try_with(|recorded| recorded.borrow().clone()).ok()?;
+    join(cut, sums)
 }
 
 /// Serves a request, and returns its result together with the header that reports a cut.

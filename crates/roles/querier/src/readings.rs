@@ -119,7 +119,7 @@ impl Querier {
             query.filter.drops_stacks() || input.parts.iter().any(|part| !matches!(part, Part::Series | Part::Sums));
         let detail = if reads_samples { Detail::Samples } else { Detail::Totals };
         let (weighted, readings) =
-            ResolvedSelection::resolve((self, caller), &selections, query, step_ms, detail).await?;
+            ResolvedSelection::resolve(self, caller, &selections, query, step_ms, detail).await?;
         let unweighted = ResolvedSelection::unweighted(self, caller, &selections, &query.filter);
         let mut tables = TableReader::new(checked, weighted, unweighted, input.has_steps().then(|| readings.steps()));
         let (samples, _charges) = tables.read_kept_samples(&unit).await?;

@@ -1,5 +1,6 @@
-//! The one reader of weighted samples, for reports, comparisons and recording rules. A selection is resolved once, to its stored types
-//! and to groups of profiles that weigh alike. Each tree, table and series is then the weighted sum of one query for each group.
+//! Reads weighted samples for reports, comparisons and recording rules. To turn samples into a rate or an average, each profile gets a
+//! weight: one that lasts 10 s of every minute counts six times. A selection is resolved once into *weight groups*, which are sets of
+//! profiles of one stored type with about the same weight. Each tree, table and series is then the weighted sum of one query per group.
 
 mod types;
 
@@ -27,7 +28,8 @@ use crate::coverage::CoverageInput;
 use crate::merge::off_reactor;
 use crate::service::Caller;
 
-/// What a caller will do with a selection. The less that is, the more processes may be read as pools.
+/// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
+/// reading each process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
     Totals,
@@ -35,7 +37,7 @@ pub(crate) enum Detail {
     Processes,
 }
 
-/// Profiles that weigh alike. A function's value is the sum over all weight groups of its sum times the factor.
+/// Profiles with about the same weight. A function's value is its sum in each weight group times the group's factor, added over all groups.
 #[derive(Clone, Debug)]
 struct WeightGroup {
     selection: Selection,
@@ -44,7 +46,7 @@ struct WeightGroup {
     sample_labels: SampleLabels,
 }
 
-/// The weight groups of a selection. It is absent if no profile has a value.
+/// The weight groups of a selection. There are no groups if no profile has a value.
 #[derive(Clone, Debug)]
 pub(crate) struct ResolvedSelection<'a> {
     querier: &'a Querier,
@@ -53,9 +55,11 @@ pub(crate) struct ResolvedSelection<'a> {
 }
 
 impl<'a> ResolvedSelection<'a> {
-    /// Reads the coverage of the stored types of a query, which gives their rate or average and the weight of each profile.
+    /// Reads when each process pushed profiles of the selected types. Returns the weight groups that follow from this, and the rate or
+    /// average of the selection. `selections` has one entry per stored profile type, and must not be empty.
     pub(crate) async fn resolve(
-        (querier, caller): (&'a Querier, &'a Caller),
+        querier: &'a Querier,
+        caller: &'a Caller,
         selections: &[Selection],
         query: &FunctionSeriesQuery,
         step_ms: Option<i64>,
@@ -68,7 +72,8 @@ impl<'a> ResolvedSelection<'a> {
         loop {
             let readings = Box::pin(querier.read_coverage(caller, &input)).await?;
             let (weights, readings) = off_reactor(move || (readings.weight_groups(), readings)).await?;
-            // A filter cannot select the members of a pool, and states are averaged by process.
+            // Read again without pools in two cases. Weight groups may need to select single processes, which a pool hides. And states,
+            // such as memory in use, must be averaged per process.
             let has_filters = detail == Detail::Samples && weights.iter().any(|group| group.ranges.is_some());
             if input.may_pool && readings.has_pools() && (has_filters || readings.total().measure != Measure::Rate) {
                 input.may_pool = false;
@@ -123,8 +128,9 @@ impl<'a> ResolvedSelection<'a> {
 
     /// Returns its profiles within an inclusive range.
     pub(crate) fn within(&self, from_ms: i64, to_ms: i64) -> Self {
-        let has_any =
-            |filter: &ProcessFilter| filter.ranges.values().flatten().any(|it| it.0 <= to_ms && it.1 >= from_ms);
+        let has_any = |filter: &ProcessFilter| {
+            filter.ranges.values().flatten().any(|range| range.0 <= to_ms && range.1 >= from_ms)
+        };
         self.narrow(|group| {
             let start = group.selection.range.start();
             let end = group.selection.range.end();
@@ -157,6 +163,7 @@ impl<'a> ResolvedSelection<'a> {
         Ok(own)
     }
 
+    /// Returns a copy in which `change` has edited each weight group. Groups for which it returns `None` are dropped.
     fn narrow(&self, change: impl Fn(&mut WeightGroup) -> Option<()>) -> Self {
         let mut own = self.clone();
         own.groups.retain_mut(|group| change(group).is_some());
@@ -173,10 +180,13 @@ impl<'a> ResolvedSelection<'a> {
         Ok(services.into_iter().collect())
     }
 
-    /// Passes the series of each weight group to `add` on a blocking thread, with its factor. `add` returns the memory of the sum.
+    /// Queries the series of each weight group, and passes them to `add` on a blocking thread, with the factor of the group. `add` returns
+    /// the size of the sum in bytes, which is charged to the memory budget of the query.
     pub(crate) async fn fold_series<T: Send + 'static>(
         &self,
-        (functions, group_by, steps): (FunctionMatch, &[String], Option<Steps>),
+        functions: FunctionMatch,
+        group_by: &[String],
+        steps: Option<Steps>,
         mut sum: T,
         add: fn(&mut T, FunctionSeries, f64) -> usize,
     ) -> Result<(T, Charge), StatusError> {
@@ -203,7 +213,7 @@ impl<'a> ResolvedSelection<'a> {
             costs.add(part, factor);
             costs.memory_bytes()
         };
-        self.fold_series((FunctionMatch::Names(functions), group_by, steps), StepCosts::new(steps), add).await
+        self.fold_series(FunctionMatch::Names(functions), group_by, steps, StepCosts::new(steps), add).await
     }
 
     /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.
@@ -222,12 +232,17 @@ impl<'a> ResolvedSelection<'a> {
         Ok((table, charge))
     }
 
-    /// Reads only the nodes that a flame graph shows. `sum` is that of all profiles. Returns `None` if it takes the whole tree.
+    /// Reads only the nodes that a flame graph shows. `sum` is the unweighted sum of all profiles. Returns `None` if the caller must read
+    /// the whole tree instead.
     pub(crate) async fn top_k(&self, max_nodes: Option<usize>, sum: i64) -> Result<Option<ScaledTree>, StatusError> {
         let factors = Vec::from_iter(self.groups.iter().map(|group| group.factor));
+        // The search adds integers, so that ties do not depend on the order of addition. `scale` converts the result back.
         let Some((weights, scale)) = to_whole_weights(&factors, sum) else { return Ok(None) };
-        let side =
-            self.groups.iter().zip(weights).map(|(it, weight)| (it.selection.clone(), it.filter.clone(), weight));
+        let side = self
+            .groups
+            .iter()
+            .zip(weights)
+            .map(|(group, weight)| (group.selection.clone(), group.filter.clone(), weight));
         let is_weighted = factors.len() > 1;
         let draw = move |top_k: GlobalTopK<1>| {
             let drawn = draw_view(&top_k.view(), if top_k.node_count() == 0 { 1.0 } else { scale });

@@ -105,7 +105,7 @@ impl std::fmt::Debug for Querier {
 pub(crate) struct Caller {
     pub(crate) tenants: Vec<TenantId>,
     pub(crate) utf8_label_names: bool,
-    /// In the order of the queries, so a name can come several times.
+    /// Describes the data that was left out, such as damaged blocks. Each query appends its entries, so an entry can occur several times.
     pub(crate) excluded: Mutex<Vec<String>>,
 }
 
@@ -114,7 +114,7 @@ impl Caller {
         Self { tenants: tenants.to_vec(), utf8_label_names, excluded: Mutex::default() }
     }
 
-    /// Names what was left out so far, sorted and each once.
+    /// Lists the data that was left out so far, sorted and without duplicates.
     pub(crate) fn list_excluded(&self) -> Vec<String> {
         BTreeSet::from_iter(self.excluded.lock().iter().cloned()).into_iter().collect()
     }
@@ -176,7 +176,7 @@ impl Querier {
         &self.shared.meter
     }
 
-    /// Drops what is cached of a removed tenant.
+    /// Drops the cached data of a tenant that was removed.
     pub fn forget(&self, tenant: &TenantId) {
         self.shared.tries.forget(tenant);
     }
@@ -204,7 +204,7 @@ impl Querier {
         Ok(Answer { value: answer.expect("a call that succeeds stores its answer"), excluded: caller.list_excluded() })
     }
 
-    /// Without type parameters, this is compiled once instead of for each method.
+    /// The body of [`Self::run`]. It has no type parameters, so it is compiled once instead of once per kind of query.
     async fn run_boxed(
         &self,
         caller: &Caller,
@@ -212,9 +212,10 @@ impl Querier {
         call: BoxFuture<'_, Result<(), StatusError>>,
     ) -> Result<(), StatusError> {
         let started = self.shared.clock.monotonic();
+        // The wait in the queue is inside this future, so it counts towards the timeout.
         let in_turn = async {
             let _turn = self.shared.admission.enter(&caller.tenants, self.limits(caller).concurrency).await?;
-            run_metered(&self.shared.meter, &self.shared.clock, (&caller.tenants, method), call).await
+            run_metered(&self.shared.meter, &self.shared.clock, &caller.tenants, method, call).await
         };
         let span = tracing::trace_span!(target: "flamelake::span", "query", method, tenants = caller.tenants.len());
         let result = self.within_timeout(in_turn).instrument(span).await;
@@ -230,14 +231,15 @@ impl Querier {
             return call.await;
         }
         tokio::select! {
+            // If the call and the timer are both ready, the finished answer wins.
             biased;
             result = call => result,
             () = self.shared.clock.sleep(timeout) => Err(StatusError::from_coded(&QuerierError::Timeout { timeout })),
         }
     }
 
-    /// Step 1: checks a request against the current time, and against the limits and the hourly sums of its tenants. `start` is that of
-    /// its range.
+    /// Step 1: runs `check` with the current time, the limits of the tenants, and the times for which they have only hourly sums instead of
+    /// single profiles. `start` is the start of the requested range.
     pub(crate) async fn check<T>(
         &self,
         caller: &Caller,
@@ -248,7 +250,7 @@ impl Querier {
         check(&Checker { limits: &self.limits(caller), now: self.now(), sums })
     }
 
-    /// Steps 2 to 4: plan, fan out, merge. What it has to leave out is recorded in `caller`.
+    /// Steps 2 to 4: plan, fan out, merge. Data that cannot be read and is left out of the answer is recorded in `caller`.
     pub(crate) async fn execute<T: ResultPayload>(
         &self,
         caller: &Caller,
@@ -258,8 +260,8 @@ impl Querier {
             Some(_) => Box::pin(self.prepare_stack_filter(caller, &query)).await?,
             None => Corrections::new(),
         };
-        // This future is large. Boxing it here keeps the futures of all callers small.
         let samples_max = self.limits(caller).samples;
+        // This future is large. Boxing it here keeps the futures of all callers small.
         let fan_out = || Box::pin(self.shared.fan_out.query(&caller.tenants, &query, &corrections, samples_max));
         let answer = in_budget(fan_out).await?;
         self.report_sums(caller, &query);
@@ -270,7 +272,8 @@ impl Querier {
         T::from_result(answer.result).ok_or_else(|| StatusError::from_coded(&QuerierError::Mismatch))
     }
 
-    /// Records what hourly sums mean for a query that has run. The cached catalogs are then at least as new as its plan.
+    /// Records a notice for the response if the query covered times that have only hourly sums. Call it after the query has run, because
+    /// the cached catalogs are then at least as new as its plan.
     fn report_sums(&self, caller: &Caller, query: &PartialQuery) {
         let group_by = match query {
             PartialQuery::TimeSpan(_) => return,
@@ -300,8 +303,8 @@ impl Querier {
         self.check(caller, start, |checker| checker.range(start, end)).await
     }
 
-    /// Says how the look-back limit, the retention or hourly sums change a range, if a person would notice. The response's header reports
-    /// it too.
+    /// Returns a notice for the user if the look-back limit, the retention or hourly sums noticeably change what a range shows. A header of
+    /// the response carries the notice too.
     pub(crate) fn range_cut(
         &self,
         caller: &Caller,
@@ -312,7 +315,8 @@ impl Querier {
         let sums = Some(self.known_sums(caller)).filter(|sums| sums.overlap(range.0, range.1));
         let sums = sums.and_then(|sums| sums.describe(range, &Selector::parse(selector).unwrap_or_default(), group_by));
         range_cut::record_sums(sums.as_deref());
-        range_cut::join((RangeCut::check(range.0, range.1, self.now().0, &self.limits(caller)), sums))
+        let cut = RangeCut::check(range.0, range.1, self.now().0, &self.limits(caller));
+        range_cut::join(cut, sums)
     }
 
     /// Returns the value of `querier.promql-samples-max`.

@@ -26,7 +26,8 @@ use crate::shared::Shared;
 use crate::shares::split_into_shares;
 use crate::total::{Parts, Total};
 
-/// A query in frugal mode sums about this many stacks of a block at a time, unless a single service has more.
+/// In frugal mode, a query trades speed for memory. It then sums about this many stacks of a block at a time, unless a single service has
+/// more.
 const FRUGAL_STACKS_MAX: u64 = 200_000;
 
 /// The result of reading one block.
@@ -72,16 +73,18 @@ struct BlockRead {
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
-    /// If set, the rows go here. The blocks then answer only for what does not fit.
+    /// If set, the rows of all blocks are added to this sum of their service, which later queries can reuse. The blocks then return answers
+    /// only for the rows that do not fit into it.
     sum: Option<Arc<ServiceSumBuilder>>,
 }
 
-/// Takes what it can from the cache of answers, and reads the other blocks.
+/// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
 async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
     let subqueries = choose_subqueries(&read.results, &read.names, blocks, &read.query).await?;
-    let is_in_subquery = |block: &Ulid| subqueries.iter().any(|it| it.blocks().binary_search(block).is_ok());
+    let is_in_subquery =
+        |block: &Ulid| subqueries.iter().any(|subquery| subquery.blocks().binary_search(block).is_ok());
     let others = Vec::from_iter(blocks.iter().copied().filter(|block| !is_in_subquery(block)));
-    let of_subqueries = try_join_all(Vec::from_iter(subqueries.iter().map(|it| answer_subquery(read, it))));
+    let of_subqueries = try_join_all(Vec::from_iter(subqueries.iter().map(|subquery| answer_subquery(read, subquery))));
     let (answers, mut total) = futures::try_join!(of_subqueries, Box::pin(read_concurrently(read, &others)))?;
     for parts in answers {
         total = total.add(parts).await?;
@@ -89,7 +92,7 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, Sta
     Ok(total)
 }
 
-/// Returns the kept answer, or else computes and keeps it.
+/// Returns the cached answer of a subquery, or else computes and caches it.
 async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Parts, StatusError> {
     let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
         Some(answer) => answer,
@@ -189,6 +192,7 @@ fn next_partition_batch(meta: &BlockMeta, first: usize) -> Range<usize> {
 /// Reserves memory for another block of a query that already has `reading` blocks in progress.
 fn reserve(shared: &Shared, reading: usize) -> Option<Reservation> {
     match reading {
+        // The first block is always allowed, even above the budget, so that every query makes progress.
         0 => Some(shared.budget.reserve()),
         _ if reading < shared.config.blocks_concurrent_max => shared.budget.try_reserve(),
         _ => None,
@@ -228,6 +232,7 @@ impl BlockRead {
         let Self { shared, tenant, exclude_missing, .. } = self;
         match error {
             SourceError::Status(status) => Err(status),
+            // The compactor may have replaced the block since the query was planned. This error makes the querier plan again.
             SourceError::Damaged { name, reason, missing: true } if !exclude_missing => {
                 shared.metrics.blocks_missing.inc();
                 shared.cache.forget(tenant, block).await;
@@ -236,6 +241,7 @@ impl BlockRead {
             SourceError::Damaged { name, reason, missing: _ } => {
                 shared.metrics.blocks_excluded.inc();
                 shared.cache.forget(tenant, block).await;
+                // Warn once per block, and not for every query that meets it.
                 if shared.record_damage(tenant, block) {
                     warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
                 }
@@ -275,6 +281,7 @@ async fn execute_block(
         }
         None => parts.push(shared.cores.share(tenant.clone(), execute(&*reader, &query)).await?).await,
     }
+    // A reader keeps what it has loaded, so the block cache must learn its new size.
     if reader.memory_bytes() != before {
         shared.cache.update_weight(tenant, block, reader).await;
     }
@@ -283,7 +290,8 @@ async fn execute_block(
 
 fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) -> Vec<u16> {
     let selector = &query.selection().selector;
-    let selected = partitions.iter().filter(|it| selector.admits(label_name::SERVICE_NAME, &it.service_name));
+    let selected =
+        partitions.iter().filter(|partition| selector.admits(label_name::SERVICE_NAME, &partition.service_name));
     selected.map(|partition| partition.part).collect()
 }
 

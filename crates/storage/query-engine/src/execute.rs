@@ -27,6 +27,7 @@ pub async fn execute_cached(
     query: &PartialQuery,
     cache: &QueryCache,
 ) -> Result<PartialAnswer, SourceError> {
+    // Filters by id and by process wrap the source, so that no kind of query below has to apply them itself.
     let of_ids = IdSubset::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let subset = query.processes().map(|filter| ProcessSubset { source, filter });

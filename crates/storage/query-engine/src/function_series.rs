@@ -170,7 +170,7 @@ impl SliceReader<'_> {
         };
         let range = slice.instants(self.grid);
         let columns = (!self.by_rollups).then(|| self.rows.columns());
-        read_samples(self.source, (self.partition.part, &series), self.filter, range, columns, &mut sink).await?;
+        read_samples(self.source, self.partition.part, &series, self.filter, range, columns, &mut sink).await?;
         if in_range { Ok(sums) } else { Err(unknown_stack_error(self.source)) }
     }
 }

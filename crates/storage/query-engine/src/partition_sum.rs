@@ -1,7 +1,9 @@
-//! Adds up the selected samples of a partition once, as values on its call trie (docs/design/fleet.md#a-partition-is-summed-once).
+//! Adds up the selected samples of a partition once (docs/design/fleet.md#a-partition-is-summed-once). The sums are stored as values on the
+//! partition's *call trie*, the tree of all its call paths.
 //!
-//! Flame graphs, tables of functions and totals by service all start from this *partition sum*. Its key names the rows that count, and not
-//! the query that selected them. So a range that moves, another set of services and a later round find the same sum.
+//! Flame graphs, tables of functions and totals by service all start from this *partition sum*. Its cache key describes the selected rows,
+//! and not the query that selected them. So the sum is reused by any query that covers the same rows of the partition, even with a shifted
+//! range or other services.
 
 use std::sync::Arc;
 
@@ -24,9 +26,9 @@ use crate::{CacheKey, Cached, ProfileSource, QueryCache, SourceError};
 /// The positive samples that a query selects in one partition.
 #[derive(Default)]
 struct PartitionSum {
-    /// A head has a second tree, for the stacks that are newer than its call trie.
+    /// Usually one tree. An ingester's head has a second one, for the stacks that were added after its call trie was built.
     trees: Vec<SourceTree>,
-    /// What was read for it.
+    /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
 }
 
@@ -79,7 +81,7 @@ impl<'a> SumReader<'a> {
         select(self.source, &self.series_filter).await
     }
 
-    /// Returns the trees of a partition. `stats` get what was read for them, also if an earlier query has read it.
+    /// Returns the trees of a partition. Their profiles and samples are added to `stats`, even if the sum comes from the cache.
     pub(crate) async fn read(
         &self,
         partition: &SelectedPartition,
@@ -98,6 +100,7 @@ impl<'a> SumReader<'a> {
         };
         stats.profiles += sum.stats.profiles;
         stats.samples += sum.stats.samples;
+        // A tree that refers to its cache entry is not charged to the memory of the query again.
         let hand_out = |tree: SourceTree| if is_kept { tree.kept_by(Arc::<PartitionSum>::clone(&sum)) } else { tree };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
     }
@@ -105,6 +108,7 @@ impl<'a> SumReader<'a> {
     /// Returns `None` if the sum must not be kept.
     async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, SourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
+        // Uploaded symbols can rename the functions of the same rows, so their version is part of the key.
         let names = self.source.names_version(partition.part).await?;
         let SampleFilter { call_site, leaf_skips, through, stacks, .. } = self.filter;
         let leaf_skips = Vec::from_iter(leaf_skips.iter().map(FunctionRegex::as_str));
@@ -113,7 +117,8 @@ impl<'a> SumReader<'a> {
         Ok(Some(CacheKey::of(&(rows_id, names, self.list_rows(partition), call_site, leaf_skips, through, stacks))))
     }
 
-    /// Lists each selected series with the first and last nanosecond that count, within its own times.
+    /// Lists each selected series with the first and last nanosecond to read. These are clamped to the times of the series, so that all
+    /// ranges that contain the whole series give the same key.
     fn list_rows(&self, partition: &SelectedPartition) -> Vec<(u32, i64, i64)> {
         let mut rows = Vec::with_capacity(partition.series.len());
         for &series in &partition.series {
@@ -144,6 +149,7 @@ impl<'a> SumReader<'a> {
         let sums = StackSums::in_parts(symbols.stack_count());
         let sums = sum_stacks(source, partition, series_filter, filter, sums, true, &mut sum.stats).await?;
         let mut values = sums.into_parts();
+        // Building a call trie is expensive, so a growing head reuses an earlier one. Only the stacks that it lacks get a new tree.
         if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, cache)).flatten() {
             let stacks = older.stack_count();
             let newer = values.extract_if(.., |(stack, _)| *stack >= stacks).collect();

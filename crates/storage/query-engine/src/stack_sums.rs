@@ -192,20 +192,22 @@ pub(crate) async fn sum_stacks(
     };
     let range = (series_filter.from, series_filter.to);
     let columns = (!rows.accepts_all()).then(|| rows.columns());
-    read_samples(source, (partition.part, &partition.series), series_filter, range, columns, &mut sink).await?;
+    read_samples(source, partition.part, &partition.series, series_filter, range, columns, &mut sink).await?;
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }
 
-/// Passes the samples of some series to `sink`. Without `columns`, it uses the longest rollups: of the whole service if `filter` allows it,
-/// and then those of the series.
+/// Passes the samples of some series of the partition `part` to `sink`. If `columns` is `None`, it reads rollups (samples that were summed
+/// ahead of time) where it can. It first takes those of the whole service, if `filter` allows that, and then those of each series.
 pub(crate) async fn read_samples(
     source: &dyn ProfileSource,
-    (part, series): (u32, &[u32]),
+    part: u32,
+    series: &[u32],
     filter: &SeriesFilter<'_>,
     (from, to): (TimestampNs, TimestampNs),
     columns: Option<SampleColumns>,
     sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
 ) -> Result<(), SourceError> {
+    // The gaps are the parts of the range that no rollup of the whole service covers.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
             Box::pin(block.summed_service(part as u16, *first, Cells::new(from, to, i64::MAX), sink)).await?

@@ -1,7 +1,7 @@
 //! The number that a person reads for a selection and its groups: a rate, an average or a sum (docs/concepts.md#rate).
 //!
-//! This is the only place with these rules. The input is the pushes of each process. `periods` gives each of them its time, `series`
-//! spreads them over the steps of a chart, and `weight_groups` carries their weights over to tables of functions.
+//! This is the only place with these rules. The input is the pushes of each process. `periods` decides how much time each push stands for.
+//! `series` spreads the values over the steps of a chart. `weight_groups` applies the same weights to tables of functions.
 
 mod periods;
 mod steps;
@@ -34,7 +34,8 @@ use crate::percent::format_percent;
 
 /// If profiles cover less than this part of the range, a note says so.
 const COVERED_PART_MIN: f64 = 0.8;
-/// Likewise, if they last less than this part of the time that they stand for. A scrape of 30 s in five minutes is above it.
+/// A note also appears if profiles last less than this part of the time that they stand for. A scrape of 30 s every five minutes is above
+/// the threshold.
 const PROFILED_PART_MIN: f64 = 0.09;
 
 /// What the value of a [`Reading`] is.
@@ -126,7 +127,8 @@ pub struct Process {
     kept_share: f64,
 }
 
-/// The processes that agree in the group-by labels, apart from sample labels. A group's average is taken over the pushes of its cohorts.
+/// The processes that have the same values for the group-by labels. Sample labels, which differ within one push, are ignored here. A
+/// group's average is taken over all pushes of its cohorts, including those in which the group has no samples.
 #[derive(Debug, Default)]
 struct Cohort {
     processes: Vec<usize>,
@@ -140,7 +142,7 @@ struct Cohort {
     process_ms_by_step: OnceLock<Vec<f64>>,
 }
 
-/// Where the values of a group are.
+/// The processes and cohorts that contribute to one group.
 #[derive(Debug, Default)]
 struct GroupTally {
     /// Indexes of a process and of one of its groups.
@@ -154,7 +156,7 @@ impl GroupTally {
     }
 }
 
-/// What was asked for.
+/// The parameters of the query whose readings are computed.
 #[derive(Clone, Debug)]
 pub struct Scope {
     /// One of the types that were read. All of them have the same meaning and unit.
@@ -200,6 +202,7 @@ impl Readings {
         for (part, coverage) in parts.into_iter().enumerate() {
             processes.extend(coverage.processes.into_iter().map(|mut process| {
                 let kept_share = take_kept_share(&mut process.groups, group_by.len());
+                // Some entries are not real processes, but a pool of similar processes or an hourly sum. A label carries their weight.
                 let weights =
                     [POOL_LABEL, label_name::HOURLY].map(|name| process.labels.get(name)?.parse::<f64>().ok());
                 let mut periods = match weights {
@@ -258,6 +261,7 @@ impl Readings {
                 let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
                 (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
             };
+            // The outer `None` stands for a sample label, and the inner one for a label that the process lacks.
             let key: Vec<Option<Option<&str>>> = group_by.iter().enumerate().map(value).collect();
             let number = *numbers.entry(key).or_insert_with_key(|key| {
                 self.cohorts.push(Cohort { is_split: key.contains(&None), ..Cohort::default() });
@@ -301,7 +305,8 @@ impl Readings {
         &self.processes
     }
 
-    /// Whether some of the processes are pools. Only rates can be computed from these, and weight groups cannot select them.
+    /// Whether some entries are pools, which stand for many similar processes. Only rates can be computed from pools, and weight groups
+    /// cannot select their members.
     pub fn has_pools(&self) -> bool {
         self.processes.iter().any(|process| process.labels.get(POOL_LABEL).is_some())
     }
@@ -311,7 +316,7 @@ impl Readings {
         &self.sample_labels
     }
 
-    /// Says what the numbers do not show by themselves.
+    /// Returns the caveats that a reader of the numbers needs, such as gaps in the profiles or an active sampling rule.
     pub fn notes(&self) -> Vec<Note> {
         let range = self.steps.range();
         let range_ms = range.end().0.saturating_sub(range.start().0) as f64;
@@ -338,11 +343,13 @@ impl Readings {
         notes
     }
 
-    /// A profiler that runs for one request looks like one that samples a busy process now and then.
+    /// Returns a note if the profiles last only a small part of the time. The rate assumes the same load between them. That is wrong for a
+    /// profiler that runs once per request, and the data cannot tell the two cases apart.
     fn note_short_profiles(&self) -> Option<Note> {
         let periods = self.processes.iter().flat_map(|process| &process.periods);
-        let (sum, weighted) =
-            periods.fold((0.0, 0.0), |(sum, weighted), it| (sum + it.sum as f64, weighted + it.sum as f64 * it.weight));
+        let (sum, weighted) = periods.fold((0.0, 0.0), |(sum, weighted), period| {
+            (sum + period.sum as f64, weighted + period.sum as f64 * period.weight)
+        });
         let text = || {
             let part = format_percent(sum / weighted);
             let least = format_reading(sum * self.scale(), &self.rate_unit);
@@ -373,6 +380,7 @@ impl Readings {
         if self.measure == Measure::Average {
             return Measure::Average;
         }
+        // Amounts with a duration count as positive and the others as negative, so the sign of the total shows the majority.
         let balance = |(_, period, sum): (_, &ActivePeriod, i64)| {
             i128::from(sum).abs() * if period.held_ms() > 0 { 1 } else { -1 }
         };
@@ -407,6 +415,8 @@ impl Readings {
         let measure = self.measure_of(tally);
         let (value, per_process, together) = match measure {
             Measure::Rate => {
+                // Dividing by the time of the whole selection, and not that of the group, makes the rates of all groups add up to the
+                // total.
                 let [rate, per_process] =
                     [all_ms, process_ms].map(|ms| divide(weighted_sum * 1000.0, ms) * self.rate_scale);
                 (rate, per_process, rate)
@@ -415,9 +425,11 @@ impl Readings {
                 let average = divide(weighted_sum, cohorts().map(|cohort| cohort.weighted_pushes).sum());
                 (average, average, average * divide(process_ms, all_ms))
             }
-            Measure::Sum => {
-                (sum as f64, divide(sum as f64, cohorts().map(|it| it.processes.len() as f64).sum()), sum as f64)
-            }
+            Measure::Sum => (
+                sum as f64,
+                divide(sum as f64, cohorts().map(|cohort| cohort.processes.len() as f64).sum()),
+                sum as f64,
+            ),
         };
         let value_unit = if measure == Measure::Rate { &self.rate_unit } else { &self.unit };
         let (first_ms, last_ms) = times.unwrap_or_default();
@@ -429,7 +441,7 @@ impl Readings {
             processes: if own_ms > 0.0 {
                 process_ms / own_ms
             } else {
-                cohorts().map(|it| it.processes.len() as f64).sum()
+                cohorts().map(|cohort| cohort.processes.len() as f64).sum()
             },
             measure,
             value,

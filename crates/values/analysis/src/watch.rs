@@ -11,7 +11,7 @@ mod beside;
 mod requests;
 mod regression;
 mod search;
-mod life;
+mod uptime;
 mod leak;
 mod outlier;
 

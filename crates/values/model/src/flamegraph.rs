@@ -111,17 +111,21 @@ impl<T> NameTable<T> {
     pub(crate) fn index<'a>(&mut self, label_id: u32, describe: impl FnOnce() -> (T, &'a [u8])) -> i64 {
         match self.known.get(label_id as usize).and_then(|known| known.checked_sub(1)) {
             Some(index) => index.into(),
-            None => self.add(label_id as usize, describe()).into(),
+            None => {
+                let (bar, name) = describe();
+                self.add(label_id as usize, bar, name).into()
+            }
         }
     }
 
-    /// Lists the names. They lie far apart, and in a short loop the CPU waits for many at once.
+    /// Lists the names. They are scattered in memory, so a first, short loop only locates them, which lets the CPU overlap the cache
+    /// misses.
     pub(crate) fn finish<'a>(self, text: impl Fn(T) -> &'a str) -> Vec<String> {
         let texts: Vec<&str> = std::iter::once(TOTAL).chain(self.bars.into_iter().map(text)).collect();
         texts.into_iter().map(str::to_owned).collect()
     }
 
-    fn add(&mut self, label_id: usize, (bar, name): (T, &[u8])) -> u32 {
+    fn add(&mut self, label_id: usize, bar: T, name: &[u8]) -> u32 {
         let push = || {
             self.bars.push(bar);
             self.bars.len() as u32

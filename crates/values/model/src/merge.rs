@@ -1,4 +1,4 @@
-//! Merges partial results. Neither the result (promise P8) nor a limit error (P5) depends on how the rows are spread over sources.
+//! Merges partial results. Neither the result nor a limit error depends on how the rows are spread over sources.
 //!
 //! All merging goes through this module: a store-gateway merges its blocks, and a querier merges members and tenants. Merging is
 //! associative and commutative, including its errors, because every bound applies to the final result.
@@ -112,7 +112,7 @@ impl<P: ProfileSum> Merger<P> {
     }
 
     /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too. Tree sets
-    /// may be large, as long as their trees stay apart.
+    /// may be large, as long as their trees are only collected and not merged.
     pub fn is_quick(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
@@ -149,6 +149,7 @@ fn unite<T: Ord>(all: &mut BTreeSet<T>, mut part: BTreeSet<T>) {
     all.extend(part);
 }
 
+/// Adds an encoded profile. A lone profile stays encoded in `first`. When a second one arrives, both are decoded into `sum`.
 fn add_profile<P: ProfileSum>(first: &mut Vec<u8>, sum: &mut Option<P>, part: Vec<u8>) -> Result<(), String> {
     if part.is_empty() {
         return Ok(());

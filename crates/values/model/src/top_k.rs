@@ -46,11 +46,11 @@ pub use self::whole::{KnownTries, WholeTrees};
 #[derive(Clone, Debug, Default)]
 pub struct TreeSet {
     trees: Vec<SourceTree>,
-    /// What `trees` [weigh](Self::weigh).
+    /// The memory of `trees`, as [estimated](Self::weigh) for each of them.
     bytes: usize,
     /// The sum of the trees that did not fit, or that arrived merged.
     merged: Tree,
-    /// What to send of it to another process.
+    /// Which nodes to send to another process.
     demand: Demand,
 }
 
@@ -65,7 +65,7 @@ impl TreeSet {
         self.bytes + self.merged.memory_bytes()
     }
 
-    /// The same without what merging can need.
+    /// Like [`memory_bytes`](Self::memory_bytes), but without the memory that merging can need.
     pub fn held_bytes(&self) -> usize {
         self.trees.iter().map(SourceTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
@@ -84,7 +84,7 @@ impl TreeSet {
         self.trees.iter().fold(self.merged.total(), |sum, tree| sum.saturating_add(tree.sum()))
     }
 
-    /// Lists the call tries of the trees that are apart.
+    /// Lists the call tries of the trees that have not been merged.
     pub fn tries(&self) -> impl Iterator<Item = &Arc<CallTrie>> {
         self.trees.iter().map(SourceTree::trie)
     }
@@ -97,11 +97,12 @@ impl TreeSet {
         }
     }
 
-    /// Like [`add`](Self::add), but merges the tree by name if the trees that are apart would need more than `bytes_max`. That saves
-    /// memory, because trees repeat the same paths. Earlier trees stay apart, so the extra work is only that for the excess.
+    /// Like [`add`](Self::add), but merges the tree by function name if the unmerged trees would need more than `bytes_max`. That saves
+    /// memory, because trees repeat the same paths. Earlier trees stay unmerged, so only the excess causes extra work.
     pub fn add_within(&mut self, mut tree: SourceTree, bytes_max: usize) {
         let room = bytes_max.saturating_sub(self.bytes);
-        // Each local top-k has its own bound. Other processes have sent no more than the querier has offered to keep.
+        // Two kinds of tree are never merged. A local top-k has its own upper bound for the nodes that it omits, which merging would lose.
+        // A tree from another process already fits into the memory that the querier offered for it.
         let stays_apart = tree.bound() > 0 || (tree.trie().is_received() && !self.demand.is_all());
         if !stays_apart && self.weigh(&tree) > room {
             tree.detach();
@@ -139,7 +140,8 @@ impl TreeSet {
         }
     }
 
-    /// Adds all trees of another tree set, multiplied by a positive weight. Whole numbers keep ties, so the cut is the same for any layout.
+    /// Adds all trees of another tree set, multiplied by a positive weight. Integer weights keep equal values equal, so the same nodes are
+    /// shown however the rows are spread over sources.
     pub fn append_weighted(&mut self, other: Self, weight: i64) {
         for mut tree in other.into_trees() {
             if weight != 1 {
@@ -170,8 +172,8 @@ impl TreeSet {
         self.merged
     }
 
-    /// Makes one tree of whole trees, in the form that takes the least memory and the least work for each later query. Returns false and
-    /// leaves them apart if that tree would need much more than `bytes_max`.
+    /// Merges whole trees into one, in the form that takes the least memory and the least work for each later query. Returns false and
+    /// leaves them unmerged if that tree would need much more than `bytes_max`.
     pub fn compact(&mut self, bytes_max: usize) -> bool {
         let mut trees = std::mem::replace(self, Self::new(self.demand.clone())).into_trees();
         if let [tree] = &mut trees[..] {

@@ -118,7 +118,7 @@ impl<'a> SideReader<'a> {
         };
         self.profile_types = selections.iter().flat_map(|one| &one.profile_type).map(ToString::to_string).collect();
         let (mut selection, readings) =
-            ResolvedSelection::resolve((querier, caller), &selections, &query, None, Detail::Processes).await?;
+            ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
         // The ranges are weighted as `join_reports` weights their values.

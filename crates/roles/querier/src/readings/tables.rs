@@ -171,7 +171,7 @@ impl<'a> TableReader<'a> {
             let some = self.unweighted.of_services(services)?;
             let group_by = [label_name::SERVICE_NAME.to_owned()];
             let (sums, _charge) =
-                some.fold_series((functions.clone(), &group_by, None), FunctionSeries::default(), add).await?;
+                some.fold_series(functions.clone(), &group_by, None, FunctionSeries::default(), add).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
             (report.functions, report.packages) = off_reactor(move || {

@@ -123,6 +123,7 @@ impl Querier {
         let v1::SeriesRequest { start, end, ref matchers, label_names, .. } = request;
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, || Ok(()))).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
+        // A client that lists the label names that it wants can read those names, even if they are not plain ASCII.
         let utf8 = caller.utf8_label_names || !label_names.is_empty();
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
         off_reactor(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
@@ -142,7 +143,8 @@ impl Querier {
         self.draw(caller, input, |top_k| top_k.view().to_bytes(), |view| view.to_bytes()).await
     }
 
-    /// Renders the nodes that survive the request's limit. Nodes that tie at the threshold are all kept.
+    /// Renders the heaviest nodes, up to the limit of the request. Nodes that tie at the threshold are all kept. It first tries to fetch
+    /// only those nodes, which `of_top_k` renders. If that is not possible, it fetches the whole tree, which `of_whole` renders.
     async fn draw<T: Send + 'static>(
         &self,
         caller: &Caller,
@@ -256,8 +258,9 @@ impl Querier {
     }
 }
 
+/// Turns a validated request into one side of a top-k search, with the weight 1. The side is empty if `checked` is `None`.
 fn side(checked: &Option<CheckedTree>) -> Side {
-    checked.iter().map(|it| (it.selection.clone(), it.filter.clone(), 1)).collect()
+    checked.iter().map(|tree| (tree.selection.clone(), tree.filter.clone(), 1)).collect()
 }
 
 /// Returns the node limit of the request. `None` means that the tree is not truncated.

@@ -1,8 +1,8 @@
 //! Asks for the nodes that a flame graph shows, in rounds until they are certain
 //! (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
 //!
-//! Each round is a query of its own, and the answer comes from the last one alone. So members keep no state, and rows may move between
-//! rounds.
+//! Each round is a separate query, and the answer comes from the last round alone. So ingesters and store-gateways keep no state between
+//! rounds, and rows may move from one to the other in the meantime.
 
 use std::sync::Arc;
 
@@ -19,10 +19,10 @@ use crate::merge::off_reactor;
 /// Three rounds always suffice if no rows change.
 const ROUNDS_MAX: usize = 4;
 
-/// The samples of one side, in parts with a positive weight.
+/// The samples of a flame graph, or of one side of a diff. Each part has a selection, a filter, and a positive weight.
 pub(crate) type Side = Vec<(Selection, SampleFilter, i64)>;
 
-/// How far a round has come on its blocking thread.
+/// What the blocking task of a round returns: the finished drawing, or only the verdict of the search if it could not draw yet.
 enum Round<const SIDES: usize, T> {
     Drawing(T, Charge),
     Verdict(Verdict<SIDES>),
@@ -72,6 +72,7 @@ impl Querier {
                     hold_until_sent(drawing);
                     return Ok(Some(value));
                 }
+                // The nodes are certain, but the memory for drawing was not free. Wait for it here rather than on a blocking thread.
                 Round::Verdict(Verdict::Exact(top_k)) => {
                     charge_drawing(top_k.node_count() * SIDES).await;
                     return Ok(Some(off_reactor(move || draw(top_k)).await?));
@@ -85,6 +86,7 @@ impl Querier {
         Ok(None)
     }
 
+    /// Queries the trees of one weighted part, and reserves the memory that holding and merging them needs.
     async fn charged_part(
         &self,
         caller: &Caller,
@@ -92,6 +94,7 @@ impl Querier {
         demand: &Demand,
         max_nodes: usize,
     ) -> Result<(TreeSet, Charge), StatusError> {
+        // The floor of the demand is a weighted value, but the sources compare it with unweighted sums.
         let (selection, filter, weight) = part.clone();
         let demand =
             Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };

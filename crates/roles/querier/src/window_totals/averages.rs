@@ -27,7 +27,7 @@ impl Querier {
         let asked = FunctionSeriesQuery { selection, filter: SampleFilter::default(), functions, group_by, step_ms: 1 };
         let selections = std::slice::from_ref(&asked.selection);
         let (selection, readings) =
-            ResolvedSelection::resolve((self, caller), selections, &asked, None, Detail::Processes).await?;
+            ResolvedSelection::resolve(self, caller, selections, &asked, None, Detail::Processes).await?;
         let total = readings.total();
         if total.profiles == 0 {
             return Ok(Vec::new());
@@ -40,8 +40,7 @@ impl Querier {
         if query.function.is_some() {
             // A rule counts a function wherever it is on the stack, also in the runtime.
             let whole = selection.refilter(|filter| filter.leaf_skips.clear());
-            sums =
-                Some(whole.fold_series((asked.functions, &asked.group_by, None), GroupSums::new(), add_sums).await?.0);
+            sums = Some(whole.fold_series(asked.functions, &asked.group_by, None, GroupSums::new(), add_sums).await?.0);
         }
         let average = |(group, reading): (Group, Reading)| {
             let whole = if query.value == RuleValue::Together { reading.together } else { reading.per_process };

@@ -71,7 +71,7 @@ impl Subject {
         if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }
 
-    /// A leak must add this much within one life of a process.
+    /// A leak must add this much between two restarts of a process.
     pub(crate) fn rise_min(self) -> f64 {
         match self {
             Self::Goroutines => 30.0,

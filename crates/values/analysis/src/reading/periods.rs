@@ -18,7 +18,8 @@ const EARLY_PART: f64 = 0.9;
 const EDGE_PART: f64 = 0.98;
 /// A running process can have just one profile in a time of up to this many intervals, since its newest may not have arrived yet.
 const SINGLE_INTERVALS_MAX: i64 = 3;
-/// Under a sampling rule, a process is taken to have stopped once its silence is less likely than this. Within its life, the square counts.
+/// Under a sampling rule, a process is taken to have stopped once its silence is less likely than this. For a gap between two of its
+/// pushes, the threshold is the square of this.
 const SILENCE_CHANCE: f64 = 0.005;
 /// The interval of most agents. It is assumed for sampled profiles that have no duration.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;

@@ -81,10 +81,10 @@ fn are_twins(one: &Process, other: &Process) -> bool {
     !differs && (service(one) == service(other) || is_identified) && run_together(one, other)
 }
 
-/// Whether one process runs for most of the other's life. When one profiler replaces another, they overlap only briefly.
+/// Whether one process runs for most of the other's uptime. When one profiler replaces another, they overlap only briefly.
 fn run_together(one: &Process, other: &Process) -> bool {
-    let life = |process: &Process| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
-    let (Some(one), Some(other)) = (life(one), life(other)) else { return false };
+    let uptime = |process: &Process| Some((process.periods.first()?.from_ms, process.periods.last()?.until_ms));
+    let (Some(one), Some(other)) = (uptime(one), uptime(other)) else { return false };
     let overlap_ms = one.1.min(other.1) - one.0.max(other.0);
     overlap_ms > 0 && overlap_ms > (one.1 - one.0).min(other.1 - other.0) / 2
 }

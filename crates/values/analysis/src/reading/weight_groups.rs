@@ -17,7 +17,8 @@ const RATE_TOLERANCE: f64 = 0.02;
 /// differences cancel out.
 const FINE_TOLERANCE: f64 = 0.0005;
 const FEW_PROCESSES: usize = 4;
-/// Weights or intervals that differ by more than this part belong to different rhythms.
+/// A *rhythm* is the pattern in which a process pushes: how often, and how long each profile lasts. Weights or intervals that differ by
+/// more than this part belong to different rhythms.
 const RHYTHM_TOLERANCE: f64 = 0.25;
 /// Snapshots that are closer together than this were sent by hand. Their interval says nothing.
 const INTERVAL_MIN_MS: f64 = 1000.0;
@@ -81,6 +82,7 @@ impl Readings {
             let id = fingerprint(&process.labels);
             let runs = self.split_into_runs(process);
             for (at, run) in runs.iter().enumerate().filter(|(_, run)| run.sum != 0.0) {
+                // The ranges of a process leave no gaps between its runs, so each push belongs to exactly one run.
                 let from_ms = if at == 0 { i64::MIN } else { run.first_ms };
                 let to_ms = runs.get(at + 1).map_or(i64::MAX, |next| next.first_ms - 1);
                 members.push((id, (from_ms, to_ms), *run));
@@ -109,6 +111,7 @@ impl Readings {
         let weight_group = |(ranges, sum, weighted_sum): (_, f64, f64)| WeightGroup {
             part,
             ranges: (floors.len() > 1).then_some(ranges),
+            // This mean weight keeps the total of the group exact, although the weights within it differ slightly.
             factor: self.scale() * if sum == 0.0 { 1.0 } else { weighted_sum / sum },
         };
         weight_groups.into_iter().map(weight_group).collect()
@@ -120,6 +123,7 @@ impl Readings {
             |period: &ActivePeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
         let mut runs: Vec<Run> = process.periods.iter().map(|period| Run::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
+        // A second pass also joins runs of different rhythms, if one is so short that the error stays within the tolerance.
         let error_max = runs.iter().map(|run| run.pushes).sum::<f64>() * RATE_TOLERANCE;
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) * run.pushes.min(next.pushes) <= error_max));
         runs

@@ -264,8 +264,8 @@ impl Fleet {
 
     /// If most processes at the end of a span began within it, returns when the first of them did.
     pub(super) fn find_replacement(&self, span: Span) -> Option<i64> {
-        let running = || self.processes.iter().map(Process::span).filter(|life| life.contains(span.until_ms));
-        let starts = || running().map(|life| life.from_ms).filter(|at_ms| *at_ms >= span.from_ms - CELL_MS);
+        let running = || self.processes.iter().map(Process::span).filter(|uptime| uptime.contains(span.until_ms));
+        let starts = || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - CELL_MS);
         starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 

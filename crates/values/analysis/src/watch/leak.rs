@@ -1,7 +1,7 @@
-//! Finds functions whose memory or goroutines keep growing in most lives of most processes.
+//! Finds functions whose memory or goroutines keep growing in most processes, during most of their uptimes (the periods between restarts).
 //!
-//! A few snapshots show which functions are suspect. Only those are then read over the whole day, each on its own, so that a cache
-//! beside a leak neither hides it nor is named.
+//! A few snapshots show which functions are suspect. Only those are then read over the whole day, each on its own. So a cache in the same
+//! process neither hides a leak nor is blamed for it.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,7 +13,7 @@ use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
 use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, count_covered_ms, name_of};
-use super::life::{LIFE_MIN_MS, Life, cut_lives};
+use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
 use crate::amount::format_reading;
 use crate::finding::Restart;
 use crate::judge::growth::Usage;
@@ -22,19 +22,20 @@ use crate::judge::subject::Subject;
 
 /// A leak is judged by this much time, because memory that follows the load falls again within a day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
-/// A function that gains this many times all else that its process holds needs neither a day nor other processes, but only that long.
+/// A leak is *steep* if the function gains this many times as much as the rest of its process holds. A steep leak is reported after
+/// [`STEEP_MIN_MS`], without a whole day of profiles or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
-/// Lives in which the floor rises must cover this much of the window, and this part of the time of all lives.
+/// Uptimes in which the floor rises must cover this much of the window, and this part of the time of all uptimes.
 const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
-/// Within one life, a leak adds at least this part of what the process holds.
+/// Within one uptime, a leak adds at least this part of what the process holds.
 const LEVEL_PART: f64 = 0.05;
-/// At most this many processes are read over time, this many lives have snapshots, and this many functions are suspect.
+/// At most this many processes are read over time, this many uptimes have snapshots, and this many functions are suspect.
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
-/// A snapshot is the average of this many cells.
+/// A snapshot is the average of this many cells, the time steps of length [`CELL_MS`].
 const SNAPSHOT_CELLS: usize = 2;
 const RESTARTS_MAX: usize = 64;
 
@@ -84,17 +85,17 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<Site> {
 pub struct Leak {
     /// How much more one process holds each hour.
     pub per_hour: f64,
-    /// How much all running processes have gained, on average over a life.
+    /// How much all running processes have gained, on average over an uptime.
     pub held: f64,
     /// In how many of the newest processes it was seen, and how many were examined.
     pub processes: [usize; 2],
-    /// The start of the first life that shows it.
+    /// The start of the first uptime that shows it.
     pub since_ms: i64,
-    /// The version of that life.
+    /// The version of that uptime.
     pub version: String,
     /// Whether an earlier version did not show it.
     pub is_new_in_version: bool,
-    /// The start and the end of the newest long life that shows it.
+    /// The start and the end of the newest long uptime that shows it.
     pub ends: [Part; 2],
     /// The restarts of the processes that were examined.
     pub restarts: Vec<Restart>,
@@ -124,7 +125,7 @@ pub enum LeakVerdict {
     Leaks(Box<Leak>),
     /// It does not qualify as a leak, but it has not stopped growing either.
     Unclear,
-    /// It does not grow in the newest lives.
+    /// It does not grow in the newest uptimes.
     Steady,
 }
 
@@ -154,7 +155,7 @@ pub struct LeakPlan {
     pub window: Span,
     /// The labels that tell processes apart.
     pub process_labels: Vec<String>,
-    /// For a few long lives: snapshots of their start, middle and end, each with its number of pushes.
+    /// For a few long uptimes: snapshots of their start, middle and end, each with its number of pushes.
     pub probes: Vec<[(Part, u64); 3]>,
     /// The processes in which suspects must be read over time.
     pub processes: Vec<Part>,
@@ -169,11 +170,14 @@ impl LeakPlan {
         }
         let process_labels = fleet.process_labels();
         let mut fleet = fleet.clone();
-        fleet.processes.iter_mut().for_each(|it| it.points.retain(|point| window.contains(point.span.from_ms)));
+        fleet
+            .processes
+            .iter_mut()
+            .for_each(|process| process.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
         fleet.processes.sort_by_key(Process::span);
         let usage = fleet.usage(window);
-        fleet.processes.retain(|process| process.span().length_ms() >= LIFE_MIN_MS);
+        fleet.processes.retain(|process| process.span().length_ms() >= UPTIME_MIN_MS);
         // The examined processes are spread evenly over the day, and include the newest.
         let all = fleet.processes.len();
         let count = fleet.processes.len().min(PROCESSES_MAX);
@@ -181,11 +185,11 @@ impl LeakPlan {
         let part = |process| Part::new(fleet.select(process, &process_labels), window);
         let processes = fleet.processes.iter().map(part).collect();
         let mut plan = Self { subject, fleet, usage, window, process_labels, probes: Vec::new(), processes };
-        let mut lives = plan.cut(|_, point| point.value);
-        lives.retain(Life::is_long);
-        // A leak that has just been released is only in the newest lives.
-        lives.sort_by_key(|life| (life.span.until_ms + STEEP_MIN_MS < window.until_ms, -life.rise() as i64));
-        plan.probes = lives.iter().take(PROBES_MAX).map(|life| plan.snapshots(life)).collect();
+        let mut uptimes = plan.cut(|_, point| point.value);
+        uptimes.retain(Uptime::is_long);
+        // A leak that has just been released is only in the newest uptimes.
+        uptimes.sort_by_key(|uptime| (uptime.span.until_ms + STEEP_MIN_MS < window.until_ms, -uptime.rise() as i64));
+        plan.probes = uptimes.iter().take(PROBES_MAX).map(|uptime| plan.snapshots(uptime)).collect();
         if plan.probes.is_empty() { Err(LeakCoverage::ShortLives) } else { Ok(plan) }
     }
 
@@ -195,25 +199,25 @@ impl LeakPlan {
         if covered_ms >= RISING_MIN_MS { LeakCoverage::All } else { LeakCoverage::Steep }
     }
 
-    /// Cuts all processes into lives. `level` takes the position of a process, and one of its points.
-    fn cut(&self, level: impl Fn(usize, &Point) -> f64) -> Vec<Life> {
-        let lives = |(at, process): (usize, &Process)| {
-            cut_lives(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
+    /// Cuts all processes into uptimes. `level` takes the position of a process, and one of its points.
+    fn cut(&self, level: impl Fn(usize, &Point) -> f64) -> Vec<Uptime> {
+        let uptimes = |(at, process): (usize, &Process)| {
+            cut_uptimes(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
         };
-        self.fleet.processes.iter().enumerate().flat_map(lives).collect()
+        self.fleet.processes.iter().enumerate().flat_map(uptimes).collect()
     }
 
-    fn points_of(&self, life: &Life) -> impl Iterator<Item = &Point> {
-        self.fleet.processes[life.process].points.iter().filter(|point| life.span.contains(point.span.from_ms))
+    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &Point> {
+        self.fleet.processes[uptime.process].points.iter().filter(|point| uptime.span.contains(point.span.from_ms))
     }
 
-    fn snapshots(&self, life: &Life) -> [(Part, u64); 3] {
-        let points = Vec::from_iter(self.points_of(life));
-        // The first and the last cell can be shared with another life.
+    fn snapshots(&self, uptime: &Uptime) -> [(Part, u64); 3] {
+        let points = Vec::from_iter(self.points_of(uptime));
+        // The first and the last cell can be shared with another uptime.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
             let span = Span::new(cells[0].cell() * CELL_MS, (cells[SNAPSHOT_CELLS - 1].cell() + 1) * CELL_MS);
-            (Part { span, ..self.processes[life.process].clone() }, cells.iter().map(|point| point.pushes).sum())
+            (Part { span, ..self.processes[uptime.process].clone() }, cells.iter().map(|point| point.pushes).sum())
         })
     }
 
@@ -222,10 +226,12 @@ impl LeakPlan {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in probes {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
-            let [early, middle] = [early, middle]
-                .map(|sites| sites.iter().map(|it| (&*it.function, [it.own, it.total])).collect::<HashMap<_, _>>());
+            let [early, middle] = [early, middle].map(|sites| {
+                sites.iter().map(|site| (&*site.function, [site.own, site.total])).collect::<HashMap<_, _>>()
+            });
             for site in late {
-                let [first, second] = [&early, &middle].map(|it| it.get(&*site.function).copied().unwrap_or_default());
+                let [first, second] =
+                    [&early, &middle].map(|sites| sites.get(&*site.function).copied().unwrap_or_default());
                 let growth = site.own - first[0];
                 // A function is read with all that it calls, so the growth of a callee must not be taken for its own.
                 let is_own = growth * 2.0 >= site.total - first[1];
@@ -248,55 +254,57 @@ impl LeakPlan {
         let level = |at: usize, point: &Point| {
             sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
-        let mut lives = self.cut(level);
+        let mut uptimes = self.cut(level);
         let processes = &self.fleet.processes;
-        let name = |life: &Life| name_of(&processes[life.process], &self.process_labels);
-        let restarts = lives.iter().filter(|life| life.restarts[0]).take(RESTARTS_MAX);
-        let restarts = restarts.map(|life| Restart { process: name(life), at_ms: life.span.from_ms }).collect();
-        // A short life between two restarts speaks against a leak. One whose start or end is unknown says nothing.
-        lives.retain(|life| life.is_long() || life.restarts == [true, true]);
-        lives.sort_by_key(|life| life.span);
+        let name = |uptime: &Uptime| name_of(&processes[uptime.process], &self.process_labels);
+        let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
+        let restarts = restarts.map(|uptime| Restart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
+        // A short uptime between two restarts speaks against a leak. One whose start or end is unknown says nothing.
+        uptimes.retain(|uptime| uptime.is_long() || uptime.restarts == [true, true]);
+        uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);
-        let newest_ms = lives.iter().map(|life| life.span.until_ms).max().unwrap_or_default();
-        if !lives.iter().any(|life| life.span.until_ms + HOUR_MS >= newest_ms && life.has_risen_lately(least)) {
+        let newest_ms = uptimes.iter().map(|uptime| uptime.span.until_ms).max().unwrap_or_default();
+        if !uptimes.iter().any(|uptime| uptime.span.until_ms + HOUR_MS >= newest_ms && uptime.has_risen_lately(least)) {
             return LeakVerdict::Steady;
         }
 
-        let is_short = |life: &Life| life.span.length_ms() < STEEP_MIN_MS;
-        let is_steep = |life: &Life| {
-            let rest = quantile(self.points_of(life).map(|point| point.value - level(life.process, point)), 0.5);
-            // A buffer that is emptied looks like short lives, so these must be steeper.
-            life.rise() >= (STEEP + f64::from(is_short(life))) * rest
+        let is_short = |uptime: &Uptime| uptime.span.length_ms() < STEEP_MIN_MS;
+        let is_steep = |uptime: &Uptime| {
+            let rest = quantile(self.points_of(uptime).map(|point| point.value - level(uptime.process, point)), 0.5);
+            // A buffer that is emptied now and then looks like a series of short uptimes, so a short uptime must rise more steeply.
+            uptime.rise() >= (STEEP + f64::from(is_short(uptime))) * rest
         };
-        // Under the same labels, a short life may as well be a buffer that is emptied.
-        let is_buffer = |life: &Life| life.restarts.contains(&true) && is_short(life) && !is_steep(life);
-        let rising = Vec::from_iter(lives.iter().filter(|life| life.keeps_rising(least) && !is_buffer(life)));
-        let sum = |of: fn(&Life) -> f64| rising.iter().copied().map(of).sum::<f64>();
-        let rising_ms = sum(|life| life.span.length_ms() as f64);
-        let is_common = rising_ms >= RISING_PART * lives.iter().map(|life| life.span.length_ms() as f64).sum::<f64>()
-            && count_covered_ms(rising.iter().map(|life| life.span)) >= RISING_MIN_MS;
-        let steep_ms = count_covered_ms(rising.iter().filter(|life| is_steep(life)).map(|life| life.span));
-        let levels_off = sum(|life| life.late_rises()[0]) < sum(|life| life.late_rises()[1]);
-        let last = rising.iter().max_by_key(|life| (life.span.until_ms / STEEP_MIN_MS, life.span.length_ms()));
+        // A restart under the same labels is only inferred from a drop. After a short uptime, the drop may just be a buffer being emptied.
+        let is_buffer = |uptime: &Uptime| uptime.restarts.contains(&true) && is_short(uptime) && !is_steep(uptime);
+        let rising = Vec::from_iter(uptimes.iter().filter(|uptime| uptime.keeps_rising(least) && !is_buffer(uptime)));
+        let sum = |of: fn(&Uptime) -> f64| rising.iter().copied().map(of).sum::<f64>();
+        let rising_ms = sum(|uptime| uptime.span.length_ms() as f64);
+        let is_common = rising_ms
+            >= RISING_PART * uptimes.iter().map(|uptime| uptime.span.length_ms() as f64).sum::<f64>()
+            && count_covered_ms(rising.iter().map(|uptime| uptime.span)) >= RISING_MIN_MS;
+        let steep_ms = count_covered_ms(rising.iter().filter(|uptime| is_steep(uptime)).map(|uptime| uptime.span));
+        // A cache that is filling also grows, but more and more slowly.
+        let levels_off = sum(|uptime| uptime.late_rises()[0]) < sum(|uptime| uptime.late_rises()[1]);
+        let last = rising.iter().max_by_key(|uptime| (uptime.span.until_ms / STEEP_MIN_MS, uptime.span.length_ms()));
         let Some(last) = last.filter(|_| (is_common || steep_ms >= STEEP_MIN_MS) && !levels_off) else {
             return LeakVerdict::Unclear;
         };
 
         let peers = || (0..processes.len()).filter(|at| processes[*at].span().contains(last.span.until_ms - HOUR_MS));
-        let leaking = peers().filter(|at| rising.iter().any(|life| life.process == *at)).count();
-        let version = |life: &Life| self.fleet.version_of(&processes[life.process]);
+        let leaking = peers().filter(|at| rising.iter().any(|uptime| uptime.process == *at)).count();
+        let version = |uptime: &Uptime| self.fleet.version_of(&processes[uptime.process]);
         let first = rising[0];
         let [early, _, late] = self.snapshots(last);
         let is_older =
-            |life: &Life| life.span.from_ms + HOUR_MS < first.span.from_ms && version(life) != version(first);
+            |uptime: &Uptime| uptime.span.from_ms + HOUR_MS < first.span.from_ms && version(uptime) != version(first);
         let part = leaking as f64 / peers().count().max(1) as f64;
         LeakVerdict::Leaks(Box::new(Leak {
-            per_hour: sum(Life::rise) / rising_ms * HOUR_MS as f64,
-            held: sum(Life::rise) / rising.len() as f64 * self.usage.processes * part,
+            per_hour: sum(Uptime::rise) / rising_ms * HOUR_MS as f64,
+            held: sum(Uptime::rise) / rising.len() as f64 * self.usage.processes * part,
             processes: [leaking, peers().count()],
             since_ms: first.span.from_ms,
             version: version(first).to_owned(),
-            is_new_in_version: lives.iter().any(is_older),
+            is_new_in_version: uptimes.iter().any(is_older),
             ends: [early.0, late.0],
             restarts,
         }))

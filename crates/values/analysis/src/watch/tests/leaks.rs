@@ -19,7 +19,7 @@ struct Age {
 /// The samples that the function holds.
 type Habit = fn(&Age) -> f64;
 
-fn find_leaks(seed: u64, life_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
+fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
     let mut dice = Dice::new(seed);
     let mut storage = Storage::default();
     let traffic = dice.traffic(CELLS);
@@ -29,7 +29,7 @@ fn find_leaks(seed: u64, life_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
         let mut served = 0.0;
         let born = dice.between(0.0, 48.0) as i64;
         for (cell, load) in (0..CELLS).zip(traffic.iter().copied()) {
-            (cells, served) = if (cell + born) % (life_hours * CELLS_PER_HOUR) == 0 {
+            (cells, served) = if (cell + born) % (uptime_hours * CELLS_PER_HOUR) == 0 {
                 (0.0, 0.0)
             } else {
                 (cells + 1.0, served + load)
@@ -74,8 +74,8 @@ fn leaks_are_found_and_the_cache_beside_them_is_not_named() {
         ("killed", 8, |age| 12.0 * age.served),
         ("two of three pods", 1000, |age| if age.pod > 0 { 3.0 * age.served } else { 0.0 }),
     ];
-    for (name, life_hours, habit) in cases {
-        let seeds = seeds_where(20, |seed| find_leaks(seed, life_hours, habit).iter().map(|it| &*it.0).eq([SITE]));
+    for (name, uptime_hours, habit) in cases {
+        let seeds = seeds_where(20, |seed| find_leaks(seed, uptime_hours, habit).iter().map(|it| &*it.0).eq([SITE]));
         assert!(seeds.len() >= 18, "{name}: found only with the seeds {seeds:?}");
     }
 }
@@ -92,8 +92,8 @@ fn memory_that_only_looks_like_a_leak_raises_no_alarm() {
         ("one pod", 1000, |age| if age.pod == 0 { 3.0 * age.served } else { 0.0 }),
         ("too slow to matter", 1000, |age| 0.1 * age.served),
     ];
-    for (name, life_hours, habit) in cases {
-        let seeds = seeds_where(20, |seed| !find_leaks(seed, life_hours, habit).is_empty());
+    for (name, uptime_hours, habit) in cases {
+        let seeds = seeds_where(20, |seed| !find_leaks(seed, uptime_hours, habit).is_empty());
         assert!(seeds.is_empty(), "{name}: false alarms with the seeds {seeds:?}");
     }
 }

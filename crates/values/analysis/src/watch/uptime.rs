@@ -1,4 +1,5 @@
-//! Cuts the memory of a process into lives, and measures how the floor rises in each.
+//! Splits the memory usage of a process into *uptimes*, the periods between restarts, and measures how the *floor* rises in each. The floor
+//! is the lower quartile of the usage, so it ignores short peaks.
 //!
 //! A pod keeps its labels when it is killed, so a restart is recognised by its effect: most of what was gained is lost at once.
 
@@ -7,12 +8,13 @@ use flamelake_model::HOUR_MS;
 use super::fleet::Span;
 use crate::judge::noise::quantile;
 
-/// In a shorter life, a cache that fills cannot be told from a leak.
-pub(super) const LIFE_MIN_MS: i64 = 3 * HOUR_MS / 2;
+/// In a shorter uptime, a cache that fills cannot be told from a leak.
+pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const POINTS_MIN: usize = 7;
-/// A life has this many parts, each with its own floor.
+/// An uptime has this many parts, each with its own floor.
 const PARTS: usize = 6;
-/// A restart loses this part of what was gained, this part of the whole, and this many times the usual change between two points.
+/// A drop counts as a restart if it exceeds all three of these: a part of what was gained since the last restart, a part of the level
+/// before the drop, and a multiple of the usual change between two points.
 const LOST_OF_GAIN: f64 = 0.6;
 const LOST_OF_LEVEL: f64 = 0.1;
 const LOST_OF_JITTER: f64 = 6.0;
@@ -24,51 +26,53 @@ pub(super) type Level = (Span, f64);
 
 /// The time between two restarts.
 #[derive(Clone, Debug)]
-pub(super) struct Life {
+pub(super) struct Uptime {
     /// The position of its process.
     pub(super) process: usize,
     pub(super) span: Span,
     /// Whether it begins and ends with a restart, instead of the edge of what is known.
     pub(super) restarts: [bool; 2],
-    /// The floor of each part. Empty if the life is too short.
+    /// The floor of each part. Empty if the uptime is too short.
     floors: Vec<f64>,
-    /// The length of the life as a multiple of the time between its first and its last floor.
+    /// The length of the uptime as a multiple of the time between its first and its last floor.
     stretch: f64,
     /// The usual change between two points.
     jitter: f64,
 }
 
 /// Cuts the levels of one process at its restarts.
-pub(super) fn cut_lives(process: usize, levels: &[Level]) -> Vec<Life> {
+pub(super) fn cut_uptimes(process: usize, levels: &[Level]) -> Vec<Uptime> {
     let jitter = quantile(levels.windows(2).map(|pair| (pair[1].1 - pair[0].1).abs()), 0.5);
-    let mut lives = Vec::new();
+    let mut uptimes = Vec::new();
     let mut start = 0;
     let mut lowest = f64::INFINITY;
     for at in 0..levels.len() {
         let value = |at: usize| levels[at.min(levels.len() - 1)].1;
-        // The point before a restart can be an average of both lives, and a single high or low point is neither.
+        // The last point before a restart can mix both uptimes, so it is skipped. The lower of the two points before it is used, so that a
+        // single spike does not look like a restart.
         let high = value(at.saturating_sub(2).max(start)).min(value(at.saturating_sub(3).max(start)));
         let lost = high - value(at);
         let least = (LOST_OF_GAIN * (high - lowest)).max(LOST_OF_LEVEL * high).max(LOST_OF_JITTER * jitter);
+        // The next point must be low too, so that a single dip does not count.
         if at > start + 1 && lost > least && high - value(at + 1) > lost / 2.0 {
-            lives.push(Life::new(process, &levels[start..at], [start > 0, true], jitter));
+            uptimes.push(Uptime::new(process, &levels[start..at], [start > 0, true], jitter));
             (start, lowest) = (at, f64::INFINITY);
         }
-        // The first point of a life is still warming up.
+        // The first point of an uptime is still warming up.
         lowest = if at == start + 1 { value(at) } else { lowest.min(value(at)) };
     }
-    lives.extend((!levels.is_empty()).then(|| Life::new(process, &levels[start..], [start > 0, false], jitter)));
-    lives
+    uptimes.extend((!levels.is_empty()).then(|| Uptime::new(process, &levels[start..], [start > 0, false], jitter)));
+    uptimes
 }
 
-impl Life {
+impl Uptime {
     fn new(process: usize, levels: &[Level], restarts: [bool; 2], jitter: f64) -> Self {
         let span = Span::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
         let warm = &levels[1..];
         let floor = |part: usize| {
             quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
         };
-        let is_long = span.length_ms() >= LIFE_MIN_MS && levels.len() >= POINTS_MIN;
+        let is_long = span.length_ms() >= UPTIME_MIN_MS && levels.len() >= POINTS_MIN;
         let stretch = levels.len() as f64 / (warm.len() * (PARTS - 1) / PARTS).max(1) as f64;
         Self { process, span, restarts, stretch, floors: (0..PARTS).filter(|_| is_long).map(floor).collect(), jitter }
     }
@@ -82,7 +86,7 @@ impl Life {
         self.floors.get(to).map_or(0.0, |floor| floor - self.floors[from])
     }
 
-    /// How much the floor rose in the whole life.
+    /// How much the floor rose in the whole uptime.
     pub(super) fn rise(&self) -> f64 {
         self.rise_between(0, PARTS - 1) * self.stretch
     }
@@ -102,7 +106,7 @@ impl Life {
         self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
     }
 
-    /// The rise of the last third, and what a cache that levels off would leave of the rise of the first third.
+    /// Returns the rise in the last third, and the rise that a filling cache would still show there, given the rise in the first third.
     pub(super) fn late_rises(&self) -> [f64; 2] {
         let decay = (-(self.span.length_ms() as f64) / 2.0 / LEVELLING_MS).exp();
         [self.rise_between(PARTS - 3, PARTS - 1), self.rise_between(0, 2) * decay]
