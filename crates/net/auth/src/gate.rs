@@ -7,7 +7,7 @@ use flamelake_model::{ErrorCode, StatusError, TenantId};
 
 use crate::{Right, TokenGrant};
 
-/// Shorter tenant names are not checked for being a misplaced token, which saves most requests a hash computation.
+/// A tenant name shorter than this is not checked for being a misplaced token. Usual requests therefore need no extra hash.
 const SECRET_BYTES_MIN: usize = 16;
 
 /// Returns the words of a tenant header that are long enough to be a misplaced token.

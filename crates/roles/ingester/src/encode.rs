@@ -34,8 +34,9 @@ pub(crate) fn encode_blocks(
 pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) -> Vec<LogRange> {
     let mut by_log: BTreeMap<&str, (u64, u64)> = BTreeMap::new();
     for generation in generations {
-        let range = by_log.entry(&generation.log).or_insert((generation.from, generation.to));
-        *range = (range.0.min(generation.from), range.1.max(generation.to));
+        let (from, to) = by_log.entry(&generation.log).or_insert((generation.from, generation.to));
+        *from = generation.from.min(*from);
+        *to = generation.to.max(*to);
     }
     by_log.into_iter().map(|(log, (from, to))| LogRange::new(log, from.max(state.watermark(log)), to)).collect()
 }
@@ -110,7 +111,8 @@ fn series_rows(labels: &Labels, chunks: &[(&Chunk, usize)]) -> SeriesRows {
     let mut order: Vec<(&Chunk, usize)> =
         chunks.iter().flat_map(|(chunk, first)| (*first..chunk.profiles.len()).map(|at| (*chunk, at))).collect();
     order.sort_by_key(|(chunk, at)| (chunk.profiles[*at].time_ns, chunk.profiles[*at].id));
-    // A repetition that came after `ingester.dedup-window` is in a later segment. Equal rows of one segment are parts of one profile.
+    // Remove retries that arrived after `ingester.dedup-window`: they have the same id, but are in a later segment. Rows with the same id
+    // in one segment are parts of one profile, and are kept.
     order.dedup_by(|(chunk, at), (first, first_at)| {
         chunk.profiles[*at].id == first.profiles[*first_at].id && chunk.seqs[*at] != first.seqs[*first_at]
     });
@@ -132,6 +134,7 @@ fn copy_profile(rows: &mut SeriesRows, chunk: &Chunk, at: usize, has_spans: bool
     chunk.unpack(at, &mut rows.stacks, &mut rows.values);
     if has_spans {
         rows.spans.extend_from_slice(chunk.spans.get(samples.clone()).unwrap_or_default());
+        // A chunk without span ids stores none, so pad with zeros to keep the columns aligned.
         rows.spans.resize(rows.stacks.len(), 0);
     }
     if has_traces {

@@ -1,5 +1,8 @@
-//! Seals the logs of older epochs and replays them into a head. This happens at startup, before any request is served, and when a lost peer
-//! is recovered.
+//! Seals the logs of older epochs and replays them into a head. This happens at startup, before any request is served, and when a lost
+//! peer is recovered.
+//!
+//! An *epoch* is the log of one run of an ingester. *Sealing* closes it, so that its writer can never append again. A segment is *covered*
+//! for a tenant if it is at or below the tenant's *watermark* for that log, which means that its rows are in blocks.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -99,6 +102,7 @@ pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -
     shared.hold_log(&log);
     let mut applied = 0;
     let mut first = after == 0;
+    // A log can hold more rows than the head, so the replay may have to flush on the way.
     let mut flusher = ReplayFlusher::default();
     let mut segments = epoch.segments(after).await?;
     while let Some(segment) = segments.next().await {
@@ -149,7 +153,8 @@ async fn check_first_segment(shared: &Arc<Shared>, log: &str, first: u64) -> Res
 
 /// Repairs the catalogs that do not list a block of a deleted segment. Returns whether the segment is covered then.
 ///
-/// While the log still has later rows of such a block, an audit takes it for a flush that will be repeated.
+/// The regular audit of the catalog does not repair this case. While the log still has later rows of such a block, the audit assumes that
+/// its flush was interrupted and will be repeated.
 async fn restore_commits(shared: &Arc<Shared>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
@@ -191,6 +196,7 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
     Ok(false)
 }
 
+/// Loads a tenant's catalog, and remembers its watermarks, so that [`is_covered`] can often answer without a request.
 pub(crate) async fn load_catalog(shared: &Shared, tenant: &TenantId) -> Result<Arc<CatalogState>, IngesterError> {
     let state = shared.catalog.load(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
@@ -203,6 +209,7 @@ async fn tenants(shared: &Arc<Shared>) -> Result<Vec<TenantId>, IngesterError> {
     shared.catalog.tenants().await.map_err(|source| IngesterError::Catalog { tenant: any, source })
 }
 
+/// Applies the frames of a segment that are neither in a block nor duplicates. Returns their number.
 pub(crate) async fn replay_segment(shared: &Arc<Shared>, log: &str, segment: &Segment) -> Result<u64, IngesterError> {
     let now = shared.clock.monotonic();
     open_tenants(shared, segment).await?;
@@ -252,7 +259,8 @@ impl ReplayFlusher {
         let flushed = flush_all(shared).await;
         shared.drop_retained();
         match flushed {
-            // These rows were all in memory before the crash, so they fit, if only just. A full disk must not prevent the replay.
+            // These rows were all in memory before the crash, so they roughly fit. Tolerate a quarter above the limit, because a full disk
+            // must not prevent the replay.
             Err(error) if memory.held() <= memory.max() / 4 * 5 => {
                 warn!(error = &error as &dyn std::error::Error, "no room can be made during the replay; it goes on");
                 self.retry_at_bytes = memory.held() + memory.max() / 16;
@@ -329,7 +337,7 @@ async fn restore_tenant(
     match adopt_unlisted_blocks(shared, ingester, epochs, &tenant, &state).await {
         Ok(Some(newer)) => state = newer,
         Ok(None) => {}
-        // A server must start on a full disk. The sweeper adopts the blocks when there is room.
+        // A server must be able to start on a full disk. The compactor's sweeper adds the blocks to the catalog when there is room.
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
             warn!(%tenant, error = &error as &dyn std::error::Error, "blocks without a commit could not be made live");
         }

@@ -167,20 +167,21 @@ pub struct BlockMeta {
     /// Whether the rows of its sources were divided among this block and others, by shard or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_split: bool,
-    /// Whether it has the [sums](crate::sums) of all partitions that are worth them.
+    /// Whether the block has the precomputed [sums](crate::sums) for every partition that is large enough to benefit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_sums: bool,
     /// Whether its rows are hourly sums instead of single profiles.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_hourly: bool,
-    /// The further labels that its hourly sums have kept, sorted. `None` if they are not known, or not the same for all sums.
+    /// The labels that the block's hourly sums keep in addition to the fixed ones, sorted. `None` if they are unknown, or differ between
+    /// sums.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hourly_labels: Option<Vec<String>>,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
     /// Partitions in order of `part`. Empty if there is a `summary`.
     pub partitions: Vec<PartitionMeta>,
-    /// Stands for the partitions in the catalog's entry of a block that has many. `block.json` never has it.
+    /// Replaces `partitions` in the catalog's entry if the block has many of them. It is never written to `block.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
     /// The Parquet files.

@@ -58,7 +58,7 @@ pub(crate) const PUSH_COLUMNS: [&str; 9] =
 
 /// Lengths of rollups in seconds, the longest first.
 pub(crate) const ROLLUP_STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// Blocks of version 1 have no longer rollups than this, because their readers take those for damage.
+/// The longest rollup in a block of version 1. Readers of that version report longer ones as damage.
 pub(crate) const SHORT_ROLLUP_S_MAX: u32 = 3600;
 
 impl Table {

@@ -267,7 +267,7 @@ fn decode(bytes: FetchedBytes, metadata: ArrowReaderMetadata, plan: Plan) -> Res
         .with_row_groups(plan.groups)
         .with_projection(plan.mask)
         .with_row_selection(plan.selection)
-        // The mask policy would decode the skipped rows and then discard them.
+        // Parquet's other policy for selecting rows, a bit mask, would decode the skipped rows and then discard them.
         .with_row_selection_policy(RowSelectionPolicy::Selectors)
         .with_batch_size(BATCH_ROWS.min(plan.rows as usize))
         .build()?;
