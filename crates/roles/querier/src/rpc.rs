@@ -81,7 +81,8 @@ fn stacktraces(router: RpcRouter, querier: Querier, answers: Arc<dyn MergeStackt
             let querier = querier.clone();
             let answers = Arc::clone(&answers);
             reply(async move {
-                // An asynchronous query checks its range in another task, where no response is waiting for the cut.
+                // An asynchronous query validates its range in another task, which cannot set headers of this response. So record here
+                // whether the range is shortened.
                 querier.range_cut(&caller(&context), (request.start, request.end), &request.label_selector, &[]);
                 Ok(answers.merge_stacktraces(context.tenants.as_slice(), request).await?.map(StacktracesAnswer))
             })
@@ -126,6 +127,7 @@ pub(crate) fn partial_header(excluded: &[String]) -> Option<HeaderValue> {
         return None;
     }
     let text = excluded.join("; ");
+    // A header value must be printable ASCII, and the notes can quote arbitrary text.
     let plain = text.chars().map(|char| if char == ' ' || char.is_ascii_graphic() { char } else { '?' });
     HeaderValue::try_from(plain.take(PARTIAL_HEADER_BYTES_MAX).collect::<String>()).ok()
 }
@@ -317,6 +319,7 @@ fn stacktraces_input(request: v1::SelectMergeStacktracesRequest) -> Result<Stack
 
 fn stack_trace_selector(selector: Option<types::StackTraceSelector>) -> Result<SampleFilterInput, StatusError> {
     let selector = selector.unwrap_or_default();
+    // A newer client may send a filter that this server does not know. Ignoring it would give a wrong answer.
     if let Some(field) = selector.unknown_field {
         return Err(StatusError::unimplemented(format!(
             "stack_trace_selector has the field {field:.100}, which this server does not know: the answer would be unfiltered"

@@ -1,7 +1,9 @@
-//! Keeps the part of recent answers that whole blocks gave. A range that moves still covers the same blocks whole, so only its ends are
-//! read again. It also keeps the sums of services over merged days, from which other queries are answered.
+//! Caches the part of an answer that comes from blocks that are entirely within the query's range. When a dashboard refreshes, its range
+//! moves but still contains most of these blocks, so only the ends are read again. It also caches the sum of a service over several merged
+//! days, from which other queries can be answered.
 //!
-//! A block never changes, a delete replaces it with another, and a key has the version of the uploaded names. So no entry can be outdated.
+//! No entry can become outdated. A block never changes, a delete replaces it with a new block, and each key includes the version of the
+//! uploaded symbols.
 
 use std::any::Any;
 use std::sync::{Arc, Weak};
@@ -18,17 +20,18 @@ use parking_lot::Mutex;
 
 use crate::error::StoreGatewayError;
 
-/// One answer takes at most this part of the cache of results, and one sum of a service the second one.
+/// One answer may take 1/8 of the result cache, and one sum of a service 1/2.
 const ANSWER_SHARE: u64 = 8;
 const SUM_SHARE: u64 = 2;
 /// While a sum is built, its indexes take as much memory again.
 const BUILDING_FACTOR: usize = 2;
-/// Merging the paths of blocks is worth it from this many on, because they share most of them.
+/// Blocks share most of their call paths, so merging their trees pays off from this many blocks on.
 const TREES_MIN: usize = 4;
-/// Blocks of lower levels are soon merged.
+/// A block of at least this compaction level is *lasting*. Blocks of lower levels are soon merged, which makes their cached answers
+/// useless.
 const LASTING_LEVEL: u32 = 2;
 
-/// What is needed of a block to find a kept answer, which then needs no open block.
+/// The metadata of a block that is needed to look up a cached answer without opening the block.
 struct BlockOutline {
     ulid: Ulid,
     is_lasting: bool,
@@ -37,7 +40,7 @@ struct BlockOutline {
     native: Vec<NativeService>,
 }
 
-/// A partition with addresses that can get their names later.
+/// A service with native addresses, which get function names when symbols are uploaded.
 struct NativeService {
     name: String,
     build_ids: Vec<Arc<str>>,
@@ -73,7 +76,7 @@ struct KeptAnswer(PartialAnswer);
 
 impl KeptAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // The demand is left behind, because it can hold all call tries of a querier in this process.
+        // Drop the demand of the query. It can refer to all call tries of a querier in this process, and would keep them in memory.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
             trees.append(own, usize::MAX);
@@ -175,7 +178,8 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<A
     ids.into_iter().cloned().collect()
 }
 
-/// Removes from a query what does not matter for the profiles in `range`. Returns `None` if its answer is not kept.
+/// Normalises a query to the profiles in `range`, so that queries with the same answer for them get the same cache key. Returns `None` if
+/// its answer is not cached.
 fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
     match &mut query {
         PartialQuery::TreeSet { selection, demand, .. } => (selection.range, *demand) = (range, Demand::default()),
@@ -211,8 +215,8 @@ pub(crate) fn note_block(cache: &QueryCache, block: &BlockMeta) {
     }
 }
 
-/// Returns the subqueries for the lasting blocks and for the newer ones. They are apart, so that a flush leaves the answer for the
-/// merged days valid. `blocks` must be ascending.
+/// Returns one subquery for the lasting blocks and one for the newer blocks. They are separate, so that a flush does not invalidate the
+/// answer for the merged days. `blocks` must be ascending.
 pub(crate) async fn choose_subqueries(
     cache: &QueryCache,
     names: &QueryNames,
@@ -239,7 +243,8 @@ pub(crate) async fn choose_subqueries(
     Ok(subqueries)
 }
 
-/// A moving range covers its outermost blocks only now and then. They must not change the key of all others.
+/// Removes the oldest and the newest blocks, if enough others remain. A moving range covers those only some of the time, and would
+/// otherwise change the cache key of all other blocks.
 fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
     let Some(newest) = outlines.iter().map(|outline| outline.first).max() else { return };
     let Some(oldest) = outlines.iter().map(|outline| outline.last).min() else { return };
@@ -277,9 +282,10 @@ impl AnswerCache {
             }
             (other, _) => other.clone(),
         };
+        // The cached point has the timestamp of the query that computed it.
         if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut result, subquery.timestamp) {
-            series.functions.iter_mut().flat_map(|it| &mut it.points).for_each(|point| point.timestamp = timestamp);
-            series.totals.iter_mut().flat_map(|it| &mut it.points).for_each(|point| point.timestamp = timestamp);
+            series.functions.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
+            series.totals.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
         }
         Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }
@@ -290,8 +296,8 @@ impl AnswerCache {
         ServiceSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
-    /// Returns the kept sum, or else that of `build`, which also says whether it has all rows. The requests of a page arrive together,
-    /// so only one builds a sum at a time.
+    /// Returns the cached sum, or else runs `build`, which also reports whether its sum has all rows. The queries of a web page arrive
+    /// together, so one builds the sum while the others wait for it.
     pub(crate) async fn sum(
         &self,
         cache: &QueryCache,
@@ -314,6 +320,7 @@ impl AnswerCache {
 
     fn find_lock(&self, key: CacheKey) -> Arc<tokio::sync::Mutex<()>> {
         let mut building = self.building.lock();
+        // Forget the locks that no query holds or waits for, so that the map stays small.
         building.retain(|_, lock| lock.strong_count() > 0);
         let lock = building.get(&key).and_then(Weak::upgrade).unwrap_or_default();
         building.insert(key, Arc::downgrade(&lock));

@@ -1,4 +1,5 @@
-//! Summarises the pushes of each process without reading samples: from a block's sums, and from single profiles where a step is cut.
+//! Summarises the pushes of each process without reading samples. It uses the summaries that a block stores, and reads single profiles only
+//! where those do not fit the range or the steps.
 //!
 //! The rows are read twice. The first pass finds the pushes, whose series share a time and an id. The second adds the totals of the
 //! selected series to the push summaries of their process.
@@ -63,7 +64,7 @@ pub(crate) async fn coverage(
     Ok(found)
 }
 
-/// The reading of a partition's pools, or of its other series.
+/// One scan of a partition: either of its *pools*, in which the block has summed up similar processes, or of its remaining series.
 #[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
@@ -78,9 +79,10 @@ struct Scan<'a> {
     /// An index into `processes` for each of these series.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessCoverage>,
-    /// Runs of stored rows that count, each with one series and one owner.
+    /// The block's stored summaries that the query uses. All rows of a run have the same series and the same *owner*, which is the series
+    /// under which their pushes are counted.
     stored: Vec<&'a [PushRow]>,
-    /// The times for which single profiles count.
+    /// The times that the stored summaries do not cover, for which single profiles are read.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
 
@@ -216,8 +218,8 @@ impl<'a> Scan<'a> {
             }
         }
         let hasher = foldhash::quality::FixedState::default();
-        // The series in which each push was seen first. A retry that was stored twice occurs twice there, and counts as often as it is
-        // summed.
+        // The series in which each push was seen first. A retried push that was stored twice occurs twice in that series. It is counted
+        // twice, because its values are also summed twice.
         let mut first_series = HashMap::<u64, u32, RandomState>::default();
         for (is_selected, all) in [(true, &self.selected), (false, &self.others)] {
             for some in all.chunks(SERIES_PER_CALL) {
@@ -230,6 +232,7 @@ impl<'a> Scan<'a> {
                         let first = match first_series.entry(hasher.hash_one((profile.time_ns, profile.id))) {
                             Entry::Occupied(known) => *known.get(),
                             Entry::Vacant(new) if is_selected => *new.insert(series),
+                            // A push without any selected series does not count.
                             Entry::Vacant(_) => continue,
                         };
                         if first == series {

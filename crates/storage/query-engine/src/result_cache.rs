@@ -1,6 +1,7 @@
 //! Keeps what queries have computed, for later queries (docs/design/fleet.md#the-caches).
 //!
-//! A key names everything that its entry was computed from, so no entry is ever outdated. Three rules bound the memory without a cliff:
+//! A key covers everything that its entry was computed from, so no entry is ever outdated. Three rules bound the memory, and let queries
+//! slow down gradually when the cache is too small:
 //!
 //! - A call trie counts once, however many entries hold it.
 //! - An entry that a query still holds is not evicted, because that would free nothing.
@@ -77,7 +78,7 @@ pub struct QueryCache {
 struct Access {
     cache: ResultCache,
     tenant: TenantId,
-    /// The last use of any entry before the query began.
+    /// The value of the use counter when the query began. The query may evict only the entries that were last used up to then.
     began: u64,
     now: Duration,
 }
@@ -94,7 +95,7 @@ struct Entry {
     value: Arc<dyn Any + Send + Sync>,
     own_bytes: usize,
     tries: Vec<Arc<CallTrie>>,
-    /// The number of its last use.
+    /// The value of the use counter at its last use.
     used: u64,
     used_at: Duration,
 }
@@ -128,6 +129,7 @@ impl ResultCache {
         let mut entries = self.0.lock();
         let expired = entries.expire(now);
         let access = Access { cache: self.clone(), tenant: tenant.clone(), began: entries.uses, now };
+        // Freeing large values takes time, so release the lock first.
         drop(entries);
         drop(expired);
         QueryCache { access: Some(access), counts: Arc::default() }
@@ -172,7 +174,8 @@ impl QueryCache {
         self.access.as_ref().is_some_and(|access| access.cache.0.lock().can_hold(bytes))
     }
 
-    /// Returns an access that may also evict what this query has used so far. It suits a value that replaces its inputs.
+    /// Returns a handle that may also evict the entries that this query has used so far. Use it to insert a value that replaces those it
+    /// was computed from.
     #[must_use]
     pub fn renew(&self) -> Self {
         let renew = |access: &Access| Access { began: access.cache.0.lock().uses, ..access.clone() };
@@ -206,6 +209,7 @@ impl Access {
         dropped.extend(entries.remove(&slot));
         entries.add(slot.clone(), entry);
         while entries.bytes > entries.bytes_max {
+            // If all entries were used since this query began, the new entry is refused instead.
             let Some(oldest) = entries.find_oldest(|entry| entry.used <= self.began) else {
                 dropped.extend(entries.remove(&slot));
                 return false;

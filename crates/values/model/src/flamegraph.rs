@@ -97,7 +97,7 @@ pub(crate) struct NameTable<T> {
     bars: Vec<T>,
     /// For each label id, the index of its name plus 1, or 0 if it has not occurred.
     known: Vec<u32>,
-    /// A real function of this name shares it with the truncated nodes.
+    /// The index of the name `other`, which the bars of truncated nodes have. A real function of that name shares the index.
     other: Option<u32>,
 }
 

@@ -1,8 +1,8 @@
 //! Trees of function names with exact values. Flame graphs, diffs and the tree encoding are derived from them.
 //!
-//! A tree is never truncated. [`Tree::view`] truncates once, for rendering (promise P8). Merging is associative and commutative, because a
-//! node is identified by its path of names and its value is a wrapping sum. Parents are stored before their children, so one backward pass
-//! computes all totals.
+//! A tree is never truncated. [`Tree::view`] truncates once, for rendering, so the result does not depend on how the rows were spread over
+//! sources. Merging is associative and commutative, because a node is identified by its path of names and its value is a wrapping sum.
+//! Parents are stored before their children, so one backward pass computes all totals.
 
 mod names;
 mod numbering;
@@ -248,6 +248,7 @@ impl Tree {
     /// Finds or creates a child. Stacks share their outer frames and end in long runs of single children, which need no hashing.
     #[inline]
     pub(crate) fn child(&mut self, parent: u32, name: u32) -> u32 {
+        // Try the node right after the parent first. If the parent is the last node, the new child takes that place.
         match self.nodes.get(parent as usize + 1) {
             Some(next) if (next.parent, next.name) != (parent, name) => return self.indexed_child(parent, name),
             Some(_) => {}

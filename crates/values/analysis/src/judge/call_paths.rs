@@ -1,4 +1,5 @@
-//! The call paths that matter in two trees. Any other tree can be laid over them, so that many trees take little memory.
+//! The call paths that have a notable cost in either of two trees. Any other tree can be mapped onto them, which gives a *column* with one
+//! number per node. So many trees take little memory.
 //!
 //! Nodes are numbered depth first. A call path with everything below it is therefore a range of numbers, and its cost is the difference
 //! of two running sums.
@@ -17,11 +18,12 @@ use super::runtime_work::{COLLECTOR, RuntimeWork};
 /// A path is kept if it has this part of either tree. The cost of smaller paths counts as their caller's own.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
-/// Up to this many samples, both trees count by their samples instead. Otherwise single samples of the smaller tree would keep paths
-/// that those of the larger do not, and most paths would seem to have lost cost to a few.
+/// In trees of up to this many samples, paths are chosen by their number of samples instead of their share. Otherwise a single sample would
+/// keep a path of the smaller tree but not of the larger, and most paths would seem to have lost cost to a few.
 const FEW_SAMPLES: f64 = 50_000.0;
 
-/// The nearest node of the call paths, and whether it is the same path. The profiler's overhead has none.
+/// Where a node of another tree belongs: the node with the same path and `true`, or else its nearest known caller and `false`. It is `None`
+/// for the profiler's own overhead.
 pub(crate) type NodePlace = Option<(u32, bool)>;
 
 /// The call paths. Node 0 is the root.
@@ -37,7 +39,7 @@ pub(crate) struct CallPaths {
     called: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
-    /// For each name that was laid over: whether it counts, and the number of its function.
+    /// A cache for [`Self::locate`]. For each name: false if it is the profiler's overhead, and the number of its function.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
     pub(crate) functions: Vec<Function>,
 }
@@ -82,6 +84,7 @@ impl Column {
         self.0.len() - 1
     }
 
+    /// The cost of a range of nodes.
     pub(crate) fn of(&self, nodes: &Range<usize>) -> f64 {
         self.0[nodes.end] - self.0[nodes.start]
     }
@@ -90,12 +93,13 @@ impl Column {
         paths.iter().map(|nodes| self.of(nodes)).sum()
     }
 
-    /// Returns the first of `nodes` that have this cost together, or all. It takes at least one.
+    /// Returns the shortest prefix of `nodes` that costs at least `cost`, or all of them. It has at least one node.
     pub(crate) fn take(&self, nodes: &Range<usize>, cost: f64) -> Range<usize> {
         let short = self.0[nodes.start + 1..nodes.end].partition_point(|sum| sum - self.0[nodes.start] < cost);
         nodes.start..nodes.start + short + 1
     }
 
+    /// The self cost of a node, without its callees.
     pub(crate) fn own(&self, node: usize) -> f64 {
         self.0[node + 1] - self.0[node]
     }
@@ -136,12 +140,14 @@ impl CallPaths {
             union.merge_named(nodes, |name| &*stable[name as usize]);
             (&union, std::iter::once(0).chain(union.iter_ids().map(|node| node.2)).collect(), union.names().collect())
         };
+        // Children come after their parents, so one backward pass turns self values into totals.
         (1..totals.len())
             .zip(paths.iter_ids())
             .rev()
             .for_each(|(at, (parent, ..))| totals[parent as usize] += totals[at]);
         let mut least = (SHARE_MIN * ONE) as i64;
         let mut large = Vec::from_iter(totals.iter().copied().filter(|total| *total > least));
+        // Too many paths pass the threshold, so raise it.
         if large.len() > NODES_MAX {
             least = *large.select_nth_unstable_by(NODES_MAX, |left, right| right.cmp(left)).1;
         }
@@ -168,7 +174,9 @@ impl CallPaths {
     }
 
     fn index(&mut self, names: &[(&str, usize)]) {
-        (self.ends, self.called) = ((1..=names.len()).collect(), vec![usize::MAX]);
+        self.ends = (1..=names.len()).collect();
+        // The root has no function.
+        self.called = vec![usize::MAX];
         for node in (1..names.len()).rev() {
             self.ends[self.parents[node]] = self.ends[self.parents[node]].max(self.ends[node]);
         }
@@ -183,10 +191,12 @@ impl CallPaths {
             self.called.push(number);
             let function = &mut self.functions[number];
             function.depth = function.depth.min(depth);
+            // A recursive call is inside the previous range, and must not be counted again.
             if function.paths.last().is_none_or(|outer| outer.end <= node) {
                 function.paths.push(node..self.ends[node]);
             }
         }
+        // Garbage collection is spread over several functions. Add one function for all of them, so that it is tested as a whole.
         if self.list_collectors().count() > 1 && !self.numbers.contains_key(COLLECTOR) {
             let paths = self.paths_of(RuntimeWork::GarbageCollection);
             self.numbers.insert(COLLECTOR.to_owned(), self.functions.len());
@@ -200,7 +210,7 @@ impl CallPaths {
         }
     }
 
-    /// Returns the samples of a tree, without the profiler's overhead.
+    /// Maps a tree onto the call paths, and returns its sample counts without the profiler's overhead.
     pub(crate) fn lay_over(&self, tree: &Tree) -> Column {
         let values = (1..).zip(tree.iter_ids()).map(|(node, (.., value))| (node, value.max(0) as f64));
         self.add_up(&self.locate(tree), values, self.sample)
@@ -210,7 +220,7 @@ impl CallPaths {
     pub(crate) fn add_up(&self, places: &[NodePlace], values: impl Iterator<Item = (u32, f64)>, sample: f64) -> Column {
         let mut costs = vec![0.0; self.count_nodes()];
         values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node as usize] += value));
-        // Stored values are whole numbers, so their sums do not depend on the order. They become samples last.
+        // Stored values are integers, so their sums do not depend on the order. Dividing last keeps the result reproducible.
         Column::of_nodes(costs.into_iter().map(|cost| cost / sample))
     }
 
@@ -271,7 +281,12 @@ impl CallPaths {
     }
 
     pub(crate) fn paths_of(&self, work: RuntimeWork) -> Vec<Range<usize>> {
-        join_ranges(self.functions.iter().filter(|it| it.work == Some(work)).flat_map(|it| it.paths.clone()))
+        join_ranges(
+            self.functions
+                .iter()
+                .filter(|function| function.work == Some(work))
+                .flat_map(|function| function.paths.clone()),
+        )
     }
 
     /// The paths in which the runtime works for all requests at once, such as its garbage collector and Go's scheduler. They grow
@@ -289,7 +304,9 @@ impl CallPaths {
 
     /// The functions that collect garbage, unless the profiles call them [`COLLECTOR`].
     pub(crate) fn list_collectors(&self) -> impl Iterator<Item = &Function> {
-        self.functions.iter().filter(|it| it.work == Some(RuntimeWork::GarbageCollection) && it.name != COLLECTOR)
+        self.functions
+            .iter()
+            .filter(|function| function.work == Some(RuntimeWork::GarbageCollection) && function.name != COLLECTOR)
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<&Function> {

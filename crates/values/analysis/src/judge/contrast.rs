@@ -31,24 +31,26 @@ pub(crate) const ERRORS: f64 = 4.0;
 /// Processes with the same code differ by at least this much in a function's share. Too few of them are read to rely on less.
 /// It is the spread between the recorded runs of Go programs, which the test below measures.
 const PROCESS_NOISE: f64 = 0.07;
-/// Half of the additional cost must remain if the work grew more than this part of the controls did.
+/// The test is repeated with this quantile of the controls as the growth of the work, instead of their median. Half of the additional cost
+/// must remain.
 const GENEROUS: f64 = 0.8;
 /// Each period, and three of four processes, must show this part of the additional cost.
 pub(crate) const SHOWN: f64 = 1.0 / 3.0;
+/// The candidate's time is cut into this many periods, to check that a growth lasts.
 pub(crate) const PERIODS: usize = 3;
 /// Controls are not independent if one function has this part of their cost.
 pub(crate) const DOMINANT: f64 = 0.7;
 /// At most this many functions are tested.
 const FUNCTIONS_MAX: usize = 2000;
-/// The growth of a whole kind of request is worth stating from this factor and this part of the total on.
+/// The growth of a whole kind of request is mentioned if it reaches this factor, and adds this part of the total.
 const DOUBT_FACTOR: f64 = 1.25;
 const DOUBT_SHARE: f64 = 0.02;
 
 /// Why two sides are compared.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Occasion {
-    /// The first hour of a release, or its first minutes if it `is_early`. It `is_close` to its baseline in time, or even runs
-    /// `is_beside` it.
+    /// The first hour of a release. `is_early`: only its first minutes are available. `is_close`: the baseline is near in time.
+    /// `is_beside`: the old version runs at the same time, as with a canary.
     Release { is_early: bool, is_close: bool, is_beside: bool },
     /// A moment at which nothing else is known to have happened.
     Step,
@@ -60,13 +62,14 @@ pub(crate) enum Occasion {
     Comparison { same_load: bool },
 }
 
-/// How large a growth must be.
+/// The thresholds that a growth must pass to be reported.
 #[derive(Clone, Copy)]
 struct Bar {
-    /// As parts of the candidate's total, and of the function's expected cost.
+    /// The smallest additional cost, as a part of the total of the candidate.
     of_total: f64,
+    /// The smallest additional cost, as a part of the function's expected cost.
     of_function: f64,
-    /// In standard errors.
+    /// The smallest additional cost, in standard errors.
     errors: f64,
 }
 
@@ -113,7 +116,7 @@ pub(crate) struct ContrastSide<'a> {
     pub(crate) of_warm_up: f64,
     /// Some single processes, or none. They are read only if a function is suspect.
     pub(crate) processes: LazyCell<Vec<Column>, Box<dyn FnOnce() -> Vec<Column> + 'a>>,
-    /// Its own functions. Only the candidate's are read, and only if a function is suspect.
+    /// The functions of the program's own code. Only the candidate's are read, and only if a function is suspect.
     pub(crate) own_code: LazyCell<OwnCode, Box<dyn FnOnce() -> OwnCode + 'a>>,
 }
 
@@ -204,7 +207,8 @@ impl<'a> Contrast<'a> {
         let bar = self.occasion.bar();
         let least = self.count_least(bar);
         let leads = self.choose_leads(self.list_suspects(bar, least));
-        // The runtime can pass the bar because of own code that alone is too small for it.
+        // Own code that allocates more makes the runtime busier. The runtime may then pass the bar while that code does not, so search
+        // again with a lower minimum.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
             let least_of_cause = least.min(OWN_CODE_FIRST * runtime.measured.growth.excess());
             let with_causes = self.choose_leads(self.list_suspects(bar, least_of_cause));
@@ -306,12 +310,14 @@ impl<'a> Contrast<'a> {
         let least = DOUBT_SHARE * self.sides[1].column.total();
         let background = self.call_paths.list_background();
         let requests = self.grown.iter().filter(|(node, _)| !contains(&background, *node));
-        let large = requests.filter(|(_, it)| it.actual >= DOUBT_FACTOR * it.expected && it.excess() >= least);
+        let large =
+            requests.filter(|(_, growth)| growth.actual >= DOUBT_FACTOR * growth.expected && growth.excess() >= least);
         let (node, growth) = large.max_by(|left, right| left.1.excess().total_cmp(&right.1.excess()))?;
         Some((self.call_paths.name(*node), *growth))
     }
 
-    /// The part of the total that a function must add to be reported, for three in four of those that can be judged.
+    /// Estimates how large a regression could have gone unnoticed, as a part of the total. Of the functions that can be judged, three in
+    /// four would be reported if they added this much.
     pub(crate) fn estimate_unseen(&self) -> Option<f64> {
         let after = &self.sides[1].column;
         let bar = self.occasion.bar();
@@ -329,7 +335,10 @@ impl<'a> Contrast<'a> {
 
     /// Measures a function's growth in other samples.
     pub(crate) fn measure(&self, function: &str, column: &Column) -> Growth {
-        self.call_paths.find(function).map(|it| self.expect(it).growth_in(&it.paths, column)).unwrap_or_default()
+        self.call_paths
+            .find(function)
+            .map(|found| self.expect(found).growth_in(&found.paths, column))
+            .unwrap_or_default()
     }
 
     fn columns(&self) -> [&Column; 2] {
@@ -338,13 +347,14 @@ impl<'a> Contrast<'a> {
 
     fn list_large(&self, least: f64) -> impl Iterator<Item = &'a Function> {
         let cost = |function: &Function| self.sides[1].column.of_all(&function.paths);
-        let mut large: Vec<&Function> = self.call_paths.functions.iter().filter(|it| cost(it) >= least).collect();
+        let mut large: Vec<&Function> =
+            self.call_paths.functions.iter().filter(|function| cost(function) >= least).collect();
         large.sort_by(|left, right| cost(right).total_cmp(&cost(left)));
         large.into_iter().take(FUNCTIONS_MAX)
     }
 
     fn expect(&self, function: &Function) -> Expectation {
-        // Similar kinds may serve as controls. But sooner or later their traffic parts, so the sides must be close in time.
+        // Similar kinds may serve as controls. But their traffic diverges sooner or later, so the sides must be close in time.
         let may_borrow = match self.occasion {
             Occasion::Release { is_close, .. } => is_close,
             // A garbage collector has no traffic of its own.
@@ -358,21 +368,22 @@ impl<'a> Contrast<'a> {
     fn estimate_variance(&self, expectation: &Expectation, size: f64, of_process: f64) -> f64 {
         let of_process = of_process.max(PROCESS_NOISE.powi(2));
         let of_processes: f64 =
-            self.sides.iter().map(|it| of_process / it.usage.processes.max(1.0) + it.of_warm_up).sum();
+            self.sides.iter().map(|side| of_process / side.usage.processes.max(1.0) + side.of_warm_up).sum();
         // The function and its controls are each counted on both sides, whose lengths can differ.
         let controls = expectation.main_part().map_or(f64::INFINITY, |part| part.controls.cost());
         let growth = self.sides[1].column.total() / self.sides[0].column.total();
         expectation.variance_in(&self.history) + of_processes + (1.0 + growth) / size + (1.0 + 1.0 / growth) / controls
     }
 
-    /// Returns the function as a suspect, or the first objection. The costly ones come last, and single processes are read only for them.
+    /// Returns the function as a suspect, or the first objection that applies. Expensive checks come last, because they read the profiles
+    /// of single processes.
     fn test(&self, function: &'a Function, bar: Bar, least: f64) -> Result<Suspect<'a>, Objection> {
         let after = &self.sides[1].column;
         let expectation = self.expect(function);
         let growth_in = |column: &Column| expectation.growth_in(&expectation.judged, column);
         let growth @ Growth { actual, expected } = growth_in(after);
         let excess = growth.excess();
-        // The paths without controls are taken to cost what they should.
+        // Paths without controls are assumed to cost exactly what is expected.
         let whole = after.of_all(&function.paths);
         let suspect = Suspect { function, growth: Growth { actual: whole, expected: (whole - excess).max(0.0) } };
         // Few functions can add as much as an early look requires, so chance has fewer tries. And with few samples the noise is that
@@ -385,7 +396,9 @@ impl<'a> Contrast<'a> {
             growth.rise() < (bar.errors - f64::from(is_large)) * variance.sqrt()
         };
         let of_process = || {
-            let rises = |side: &ContrastSide<'_>| Rows::of_levels(side.processes.iter().map(|it| growth_in(it).rise()));
+            let rises = |side: &ContrastSide<'_>| {
+                Rows::of_levels(side.processes.iter().map(|process| growth_in(process).rise()))
+            };
             // The noise of sampling is counted separately.
             Variance::of_process(&self.sides.each_ref().map(rises)).value - self.sides[1].usage.processes / actual
         };
@@ -395,14 +408,15 @@ impl<'a> Contrast<'a> {
             own.rise() >= SHOWN * growth.rise() && own.actual / column.total() * 10.0 >= actual / after.total()
         };
         // Timers and metrics cost the same in a busy and in an idle process, so their share rises when the load falls.
-        let per_process =
-            |it: &ContrastSide<'_>| it.column.of_all(&expectation.judged) / it.column.total() * it.usage.per_process;
+        let per_process = |side: &ContrastSide<'_>| {
+            side.column.of_all(&expectation.judged) / side.column.total() * side.usage.per_process
+        };
         let is_constant = || {
             (per_process(&self.sides[1]) / per_process(&self.sides[0])).ln().abs() < (actual / expected).ln() / 2.0
                 && self.history.is_constant(&expectation.judged)
         };
         // A compiler in the runtime is busy for minutes after a start, and the cost of cold code and caches fades.
-        let level = |period: Option<&Column>| period.map_or(0.0, |it| growth_in(it).excess() / it.total());
+        let level = |period: Option<&Column>| period.map_or(0.0, |column| growth_in(column).excess() / column.total());
         let fades = || level(self.periods.last()) < (1.0 - SHOWN) * level(self.periods.first());
         let is_early = matches!(self.occasion, Occasion::Release { is_early: true, .. });
         let processes = &self.sides[1].processes;
@@ -435,7 +449,8 @@ impl<'a> Contrast<'a> {
         let is_caller = |other: &Function| {
             other.name != function.name && function.paths.iter().any(|path| contains(&other.paths, path.start))
         };
-        own_code.contains(function) && self.call_paths.functions.iter().any(|it| own_code.contains(it) && is_caller(it))
+        own_code.contains(function)
+            && self.call_paths.functions.iter().any(|other| own_code.contains(other) && is_caller(other))
     }
 
     /// Whether most of the additional cost is in calls below callees that replace others.
@@ -449,7 +464,8 @@ impl<'a> Contrast<'a> {
         self.moved.moved_into(function, &function.paths, &self.sides[1].column) > growth.excess() / 2.0
     }
 
-    /// If one function has the `dominant` part of the controls, it may have become faster instead. Then the more plausible load decides.
+    /// Whether the function may only seem to have grown by `factor`, because a single function with the `dominant` part of its controls
+    /// became faster. That explanation is preferred if the load per process would otherwise have had to fall clearly.
     pub(crate) fn has_faster_neighbour(&self, function: &Function, factor: f64, dominant: f64) -> bool {
         let expectation = self.expect(function);
         let Some(KindPart { cost, controls, .. }) = expectation.main_part() else { return false };

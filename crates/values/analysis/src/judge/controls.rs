@@ -10,28 +10,30 @@ use super::growth::Growth;
 use super::kinds::{History, WorkKind};
 use super::noise::{ENOUGH, MEDIAN_SQUARE, TRIM, quantile};
 
-/// Small stacks count together, in bundles of at least this many samples. A kind has about this many bundles at most.
+/// Small stacks are grouped into bundles of this many samples. In a large profile the bundles grow, so that a kind of work has at most
+/// about [`BUNDLES_MAX`] of them.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
 /// A bundle should have this many samples on the shorter side. Otherwise many have none by chance, and the others overstate the work.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
 /// In a very small profile, that minimum falls so that this many bundles remain.
 const BUNDLES_MIN: f64 = 64.0;
-/// Controls must have this many samples, and this part of the cost that they speak about.
+/// Controls must have at least this many samples, and at least this part of the cost that is judged against them.
 const SAMPLES_MIN: f64 = 50.0;
 const PART_MIN: f64 = 0.15;
-/// Ratios that differ by this part are half as plausible to be the same.
+/// Two ratios that differ by this part agree by one half, on a scale from 1 for equal ratios to 0 for very different ones.
 pub(crate) const TOLERANCE: f64 = 0.07;
 
 /// Stacks that show how much work of one kind was done.
 #[derive(Debug, Default)]
 pub(crate) struct Controls {
-    /// Their paths, with their cost in the baseline.
+    /// The paths of each bundle, with its cost in the baseline.
     bundles: Vec<(Vec<Range<usize>>, f64)>,
 }
 
 impl Controls {
-    /// Takes some paths as controls. Those that have vanished were renamed or removed, and say nothing about the work.
+    /// Uses some paths as controls. Bundles without samples in the candidate are dropped: their code was renamed or removed, so they do not
+    /// show the work.
     pub(crate) fn of(paths: &[Range<usize>], sides: [&Column; 2]) -> Self {
         let [before, after] = sides;
         let usual_size = BUNDLE_SAMPLES.min(before.total() / BUNDLES_MAX);
@@ -66,7 +68,7 @@ impl Controls {
         self.bundles.iter().map(|(_, cost)| cost).sum()
     }
 
-    /// Whether they can speak about this cost in the baseline.
+    /// Whether the controls are large enough to judge a function with this cost in the baseline.
     pub(crate) fn suffice_for(&self, cost: f64) -> bool {
         self.cost() >= SAMPLES_MIN.max(PART_MIN * cost)
     }
@@ -89,7 +91,8 @@ impl Controls {
         self.bundles.len()
     }
 
-    /// Few controls have no majority. Keeps those that agree best with each other and with `unchanged`, the growth under the same load.
+    /// If there are too few bundles for a reliable median, keeps only those that agree best with each other and with `unchanged`. That is
+    /// the growth that unchanged code would show if the load had stayed the same.
     pub(crate) fn settle(&mut self, after: &Column, unchanged: f64) {
         if self.count() >= ENOUGH {
             return;
@@ -161,14 +164,15 @@ pub(crate) struct KindPart {
 }
 
 impl Expectation {
-    /// With `may_borrow`, similar kinds lend their controls to a kind that has too few.
+    /// Finds the controls for a function with these `paths`. If `may_borrow` is true, a kind of work with too few controls also uses those
+    /// of similar kinds.
     pub(crate) fn new(paths: &[Range<usize>], kinds: &[WorkKind], sides: [&Column; 2], may_borrow: bool) -> Self {
         let nodes = sides[0].count_nodes();
         let others = complement(paths, nodes);
         let mut parts = Vec::new();
         let mut unjudged = Vec::new();
         let mut left = paths.to_vec();
-        // A later kind takes its paths from the earlier ones.
+        // Kinds can overlap. A path belongs to the last kind that lists it.
         for kind in kinds.iter().rev() {
             let own = intersect(&left, &kind.paths);
             left = intersect(&left, &complement(&own, nodes));
@@ -183,6 +187,7 @@ impl Expectation {
                 controls.bundles.extend(Controls::of(&intersect(&others, &source.paths), sides).bundles);
                 controls.suffice_for(cost)
             });
+            // Work such as garbage collection follows the total, so everything else is its control.
             if !has_enough && may_borrow && kind.follows_all {
                 controls.bundles = vec![(others.clone(), sides[0].of_all(&others))];
             }
@@ -215,7 +220,7 @@ impl Expectation {
         Column::of_nodes(growths.iter().enumerate().map(|(node, growth)| before.own(node) * growth))
     }
 
-    /// The growth of all `paths` of the function. Those that cannot be judged are taken to cost what they should.
+    /// The growth of all `paths` of the function. Paths without controls are assumed to cost exactly what is expected.
     pub(crate) fn growth_in(&self, paths: &[Range<usize>], column: &Column) -> Growth {
         let actual = column.of_all(paths);
         Growth { actual, expected: (actual - column.of_all(&self.judged)).max(0.0) + self.cost_in(column) }

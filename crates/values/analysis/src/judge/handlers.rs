@@ -13,14 +13,15 @@ use super::kinds::WorkKind;
 use super::replaced::Replacements;
 use super::runtime_work::RuntimeWork;
 
-/// A call with this part of the program's cost, without garbage collection, hands out the work instead of being one kind of it.
+/// A call with this part of the program's cost, not counting garbage collection, is a *dispatcher*. It hands out the work, and is not
+/// itself a kind of work.
 const DISPATCHER_SHARE: f64 = 0.6;
-/// Paths grew alike if, cut into this many parts, all but this fraction show the growth.
+/// To test whether paths grew evenly, they are cut into this many parts. All parts except the fraction [`STRAGGLERS`] must show the growth.
 const PARTS: f64 = 8.0;
 const STRAGGLERS: f64 = 0.2;
 /// A handler's code has changed if new callees have this part of its cost.
 pub(crate) const NEW_CODE: f64 = 0.1;
-/// A handler has left the other work if it grew this many standard errors of sampling more.
+/// A handler has outgrown the other work if the difference is this many standard errors of sampling.
 const ERRORS: f64 = 3.0;
 
 /// The calls at which the work fans out.
@@ -60,7 +61,7 @@ impl Handlers {
         paths.iter().any(|path| self.dispatchers.contains(&path.start))
     }
 
-    /// The paths of the handlers within which some of these paths are.
+    /// Returns the paths of the handlers that contain any of `paths`.
     pub(crate) fn enclose(&self, call_paths: &CallPaths, paths: &[Range<usize>]) -> Vec<Range<usize>> {
         let all = self.handlers.iter().map(|node| call_paths.below(*node));
         all.filter(|handler| paths.iter().any(|path| handler.contains(&path.start))).collect()
@@ -85,7 +86,11 @@ impl Handlers {
         let mut grown = Vec::new();
         for &node in &self.handlers {
             let path = [call_paths.below(node)];
-            let new = replacements.new.iter().filter(|it| path[0].contains(&it.0)).map(|it| call_paths.below(it.0));
+            let new = replacements
+                .new
+                .iter()
+                .filter(|callee| path[0].contains(&callee.0))
+                .map(|callee| call_paths.below(callee.0));
             let has_new_code = new.map(|new| after.of(&new)).sum::<f64>() >= NEW_CODE * after.of_all(&path);
             // Code that has followed other code through changes of the mix is a part of the same requests.
             let is_tied = |kind: &WorkKind| {

@@ -1,4 +1,4 @@
-//! Learns a service's kinds of work from its history.
+//! Learns a service's *kinds of work*, such as the requests of one route, from its history.
 //!
 //! The tree is cut at the outermost call paths below which everything rises and falls together. Paths that rise and fall with each other
 //! then form one kind. Slices are compared only within one version, so earlier releases do not look like changes of the mix.
@@ -11,13 +11,13 @@ use super::call_paths::{CallPaths, Column};
 const TOGETHER: f64 = 0.06;
 /// A kind can lend its controls to another if their ratio varies by less than this.
 const SIMILAR: f64 = 0.15;
-/// A path with a smaller part of the history's cost does not split its callers, and does not found a kind.
+/// A path with a smaller part of the cost in the history neither splits its callers into pieces nor starts a new kind.
 const SHARE_MIN: f64 = 0.002;
 const KINDS_MAX: usize = 64;
 /// A kind with this part of the cost has most of the work.
 const MOST: f64 = 2.0 / 3.0;
 
-/// Slices of time, in samples.
+/// Earlier profiles of a service, with one column of sample counts per slice of time.
 #[derive(Debug, Default)]
 pub(crate) struct History<'a> {
     pub(crate) columns: Vec<&'a Column>,
@@ -42,7 +42,7 @@ impl Scatter {
         if self.leverage > 0.0 { (self.chi_square - self.freedom) / self.leverage } else { f64::INFINITY }
     }
 
-    /// The variance to reckon with. A short history may have been calm by chance.
+    /// The variance to assume in a test. It is raised for a short history, which may have been calm by chance.
     pub(crate) fn cautious_variance(self) -> f64 {
         // With few samples, a part of the excess is chance, and the noise of sampling is counted separately.
         let excess = self.chi_square - self.freedom - (2.0 * self.freedom).sqrt();
@@ -57,7 +57,8 @@ impl Scatter {
 }
 
 impl<'a> History<'a> {
-    /// Each run has slices with the same code, each with the time of its processes. With a single slice, all work is of one kind.
+    /// Builds a history from runs of slices that have the same code. Each slice comes with the total running time of its processes, in
+    /// milliseconds. With a single slice, all work is of one kind.
     pub(crate) fn of(runs: impl IntoIterator<Item = Vec<(&'a Column, i64)>>) -> Self {
         let mut history = Self::default();
         for run in runs {
@@ -77,7 +78,7 @@ impl<'a> History<'a> {
         !self.scatter(&self.series(paths), &self.times).exceeds(TOGETHER)
     }
 
-    /// Number of slices that can be compared with another.
+    /// The degrees of freedom: the number of slices, less one for each run.
     pub(crate) fn count_freedom(&self) -> usize {
         self.runs.iter().map(|run| run.len().saturating_sub(1)).sum()
     }
@@ -93,8 +94,12 @@ impl<'a> History<'a> {
             if own < 1.0 || rest < 1.0 {
                 continue;
             }
+            // If the ratio is constant, each slice's count is binomial with this share. Pearson's statistic measures the deviation from
+            // that.
             let share = own / (own + rest);
-            for (count, all) in one.iter().zip(other).map(|(one, other)| (one, one + other)).filter(|it| it.1 > 0.0) {
+            for (count, all) in
+                one.iter().zip(other).map(|(one, other)| (one, one + other)).filter(|counts| counts.1 > 0.0)
+            {
                 let variance = all * share * (1.0 - share);
                 scatter.chi_square += (count - all * share).powi(2) / variance;
                 scatter.leverage += variance * (1.0 - all / (own + rest));
@@ -123,7 +128,7 @@ pub(crate) struct WorkKind {
 }
 
 impl WorkKind {
-    /// A kind that the history does not show. It takes its paths from the kinds before it.
+    /// Creates a kind that was not learnt from the history. If earlier kinds in the list have the same paths, this one takes precedence.
     pub(crate) fn of(paths: Vec<Range<usize>>) -> Self {
         Self { paths, is_assumed: true, ..Self::default() }
     }
@@ -135,14 +140,15 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &History<'_>) -> Vec<
     let all = Column::of_nodes(nodes.map(|node| history.columns.iter().map(|column| column.own(node)).sum()));
     let least = all.total() * SHARE_MIN;
     let mut pieces = cut(call_paths, history, &all, least);
+    // The costliest pieces come first, so that they start the kinds, and the small, noisy ones join them.
     pieces.sort_by(|left, right| all.of(right).total_cmp(&all.of(left)));
     let mut kinds: Vec<WorkKind> = Vec::new();
     for piece in pieces.into_iter().filter(|piece| all.of(piece) > 1e-3) {
         let series = history.series(std::slice::from_ref(&piece));
         let scatters = kinds.iter().map(|kind| history.scatter(&series, &kind.series)).enumerate();
         let nearest = scatters.min_by(|left, right| left.1.variance().total_cmp(&right.1.variance()));
-        let may_found = all.of(&piece) >= least && kinds.len() < KINDS_MAX;
-        match nearest.filter(|(_, scatter)| !may_found || scatter.freedom > 0.0 && !scatter.exceeds(TOGETHER)) {
+        let may_start_kind = all.of(&piece) >= least && kinds.len() < KINDS_MAX;
+        match nearest.filter(|(_, scatter)| !may_start_kind || scatter.freedom > 0.0 && !scatter.exceeds(TOGETHER)) {
             Some((at, _)) => {
                 kinds[at].paths.push(piece);
                 kinds[at].series.iter_mut().zip(series).for_each(|(sum, count)| *sum += count);
@@ -168,9 +174,9 @@ pub(crate) fn learn_kinds(call_paths: &CallPaths, history: &History<'_>) -> Vec<
     kinds
 }
 
-/// Returns the outermost paths that are all of a piece, and the own cost of each node above them.
+/// Cuts the tree into pieces. A piece is an outermost subtree whose parts all rise and fall together, or a single node above such subtrees.
 fn cut(call_paths: &CallPaths, history: &History<'_>, all: &Column, least: f64) -> Vec<Range<usize>> {
-    let is_of_a_piece = |path: &Range<usize>| {
+    let moves_together = |path: &Range<usize>| {
         let whole = history.series(std::slice::from_ref(path));
         let cost = all.of(path);
         let differs = |inner: &Range<usize>| {
@@ -185,7 +191,7 @@ fn cut(call_paths: &CallPaths, history: &History<'_>, all: &Column, least: f64) 
     let mut node = 0;
     while node < call_paths.count_nodes() {
         let path = call_paths.below(node);
-        let piece = if is_of_a_piece(&path) { path } else { node..node + 1 };
+        let piece = if moves_together(&path) { path } else { node..node + 1 };
         node = piece.end;
         pieces.push(piece);
     }

@@ -24,7 +24,8 @@ const ALIKE: f64 = 0.9;
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
-/// If names do not show whose code a new function is, its caller leads, unless that cost this many times the additional cost before.
+/// If names do not show whose code a new function is, its caller is named instead. A caller is too general for that if its expected cost
+/// exceeds its additional cost by this factor.
 const CALLER_SIZE_MAX: f64 = 3.0;
 /// Own code that adds this fraction of what the runtime adds is named first. Allocating more also makes the runtime busier.
 pub(crate) const OWN_CODE_FIRST: f64 = 1.0 / 3.0;
@@ -120,8 +121,9 @@ impl<'a> LeadFinder<'a, '_> {
     fn choose_source(&self, suspects: &[Suspect<'a>]) -> Option<Suspect<'a>> {
         let best_score = suspects.iter().map(Suspect::score).fold(0.0, f64::max);
         let equals = || suspects.iter().filter(|suspect| suspect.score() >= ALIKE * best_score);
-        let deepest_own =
-            equals().filter(|suspect| self.own_code.contains(suspect.function)).max_by_key(|it| it.function.depth);
+        let deepest_own = equals()
+            .filter(|suspect| self.own_code.contains(suspect.function))
+            .max_by_key(|suspect| suspect.function.depth);
         // The outermost function of a library is the one that its users know.
         let best = deepest_own.or_else(|| equals().min_by_key(|suspect| suspect.function.depth))?;
         // The inner functions of the garbage collector mean little to a reader.
@@ -161,7 +163,8 @@ impl<'a> LeadFinder<'a, '_> {
         let [before, after] = self.sides;
         let paths = &suspect.function.paths;
         let expected = (self.expect)(suspect.function).expect_nodes(before, after);
-        // The test may have had other evidence about the work, such as a known load. The sum follows the test.
+        // The test may have had other evidence about the work, such as a known load. Scale the expected costs so that their sum agrees with
+        // the test.
         let expected_by_test = after.of_all(paths) * suspect.growth.expected / suspect.growth.actual.max(1e-9);
         let correction = expected_by_test / expected.of_all(paths).max(1e-9);
         let excess_of = |node: usize| match contains(paths, node) {
@@ -197,6 +200,7 @@ impl<'a> LeadFinder<'a, '_> {
     fn find_own_caller(&self, excess: &Column) -> Option<&'a Function> {
         // The root stands for "no caller".
         let mut owners = vec![0; self.call_paths.count_nodes()];
+        // Parents are numbered before their children, so one pass finds each node's nearest caller in own code.
         for node in 1..owners.len() {
             let parent = self.call_paths.parent(node);
             // A caller of unknown origin may be own code itself, so the search must not pass it.
@@ -265,6 +269,7 @@ impl<'a> LeadFinder<'a, '_> {
     }
 }
 
+/// If the first lead is only work of the runtime, moves the own code that probably causes it to the front.
 fn put_own_code_first(leads: &mut [Lead<'_>]) {
     let Some(first) = leads.first().filter(|first| first.is_side_effect()) else { return };
     let least = OWN_CODE_FIRST * first.measured.growth.excess();
@@ -282,7 +287,8 @@ fn find_caller_of_new<'a>(source: &Suspect<'_>, suspects: &[Suspect<'a>], excess
         return None;
     }
     let is_close_caller = |other: &&Suspect<'a>| {
-        let calls_from_outside = other.function.paths.iter().filter(|it| !contains(&source.function.paths, it.start));
+        let calls_from_outside =
+            other.function.paths.iter().filter(|path| !contains(&source.function.paths, path.start));
         let growth_below: f64 = calls_from_outside.map(|path| excess.of(path)).sum();
         !other.growth.is_new()
             && growth_below >= NEARLY_ALL * excess.total()

@@ -39,7 +39,7 @@ impl<'a> MovedCost<'a> {
         }
         let expected = Column::of_nodes((0..nodes).map(|node| before.own(node) * growths[node]));
         let is_clear = |more: f64, less: f64| more > less * FACTOR && more - less > ERRORS * (more + less).sqrt();
-        // A difference is booked at the innermost paths that show it, so that a loss beside a gain is not hidden.
+        // A difference is recorded at the innermost paths that show it, so that a loss and a gain under the same caller do not cancel out.
         let book = |more: &Column, less: &Column| {
             let mut booked = vec![0.0; nodes];
             let mut below = vec![0.0; nodes];
@@ -77,6 +77,7 @@ impl<'a> MovedCost<'a> {
         let is_new = |path: &&Range<usize>| self.expected.of(path) * 10.0 < after.of(path);
         let of_caller =
             |path: &Range<usize>| after.of(path).min(UNNOTICED * self.expected.own(call_paths.parent(path.start)));
+        // The cost may come from siblings, from anywhere in the tree, or from the self cost of the callers. The largest estimate counts.
         nearby.max(anywhere).max(grown().filter(is_new).map(of_caller).sum())
     }
 }

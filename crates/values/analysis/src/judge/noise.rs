@@ -11,7 +11,7 @@
 pub(crate) const ENOUGH: usize = 8;
 /// The median of the square of a standard normal value.
 pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
-/// An estimate clearly exceeds another from this many of its standard errors on.
+/// An estimate clearly exceeds another if it is larger by this many of its standard errors.
 const CLEARLY: f64 = 2.0;
 /// The efficiency of a median: the fraction of the degrees of freedom that it retains.
 const MEDIAN_EFFICIENCY: f64 = 0.4;
@@ -19,12 +19,12 @@ const MEDIAN_EFFICIENCY: f64 = 0.4;
 pub(crate) const TRIM: f64 = 2.7;
 const TRIMMED_SQUARE: f64 = 0.943;
 
-/// A function's cost per work in the slices or processes of one side, each with that work.
+/// One row per slice or process of a side: a function's cost per unit of work, and the amount of work, which is the weight of the row.
 #[derive(Default)]
 pub(crate) struct Rows(Vec<(f64, f64)>);
 
 impl Rows {
-    /// A row without work joins the next.
+    /// Builds the rows from pairs of cost and work. The cost of a pair without work is added to the next pair.
     pub(crate) fn new(costs_and_work: impl Iterator<Item = (f64, f64)>) -> Self {
         let mut carried = 0.0;
         let rows = costs_and_work.filter_map(|(cost, work)| {
@@ -34,7 +34,7 @@ impl Rows {
         Self(rows.collect())
     }
 
-    /// Rows that weigh alike.
+    /// Builds rows of equal weight.
     pub(crate) fn of_levels(levels: impl Iterator<Item = f64>) -> Self {
         Self(levels.map(|level| (level, 1.0)).collect())
     }
@@ -65,6 +65,7 @@ impl Rows {
         self.variance().freedom
     }
 
+    /// Half the squared difference of each two neighbouring rows. It estimates the variance without slow trends.
     fn jumps(&self) -> impl Iterator<Item = f64> {
         self.0.windows(2).map(|pair| (pair[1].0 - pair[0].0).powi(2) / 2.0)
     }
@@ -144,7 +145,7 @@ impl Variance {
     /// The variance of one process. Both sides are pooled, so that a single process is judged by the spread of the other side.
     pub(crate) fn of_process(sides: &[Rows; 2]) -> Self {
         let of_means = sides.each_ref().map(Rows::variance);
-        let squares: f64 = of_means.iter().map(|it| it.value * (it.freedom + 1.0) * it.freedom).sum();
+        let squares: f64 = of_means.iter().map(|side| side.value * (side.freedom + 1.0) * side.freedom).sum();
         let freedom = of_means[0].freedom + of_means[1].freedom;
         Self { value: squares / freedom.max(1.0), freedom }
     }
@@ -158,13 +159,14 @@ impl Variance {
             let mut weights = f64::MIN_POSITIVE;
             for (one, known) in functions.iter().filter(|(one, known)| one * one <= TRIM * TRIM * (known + value)) {
                 let weight = (known + value).max(f64::EPSILON).powi(-2);
-                (sum, weights) = (sum + weight * (one * one / TRIMMED_SQUARE - known), weights + weight);
+                sum += weight * (one * one / TRIMMED_SQUARE - known);
+                weights += weight;
             }
             value = (sum / weights).max(0.0);
         }
         let freedom = functions.len() as f64 / 2.0;
-        let is_clear =
-            functions.len() >= ENOUGH && value > quantile(functions.iter().map(|it| it.1), 0.5) / freedom.sqrt();
+        let is_clear = functions.len() >= ENOUGH
+            && value > quantile(functions.iter().map(|function| function.1), 0.5) / freedom.sqrt();
         Self { value: if is_clear { value } else { 0.0 }, freedom }
     }
 }

@@ -1,8 +1,8 @@
 //! Decides how much time each profile stands for.
 //!
-//! A profile holds until the next one of its process, unless a pause lies between them. At both ends of the time that has profiles, a
-//! process that was running all along counts up to the edge. Otherwise two pods that push at different moments would add up to less than
-//! two.
+//! A profile stands for the time until the next one of its process, unless the process paused between them. The code says that it *holds*
+//! for that time. At both ends of the time that has profiles, a process that was running all along counts up to the edge. Otherwise two
+//! pods that push at different moments would add up to less than two.
 
 use flamelake_model::coverage::{PushSummary, SILENCE_MAX_MS};
 
@@ -47,7 +47,7 @@ pub struct ActivePeriod {
     end_ms: i64,
     /// The interval of the process, if this is its first active period since a pause; otherwise 0.
     opening_ms: i64,
-    /// Likewise for the last active period before a pause.
+    /// The interval of the process, if this is its last active period before a pause; otherwise 0.
     closing_ms: i64,
 }
 
@@ -70,7 +70,8 @@ impl ActivePeriod {
     /// Changes the time, and keeps the rate.
     fn hold(&mut self, from_ms: i64, until_ms: i64) {
         self.weight *= (until_ms - from_ms) as f64 / self.held_ms() as f64;
-        (self.from_ms, self.until_ms) = (from_ms, until_ms);
+        self.from_ms = from_ms;
+        self.until_ms = until_ms;
     }
 }
 
@@ -94,6 +95,7 @@ impl Sampled {
         // A scraped process is profiled for only a part of its interval, which then shows in the gaps.
         let seen_ms = (last.last_ms - first.first_ms) as f64 / (pushes - 1.0).max(1.0);
         let mean_ms = (if own_ms > 0.0 { own_ms } else { USUAL_INTERVAL_MS } / kept_share).max(seen_ms);
+        // The number of dropped profiles in a row that has the probability `SILENCE_CHANCE`.
         let intervals = (SILENCE_CHANCE.ln() / (1.0 - kept_share).ln()).max(1.0);
         let [mean_ms, silence_ms] = [mean_ms, mean_ms * kept_share * intervals].map(|ms| (ms as i64).min(HOLD_MAX_MS));
         Some(Self { mean_ms, silence_ms })
@@ -171,6 +173,7 @@ pub(super) fn hold_summaries(
             opening_ms,
             closing_ms,
         };
+        // An amount without a duration stands for no time, so it has no rate.
         if duration_ns == 0 && !are_states {
             return period;
         }
@@ -181,12 +184,12 @@ pub(super) fn hold_summaries(
             let next_ms = summaries[at + 1].first_ms;
             if are_states || fits(next_ms) { next_ms } else { next_ms.max(end_ms) }
         } else {
-            let interval_ms = sampled.map(|it| it.mean_ms).or_else(|| rhythm.closing(at)).unwrap_or(own_ms);
-            period.closing_ms = sampled.map_or(interval_ms, |it| it.silence_ms);
+            let interval_ms = sampled.map(|gaps| gaps.mean_ms).or_else(|| rhythm.closing(at)).unwrap_or(own_ms);
+            period.closing_ms = sampled.map_or(interval_ms, |gaps| gaps.silence_ms);
             end_ms.max(last_ms + interval_ms).max(first_ms + 1)
         };
         if at == 0 || !rhythm.continues(at - 1) {
-            period.opening_ms = sampled.map(|it| it.silence_ms).or_else(|| rhythm.opening(at)).unwrap_or(own_ms);
+            period.opening_ms = sampled.map(|gaps| gaps.silence_ms).or_else(|| rhythm.opening(at)).unwrap_or(own_ms);
         }
         if !are_states {
             let weight = period.held_ms() as f64 / duration_ms;

@@ -12,6 +12,7 @@ const SPREAD_MIN: f64 = 0.08;
 
 /// Returns the growth of the new processes within `span` if it is beyond the spread between processes.
 pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: Span) -> Option<Growth> {
+    // Logarithms turn the ratio of the costs into a difference of two means, whose standard error is easy to estimate.
     let logs = fleets.map(|fleet| -> Vec<f64> {
         let running = fleet.processes.iter().filter(|process| process.time_in(span) + CELL_MS >= span.length_ms());
         running.map(|process| (process.amount_in(span) / process.time_in(span) as f64).ln()).collect()
@@ -20,7 +21,8 @@ pub(super) fn compare_processes(fleets: [&Fleet; 2], since_ms: i64, span: Span) 
     let rows = logs.map(|logs| Rows::of_levels(logs.into_iter()));
     let variance = Variance::of_process(&rows).value.max(SPREAD_MIN.powi(2));
     let error = (variance * (1.0 / counts[0] + 1.0 / counts[1])).sqrt().max(SPREAD_MIN / 2.0);
-    // A balancer that favours the new processes leaves the sum as it was.
+    // A load balancer that favours the new processes also makes them cost more, but leaves the total unchanged. So the total must have
+    // grown too.
     let [before, after] =
         [Span::new(since_ms - 2 * CELL_MS, since_ms), Span::new(span.from_ms, span.from_ms + 2 * CELL_MS)]
             .map(|span| fleets[0].amount_in(span) + fleets[1].amount_in(span));

@@ -15,11 +15,12 @@ use crate::judge::kinds::History;
 use crate::judge::subject::Subject;
 
 const PEERS_MIN: usize = 2;
-/// A process is tried for the time in which it exceeds the median of its peers by this factor. Others are tried for the last hour.
+/// A process is tested for the time in which it exceeds the median of its peers by this factor. Other processes are tested for their last
+/// hour.
 const OVER_MEDIAN: f64 = 1.5;
 /// An outlier uses this much more, in nanoseconds per second.
 const EXTRA_MIN: f64 = 0.05 * 1e9;
-/// At most this many processes are tried for each of these reasons.
+/// At most this many processes are tested in each of those two ways.
 const CONTRASTS_MAX: usize = 8;
 
 /// A time in which one process used clearly more than its peers.
@@ -53,6 +54,7 @@ pub fn find_outliers(fleet: &Fleet, stacks: Stacks<'_>) -> Vec<Outlier> {
         |(_, own): (String, Fleet)| own.versions().into_iter().map(move |version| own.of_version(&version.name));
     let groups: Vec<Fleet> = fleet.environments().into_iter().flat_map(split).collect();
     let mut outliers: Vec<Outlier> = Vec::new();
+    // The second pass, with the factor 0, also tests the processes whose total does not stand out.
     for factor in [OVER_MEDIAN, 0.0] {
         let mut episodes = Vec::from_iter(groups.iter().flat_map(|group| find_episodes(group, factor)));
         episodes.sort_by_key(|(_, process, span)| {
@@ -88,7 +90,7 @@ fn find_episodes(group: &Fleet, factor: f64) -> Vec<(&Fleet, &Process, Span)> {
         // A high process is among the last, so the others are its peers.
         let median = cell[(cell.len() - 1) / 2].0;
         let least = (factor * median).max(EXTRA_MIN);
-        cell.iter().filter(|it| it.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
+        cell.iter().filter(|usage| usage.0 >= least).for_each(|(_, at, span)| high.entry(*at).or_default().push(*span));
     }
     let is_long = |span: &Span| span.length_ms() >= HOUR_MS - CELL_MS / 10;
     let newest = |spans| join_spans(spans, CELL_MS / 2).into_iter().rfind(is_long);
@@ -100,7 +102,7 @@ fn try_process(group: &Fleet, process: &Process, span: Span, stacks: Stacks<'_>)
     let hour = span.last(HOUR_MS);
     // A selector cannot exclude a combination of labels, so the peers differ in the label that leaves most of them.
     let others = |name: &str| -> Vec<&Process> {
-        group.processes.iter().filter(|it| it.labels.get(name) != process.labels.get(name)).collect()
+        group.processes.iter().filter(|other| other.labels.get(name) != process.labels.get(name)).collect()
     };
     let name = labels.iter().max_by_key(|name| others(name).len())?;
     let matcher = Matcher::new(name, MatchOp::NotEqual, process.labels.value_or_empty(name)).ok()?;

@@ -17,7 +17,7 @@ use crate::judge::runtime_work::{COLLECTOR, RuntimeWork};
 use crate::judge::subject::Subject;
 use crate::percent::format_percent;
 
-/// The size of a drift is that of this much time at its end.
+/// The size of a drift is measured over this much time at its end.
 pub(super) const DRIFT_SIDE_MS: i64 = 3 * SIDE_MS;
 /// A release that has less than this part of the service's work is a canary or in staging.
 const CANARY_PART: f64 = 0.25;
@@ -101,6 +101,7 @@ impl Regression {
     pub fn describe(&self, subject: Subject, total: f64) -> (Growth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
         let part = courses().map(|course| course.affected).sum::<f64>() / total;
+        // A canary has little of the work, so its growth is scaled up to what a full rollout would cost.
         let is_projected = self.is_open() && self.onset.cause == Cause::Release && 0.0 < part && part < CANARY_PART;
         let growth = courses().map(|course| course.growth).fold(Growth::default(), Growth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
@@ -140,14 +141,14 @@ impl Regression {
         let mut later: Vec<&Slice> = timeline.slices.iter().filter(|slice| slice.span.from_ms >= since_ms).collect();
         later.sort_by_key(|slice| slice.span);
         let usual = self.onset.per_request.get(&timeline.name);
-        let by_requests = |it: &&Slice| {
-            Some(Growth { actual: 1.0, expected: usual? / requests.cost_in(it.span)? }.times(it.column.total()))
+        let by_requests = |slice: &&Slice| {
+            Some(Growth { actual: 1.0, expected: usual? / requests.cost_in(slice.span)? }.times(slice.column.total()))
         };
         // If all code costs more alike, only the version of a slice says whether it is affected.
-        let by_version = |it: &&Slice| {
-            let side = self.versions.iter().position(|version| *version == timeline.stages[it.stage].version)?;
+        let by_version = |slice: &&Slice| {
+            let side = self.versions.iter().position(|version| *version == timeline.stages[slice.stage].version)?;
             let growth = Growth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
-            Some(growth.times(side as f64 * it.column.total()))
+            Some(growth.times(side as f64 * slice.column.total()))
         };
         let growths = match &*self.function {
             _ if !self.onset.per_request.is_empty() => later.iter().map(by_requests).collect(),
@@ -160,12 +161,13 @@ impl Regression {
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
             let matters = growth.excess() >= SHOWN * SHOWN * timeline.subject.share_min() * slice.column.total();
             if matters && growth.rise() >= (self.onset.rise / 2.0).max(SHOWN * SHOWN * f64::from(usual.is_none())) {
-                (seen_ms, clear_ms) = (seen_ms.max(Some(slice.span.until_ms)), 0);
+                seen_ms = seen_ms.max(Some(slice.span.until_ms));
+                clear_ms = 0;
                 affected.push((slice, growth));
             } else {
                 clear_ms += slice.span.within(Span::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
-            // What comes back after hours is another regression.
+            // If the growth returns after two hours without it, that is a new regression.
             if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != Cause::Drift {
                 break;
             }
@@ -210,7 +212,7 @@ impl Regression {
         let collects = RuntimeWork::of(name) == Some(RuntimeWork::GarbageCollection);
         let function = call_paths.find(COLLECTOR).filter(|_| collects).or_else(|| call_paths.find(name));
         let kinds = learn_kinds(call_paths, &history);
-        let paths = function.map_or(&[][..], |it| &it.paths);
+        let paths = function.map_or(&[][..], |found| &found.paths);
         let of_slice = |slice: &&Slice| {
             let expectation = Expectation::new(paths, &kinds, [&before, &slice.column], true);
             let is_judged = slice.column.of_all(&expectation.judged) * 3.0 >= slice.column.of_all(paths);

@@ -17,7 +17,7 @@ const GROWTH_MIN: f64 = 0.1;
 /// One series of requests.
 #[derive(Clone, Debug)]
 pub struct RequestSeries {
-    /// It counts for the processes that have no other value of any of these.
+    /// The series applies to every process that does not contradict these labels in where it runs, such as its namespace.
     pub labels: Labels,
     /// The requests per second by the number of the cell.
     pub cells: BTreeMap<i64, f64>,
@@ -35,7 +35,12 @@ impl Requests {
             let differs =
                 |place: &Meaning, own| place.find(&series.labels).zip(place.find(own)).is_some_and(|(a, b)| a != b);
             let agrees = |own| !Meaning::PLACES.iter().any(|place| differs(place, own));
-            fleet.processes.iter().filter(|it| agrees(&it.labels)).map(|it| it.amount_in(it.span())).sum()
+            fleet
+                .processes
+                .iter()
+                .filter(|process| agrees(&process.labels))
+                .map(|process| process.amount_in(process.span()))
+                .sum()
         };
         let own = all.iter().filter(|series| cost(environment, series) > (1.0 - GROWTH_MIN) * cost(service, series));
         let mut cells = BTreeMap::<i64, (f64, f64)>::new();
@@ -57,8 +62,8 @@ impl Requests {
         let count = self.0.range(first..end).count() as f64;
         self.0
             .range(first..end)
-            .map(|(_, it)| (it.0 / count, it.1 / count))
-            .reduce(|sum, it| (sum.0 + it.0, sum.1 + it.1))
+            .map(|(_, cell)| (cell.0 / count, cell.1 / count))
+            .reduce(|sum, cell| (sum.0 + cell.0, sum.1 + cell.1))
     }
 
     /// The stored amount per request.
@@ -72,13 +77,14 @@ impl Requests {
         let after = self.mean_in(span_of(sides[1]))?;
         let earlier = all.iter().filter(|slice| slice.span.until_ms <= span_of(sides[0]).until_ms);
         let history: Vec<(f64, f64)> = earlier.filter_map(|slice| self.mean_in(slice.span)).collect();
-        let moves = history.windows(3).map(|it| (it[2].0 / it[2].1 / it[0].0 * it[0].1).ln().abs());
+        // How much the cost per request usually changes between slices that are two apart. That sets the threshold.
+        let moves = history.windows(3).map(|means| (means[2].0 / means[2].1 / means[0].0 * means[0].1).ln().abs());
         let least = (ERRORS * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
-        // Fewer requests may be missing counts, and constant work costs more per request when they are few. So they are not expected
-        // to save anything, and a clear fall is not judged.
+        // A fall in requests may only mean missing counts, and constant work costs more per request when there are few. So fewer requests
+        // do not lower the expected cost, and after a clear fall nothing is reported.
         let usual = before.0 / before.1;
         let exceeds = |slice: &&Slice| {
-            self.mean_in(slice.span).is_some_and(|it| it.0 >= (1.0 + least) * usual * it.1.max(before.1))
+            self.mean_in(slice.span).is_some_and(|mean| mean.0 >= (1.0 + least) * usual * mean.1.max(before.1))
         };
         (history.len() > FREEDOM_MIN && after.1 >= (1.0 - GROWTH_MIN) * before.1 && sides[1].iter().all(exceeds))
             .then_some((Growth { actual: after.0, expected: usual * after.1 }, usual))

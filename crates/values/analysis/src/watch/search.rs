@@ -1,6 +1,7 @@
 //! Looks for the moments at which a function of a service became more expensive, in each environment, and says what coincides with them.
 //!
-//! Every boundary between two slices gets a contrast. A boundary at which a version begins also gives that release its verdict.
+//! At every boundary between two slices of time, the profiles before and after it are compared in a [`Contrast`]. If a version begins at
+//! that boundary, the result is also the verdict on that release.
 
 use flamelake_model::{DAY_MS, HOUR_MS};
 
@@ -20,7 +21,7 @@ pub const HISTORY_MS: i64 = DAY_MS;
 pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
 /// Only this many of the costliest environments are searched.
 const ENVIRONMENTS_MAX: usize = 32;
-/// A baseline with fewer samples than this reaches further back, by up to that long.
+/// A baseline with fewer samples than this is extended into the past, up to a length of [`BASELINE_MAX_MS`].
 const BASELINE_SAMPLES: f64 = 20_000.0;
 const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
 /// A pass would mislead if a regression of more than this part of the service could have been missed.
@@ -31,7 +32,7 @@ const UNSEEN_MAX: f64 = 0.25;
 pub enum RolloutOutcome {
     /// A regression of this part of the service's cost would have been seen.
     Pass(f64),
-    /// It brought the regression at this position.
+    /// The release caused the regression with this index in [`Search::regressions`].
     Fail(usize),
     /// It has no verdict.
     Open(Obstacle),
@@ -67,7 +68,7 @@ pub struct Search {
     pub may_wait: bool,
     /// The requests of the service, if they are counted.
     pub requests: Vec<RequestSeries>,
-    /// Begins with the known regressions. The search adds new ones, and the courses of all.
+    /// Initially the known regressions. The search adds new ones, and adds to each its course in every environment.
     pub regressions: Vec<Regression>,
     /// The result for each due version that has profiles.
     pub rollouts: Vec<Rollout>,
@@ -78,11 +79,12 @@ impl Search {
     pub fn run(&mut self, service: &Fleet, stacks: Stacks<'_>) {
         for (name, fleet) in service.environments().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
-                self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|it| it.1 == name);
+                self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
             let read = is_due.then(|| Timeline::read(self.subject, name, fleet, stacks));
             let Some(timeline) = &read.flatten() else { continue };
             let requests = Requests::new(&self.requests, &timeline.fleet, service);
-            let courses = self.regressions.iter().map(|it| it.follow(timeline, &requests, None, it.since_ms)).collect();
+            let courses =
+                self.regressions.iter().map(|known| known.follow(timeline, &requests, None, known.since_ms)).collect();
             let cuts_ms = self.regressions.iter().map(|regression| regression.since_ms).collect();
             let mut scan = Scan { search: self, timeline, requests, courses, cuts_ms };
             for stage in 0..timeline.stages.len() {
@@ -112,10 +114,12 @@ impl<'a> Scan<'a> {
         let own = &self.timeline.stages[stage];
         let version = own.version.clone();
         let environment = self.timeline.name.clone();
-        let is_same = |it: &Rollout| it.version == version && it.environment == environment;
+        let is_same = |rollout: &Rollout| rollout.version == version && rollout.environment == environment;
         // A rollback is not a new release, but a second attempt after an aborted one is.
-        self.search.rollouts.retain(|it| !is_same(it) || it.outcome != RolloutOutcome::Open(Obstacle::TooShort));
-        let is_due = self.search.due.iter().any(|it| it.0 == version && it.1 == environment);
+        self.search
+            .rollouts
+            .retain(|rollout| !is_same(rollout) || rollout.outcome != RolloutOutcome::Open(Obstacle::TooShort));
+        let is_due = self.search.due.iter().any(|due| due.0 == version && due.1 == environment);
         if !is_due || self.search.rollouts.iter().any(is_same) {
             return;
         }
@@ -126,7 +130,7 @@ impl<'a> Scan<'a> {
         self.search.rollouts.push(rollout);
     }
 
-    /// Says why a release cannot pass with these slices.
+    /// Returns the reason why these slices are not enough for a release to pass, if there is one.
     fn find_obstacle(&self, stage: usize, after: &[&Slice]) -> Option<Obstacle> {
         let Timeline { stages, slices, .. } = self.timeline;
         let now_ms = self.search.span.until_ms;
@@ -147,7 +151,7 @@ impl<'a> Scan<'a> {
         let since_ms = rollout.since_ms;
         let after = self.choose_candidate(stage);
         let previous = timeline.find_predecessor(stage).ok_or(Obstacle::NoPredecessor)?;
-        // A release that cannot pass can still fail at the bar of an early look, once it has a few minutes of profiles.
+        // A release with too few profiles to pass can still fail after a few minutes, under the higher thresholds of an early check.
         let span = span_of(&after);
         let obstacle = self.find_obstacle(stage, &after);
         if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS || span.length_ms() * 2 < WARM_UP_MS) {
@@ -173,10 +177,10 @@ impl<'a> Scan<'a> {
             let of_all = |growth| self.describe(Judgement { growth, ..Judgement::default() }, sides, Cause::Release);
             found = growth.flatten().map(of_all).or_else(|| self.compare_requests(sides, Cause::Release));
         }
-        // What the requests have shown stands while they cannot be counted.
-        let is_counted = |it: &Regression| {
-            (it.onset.cause, &it.versions[1]) == (Cause::Release, &new.version)
-                && it.onset.per_request.contains_key(&timeline.name)
+        // A regression that was found from request counts stays in force while those counts are unavailable.
+        let is_counted = |known: &Regression| {
+            (known.onset.cause, &known.versions[1]) == (Cause::Release, &new.version)
+                && known.onset.per_request.contains_key(&timeline.name)
                 && self.requests.cost_in(span).is_none()
         };
         let outcome = match (found, obstacle) {
@@ -184,7 +188,7 @@ impl<'a> Scan<'a> {
             (Some(found), _) => RolloutOutcome::Fail(self.add(Regression { since_ms, ..found }, &before)),
             (None, Some(obstacle)) => return Err(obstacle),
             (None, None) => RolloutOutcome::Pass(
-                contrast.estimate_unseen().filter(|it| *it <= UNSEEN_MAX).ok_or(Obstacle::TooNoisy)?,
+                contrast.estimate_unseen().filter(|unseen| *unseen <= UNSEEN_MAX).ok_or(Obstacle::TooNoisy)?,
             ),
         };
         if let Some((function, growth)) = contrast.find_doubt().filter(|_| self.requests.cost_in(span).is_none()) {
@@ -195,7 +199,8 @@ impl<'a> Scan<'a> {
         Ok(outcome)
     }
 
-    /// The first hour of a stage. If it is short, its successors have its code too.
+    /// Returns the slices of the first hour of a stage. If the stage is short, the versions that follow it are included, because they
+    /// contain its code too.
     fn choose_candidate(&self, stage: usize) -> Vec<&'a Slice> {
         let mut slices = Vec::new();
         let mut last = stage;
@@ -217,7 +222,8 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// The last hour of a stage before `until_ms`, or more if samples are few. If the stage is short, its predecessors help.
+    /// Returns the slices of the last hour of a stage before `until_ms`, or more if they have few samples. If the stage is short, slices of
+    /// the versions before it are added.
     fn choose_baseline(&self, stage: usize, until_ms: i64) -> Vec<&'a Slice> {
         let cut_ms = self.cuts_ms.iter().copied().filter(|cut| *cut < until_ms - CELL_MS / 2).max().unwrap_or(i64::MIN);
         let mut slices = Vec::new();
@@ -239,7 +245,8 @@ impl<'a> Scan<'a> {
         slices
     }
 
-    /// If the sides have several releases, the first of the candidate must have most of the growth. Doubtful neighbours are named too.
+    /// Decides whether the growth is due to this release, since a side can span several. The first release of the candidate must show at
+    /// least half of the growth. Neighbouring releases that may have caused it are named too.
     fn blame_release(&self, contrast: &Contrast<'_>, judged: Judgement, sides: [&[&Slice]; 2]) -> Option<Regression> {
         let [before, after] =
             sides.map(|side| side.chunk_by(|left, right| left.stage == right.stage).collect::<Vec<_>>());
@@ -283,12 +290,13 @@ impl<'a> Scan<'a> {
             if !matches!(again.judge(), Ok(Some(_))) {
                 continue;
             }
-            // The part of the growth that a slice has is the part of its time after the change.
+            // Estimate when the change began. A slice that shows a third of the full growth spent a third of its time after the change.
             let share = |slices: &[&Slice]| {
                 contrast.measure(&judged.measured, &add_up(slices)).excess() / add_up(slices).total()
             };
-            let changed_ms =
-                |it: &Slice| ((share(&[it]) / share(&after[1..])).clamp(0.0, 1.0) * it.span.length_ms() as f64) as i64;
+            let changed_ms = |slice: &Slice| {
+                ((share(&[slice]) / share(&after[1..])).clamp(0.0, 1.0) * slice.span.length_ms() as f64) as i64
+            };
             let since_ms = after[0].span.until_ms - changed_ms(after[0]) - changed_ms(slice);
             let restart_ms = timeline.fleet.find_replacement(slice.span.join(after[0].span));
             let (cause, since_ms) = restart_ms.map_or((Cause::Unknown, since_ms), |at_ms| (Cause::Restart, at_ms));
@@ -296,13 +304,15 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Compares the last hours with the first. In a drift, each quarter of the time between them has a part of the growth.
+    /// Looks for a *drift*, a slow growth without a single start, by comparing the last hours with the first. No quarter of the time
+    /// between them may have three quarters of the growth or more.
     fn find_drift(&mut self) {
         let timeline = self.timeline;
         let all = span_of(&timeline.slices.iter().collect::<Vec<_>>());
         let stations = [0, 1, 2, 3, 4].map(|at| {
             let from_ms = all.from_ms + (all.length_ms() - DRIFT_SIDE_MS) * at / 4;
-            let is_inside = |it: &&Slice| it.span.within(Span::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0;
+            let is_inside =
+                |slice: &&Slice| slice.span.within(Span::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0;
             timeline.slices.iter().filter(is_inside).collect::<Vec<_>>()
         });
         // Within two days, a daily wave could pass for a drift.
@@ -355,8 +365,11 @@ impl<'a> Scan<'a> {
     /// Adds a regression, unless it is known from an earlier search or another environment. Returns its position.
     fn add(&mut self, mut new: Regression, baseline: &[&Slice]) -> usize {
         let of_contrast = new.courses.pop();
-        let paths = |it: &Regression| self.timeline.call_paths.find(&it.function).map_or(&[][..], |it| &it.paths);
-        // A release has one regression. Any other is known if it is in the same code, and began at about that time or still lasted.
+        let paths = |regression: &Regression| {
+            self.timeline.call_paths.find(&regression.function).map_or(&[][..], |function| &function.paths)
+        };
+        // A release has at most one regression. Any other regression matches a known one in the same code, if that began at about the same
+        // time or was still going on.
         let is_same = |(old, here): (&Regression, &Option<Course>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
@@ -383,7 +396,8 @@ impl<'a> Scan<'a> {
         }
         let regression = &mut self.search.regressions[at];
         if cause == Cause::Release
-            || cause == regression.onset.cause && self.courses[at].as_ref().is_none_or(|it| it.seen_ms.is_none())
+            || cause == regression.onset.cause
+                && self.courses[at].as_ref().is_none_or(|course| course.seen_ms.is_none())
         {
             regression.since_ms = regression.since_ms.min(since_ms);
             let course = regression.follow(self.timeline, &self.requests, Some(baseline), since_ms);

@@ -22,12 +22,12 @@ const PROCESSES_MAX: usize = 4;
 /// A process that warms up misplaces about this much of a function's running time.
 const WARM_UP_ERROR_MS: f64 = 3.0 * MINUTE_MS as f64;
 
-/// The time in which a version ran, until another one took turns with it.
+/// The time in which one version ran, until another version started. A version that comes back begins a new stage.
 #[derive(Debug)]
 pub(super) struct Stage {
     pub(super) version: String,
     pub(super) fleet: Fleet,
-    /// Ascending, and never empty. A job has many.
+    /// The spans in which the version had running processes. Ascending, and never empty. A periodic job has many.
     pub(super) runs: Vec<Span>,
     pub(super) warm_up_ms: i64,
 }
@@ -67,7 +67,8 @@ impl Stage {
         self.span().until_ms
     }
 
-    /// Cuts the time after the warm-up. The first hour has a slice for each period of a contrast, unless it is short and a later stage can help.
+    /// Cuts the time after the warm-up into slices. The first hour gets at least one slice per period of a contrast. A short stage is
+    /// exempt if a later stage follows, because they are judged together.
     fn cut(&self, slice_ms: i64, is_newest: bool) -> Vec<Span> {
         let push_ms = (self.fleet.time_in(self.span()) / self.fleet.count_pushes(self.span()).max(1) as i64).max(1);
         let warm_ms = self.running_ms() - self.warm_up_ms;
@@ -102,7 +103,7 @@ pub(super) fn add_up(slices: &[&Slice]) -> Column {
     Column::sum(slices.iter().map(|slice| &slice.column))
 }
 
-/// Slices over the call paths.
+/// All slices of one environment, as sample counts on one shared set of call paths.
 pub(super) struct Timeline<'a> {
     pub(super) subject: Subject,
     /// The name of the environment, and its processes.
@@ -119,7 +120,8 @@ impl<'a> Timeline<'a> {
     /// Returns `None` without profiles. The call paths are those of the whole time and of the newest hours.
     pub(super) fn read(subject: Subject, name: String, fleet: Fleet, stacks: Stacks<'a>) -> Option<Self> {
         let stages = Stage::list(&fleet);
-        let parts = [fleet.part(fleet.span()?), stages.last().map(|it| it.fleet.part(it.span().last(3 * SIDE_MS)))?];
+        let parts =
+            [fleet.part(fleet.span()?), stages.last().map(|stage| stage.fleet.part(stage.span().last(3 * SIDE_MS)))?];
         let call_paths = CallPaths::new(subject.usual_sample(), parts.each_ref().map(stacks).each_ref());
         let even_ms = stages.iter().map(Stage::running_ms).sum::<i64>() / SLICES as i64;
         let slice_ms = (2 * even_ms).clamp(1, SIDE_MS / 2).max(even_ms / 4);
@@ -166,9 +168,10 @@ impl<'a> Timeline<'a> {
 
     /// The newest slices up to `until_ms`. They are not compared across stages, nor across the known changes at `cuts_ms`.
     pub(super) fn history(&self, until_ms: i64, cuts_ms: &[i64]) -> History<'_> {
-        let is_whole = |it: &&Slice| it.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| it.span.contains(*cut));
+        let is_whole =
+            |slice: &&Slice| slice.span.until_ms <= until_ms && !cuts_ms.iter().any(|cut| slice.span.contains(*cut));
         let slices: Vec<&Slice> = self.slices.iter().filter(is_whole).collect();
-        let code = |it: &Slice| (it.stage, cuts_ms.iter().filter(|cut| **cut < it.span.from_ms).count());
+        let code = |slice: &Slice| (slice.stage, cuts_ms.iter().filter(|cut| **cut < slice.span.from_ms).count());
         let mut freedom = 0;
         History::of(slices.chunk_by(|left, right| code(left) == code(right)).rev().map_while(|run| {
             // The first slice of a run is only there to be compared with.
@@ -205,7 +208,7 @@ impl<'a> Timeline<'a> {
             let own = fleet.usage(*span);
             usage.per_process += own.per_process / slices.len() as f64;
             usage.processes += own.processes / slices.len() as f64;
-            // Each run of a job warms up alike.
+            // Count only the processes that start in the middle of a run. Every run of a job warms up in the same way, which adds no noise.
             let is_late = |at_ms: &i64| span.contains(*at_ms) && runs.iter().all(|run| run.from_ms != *at_ms);
             starts += fleet.processes.iter().map(|process| process.span().from_ms).filter(is_late).count();
         }
@@ -226,7 +229,7 @@ impl<'a> Timeline<'a> {
         let fleet = &self.stages[own[0].stage].fleet;
         let span = span_of(own);
         let mut running: Vec<_> =
-            fleet.processes.iter().filter(|it| it.time_in(span) * 3 >= span.length_ms()).collect();
+            fleet.processes.iter().filter(|process| process.time_in(span) * 3 >= span.length_ms()).collect();
         running.sort_by_key(|process| process.span().from_ms);
         running.truncate(if running.len() > 1 { PROCESSES_MAX } else { 0 });
         let labels = fleet.process_labels();

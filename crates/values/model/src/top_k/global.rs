@@ -1,7 +1,8 @@
-//! Finds the nodes that a flame graph shows, or says what must be asked to be sure of them.
+//! Finds the nodes that a flame graph shows, or else determines what the next round must request to be certain of them.
 //!
-//! The totals in local top-k lists add up to a lower bound for each node, so the *n*-th largest of them is at most the true cut. The answer
-//! is exact if every node that could reach this cut is known in all local top-k lists.
+//! The *cut* is the smallest total that is shown. The totals in the local top-k lists of the members add up to a lower bound for each node,
+//! so the *n*-th largest of them is at most the true cut. The answer is exact if every node that could reach this cut is known in all local
+//! top-k lists.
 
 use std::sync::Arc;
 
@@ -144,7 +145,8 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         // If the bounds reach the cut, every node could, and only a lower floor helps.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
         while let Some((_, at)) = self.merge.pop(0).filter(|_| bound > 0) {
-            // What was listed stays listed. Otherwise two nodes could take turns at being open.
+            // A node that an earlier round requested is requested again. Otherwise two nodes could take turns at being uncertain, and the
+            // rounds would not end.
             let node = &self.merge.nodes[at as usize];
             if node.is_listed || node.weight_max() >= near {
                 self.take(at, max_nodes)?;
@@ -197,7 +199,9 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(ShownNodes::new(nodes, Arc::new(NameList::of(&merge.names))))
     }
 
-    /// Lists the nodes that matter. If the bounds are near the cut, it also lowers the floor until they add up to half of it.
+    /// Builds the request for the next round, which lists the nodes that may be shown. If the bounds of omitted nodes are near the cut, it
+    /// also lowers the *floor*, the total from which members must send a node. The floors of all members then add up to at most half of the
+    /// cut.
     fn next_demand(&self, before: &Demand, local_lists: i64) -> Verdict<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
