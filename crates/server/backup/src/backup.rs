@@ -1,7 +1,7 @@
 //! One run of a backup: copies what is new, writes the manifest, and removes what no kept snapshot needs.
 //!
-//! Until the manifest is written, objects are only added. So an interrupted run leaves every snapshot as it was. A tenant that cannot be
-//! copied keeps its last part, and does not hold up the others.
+//! Until the manifest is written, nothing is removed that an older snapshot needs. So an interrupted run leaves every snapshot as it was. A
+//! tenant that cannot be copied keeps its part of the previous snapshot, and does not hold up the others.
 
 mod guards;
 mod tenant;
@@ -32,23 +32,23 @@ const TENANTS_AT_ONCE: usize = 4;
 /// A request for a snapshot.
 #[derive(Debug)]
 pub struct Backup<'a> {
-    /// It is only read.
+    /// The storage to back up. It is only read.
     pub storage: &'a Place,
-    /// Empty, or an earlier backup.
+    /// Where the snapshot is written. The place must be empty or hold an earlier backup.
     pub backup: &'a Place,
-    /// Empty: all tenants, and the directory.
+    /// The tenants to copy. If the set is empty, all tenants and the directory are copied.
     pub tenants: BTreeSet<TenantId>,
     /// How long a tenant's snapshot stays after its next one was taken. `None`: as in the last run for that tenant.
     pub keep: Option<Duration>,
-    /// Whether to go on if the storage seems to have lost what the backup has.
+    /// The flag `--replace`: go on even if the storage seems to have lost data that the backup has.
     pub replaces: bool,
     /// Whether to read all objects of the snapshot, and not only the new ones.
     pub verifies: bool,
-    /// Gets the news.
+    /// Receives progress and events.
     pub report: Report<'a>,
 }
 
-/// How a run has ended for those that it has not simply copied.
+/// The failures and erased tenants of a run. Tenants that were copied successfully are not listed.
 #[derive(Debug, Default)]
 pub struct BackupOutcomes {
     /// The tenants that could not be copied, or whose old snapshots could not be removed.
@@ -66,7 +66,7 @@ struct Run<'a> {
     history: &'a History<'a>,
     /// The snapshot that this one continues. It is empty in the first run.
     earlier: Manifest,
-    /// Whether `--replace` has let another installation into the backup.
+    /// Whether the storage is a different installation from the one in the backup, and `--replace` has overridden the refusal.
     is_foreign: bool,
     at_ms: i64,
     /// The tenants and tokens of the storage.
@@ -82,6 +82,7 @@ impl<'a> Backup<'a> {
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupOutcomes>> {
         Box::pin(async move {
             self.check_source().await?;
+            // The place is not marked as a backup yet. Later runs delete objects in it, so refuse it if it holds a server's data.
             if self.backup.kind().await? == PlaceKind::Storage {
                 ensure!(
                     !self.backup.has_had_server().await? && self.backup.catalog.tenants().await?.is_empty(),
@@ -106,6 +107,7 @@ impl<'a> Backup<'a> {
             is_foreign: false,
             at_ms: self.storage.now_ms(),
             directory: DirectoryCopy::read(&self.storage.bucket).await?,
+            // Read the logs before any catalog. A row that is flushed in between is then in the catalog, and cannot be missed.
             spool: Spool::read_logs(self.storage, &self.tenants, self.report).await?,
             restore_times: self.storage.read_restore_times().await?,
         };
@@ -116,6 +118,7 @@ impl<'a> Backup<'a> {
             return Ok(outcomes);
         }
 
+        // If this process was suspended, another run may have taken over and removed objects that the manifest names.
         lease.check().await?;
         manifest.number = last_number(&history) + 1;
         manifest.create(&self.backup.bucket).await?;
@@ -125,7 +128,7 @@ impl<'a> Backup<'a> {
         Ok(outcomes)
     }
 
-    /// Whether the run is for this owner.
+    /// Whether this run copies the owner, which is the name of a tenant or `@directory`.
     fn covers(&self, owner: &str) -> bool {
         self.tenants.is_empty() || self.tenants.iter().any(|tenant| tenant.as_str() == owner)
     }
@@ -157,7 +160,7 @@ impl Run<'_> {
 
         let copy = async |tenant: &TenantId| (tenant.clone(), Box::pin(self.copy_tenant(tenant)).await);
         let copied: Vec<_> = stream::iter(&stored).map(copy).buffer_unordered(TENANTS_AT_ONCE).collect().await;
-        // It is read again, so that the snapshot knows of revocations and erasures during a long run.
+        // Read the directory again, so that the snapshot includes the revocations and erasures that happened during a long run.
         let directory = DirectoryCopy::read(&self.request.storage.bucket).await?;
         for (tenant, outcome) in copied {
             match outcome {
@@ -177,7 +180,7 @@ impl Run<'_> {
             match self.copy_directory(&directory).await {
                 Ok(part) => {
                     manifest.directory = Some(part);
-                    // The directory has the receipts of earlier erasures.
+                    // The directory itself records earlier erasures, so the manifest needs to list only those since the last snapshot.
                     manifest.erased.retain(|name, _| self.earlier.tenants.contains_key(name));
                 }
                 Err(error) => self.fail(&mut manifest, DIRECTORY, &error),
@@ -241,7 +244,8 @@ impl Run<'_> {
     async fn settle_absent_part(&self, tenant: &TenantId, part: &Part, manifest: &mut Manifest) -> anyhow::Result<()> {
         let Backup { report, replaces, .. } = self.request;
         let is_covered = self.request.covers(tenant.as_str());
-        // Also a run for other tenants lets an erased one go. Otherwise a tenant that is taken off the list of a job would stay for ever.
+        // Drop an erased tenant even if this run is for other tenants. An operator usually removes an erased tenant from the backup job,
+        // and its data would then stay in the backup for ever.
         let may_judge = is_covered || (self.has_same_source() && !self.is_foreign);
         if may_judge && self.was_erased(tenant, part) {
             self.check_drop(tenant, 0, part.profiles)?;
@@ -291,7 +295,7 @@ impl Run<'_> {
         outcomes
     }
 
-    /// A run in which everything has failed adds no snapshot.
+    /// Whether the manifest is worth writing. A run in which everything has failed adds no snapshot.
     fn has_news(&self, manifest: &Manifest) -> bool {
         let is_new = |owner: &str| match (self.earlier.part(owner), manifest.part(owner)) {
             (Some(before), Some(now)) => !before.is_same_as(now),
@@ -312,7 +316,7 @@ fn describe_snapshot(manifest: &Manifest) -> String {
     format!("the snapshot of {time} is stored, without the current state of {}", owners.join(", "))
 }
 
-/// A damaged manifest keeps its number too.
+/// Returns the highest number of any manifest. Damaged ones count too, so that a new manifest does not overwrite them.
 fn last_number(history: &History<'_>) -> u64 {
     let parse = |key: &String| key.strip_prefix(MANIFESTS)?.strip_suffix(".json")?.parse().ok();
     let numbers = history.manifests.iter().map(|manifest| manifest.number);

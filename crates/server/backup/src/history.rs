@@ -24,7 +24,7 @@ pub(crate) struct History<'a> {
     report: Report<'a>,
 }
 
-/// One state of an owner. Later snapshots repeat its part until a run copies the owner again.
+/// One copy of a tenant or of the directory. Later snapshots repeat its part until a run copies that owner again.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Version<'a> {
     /// The first snapshot with this part.
@@ -63,7 +63,8 @@ impl<'a> History<'a> {
         Ok(history)
     }
 
-    /// The time of a tenant's part is that of the newest object of its catalog, which is the best that such a place knows.
+    /// Builds a manifest for a place that has none. A tenant's part gets the time of the newest object in its catalog, as the best
+    /// estimate.
     async fn describe_layout(&self) -> anyhow::Result<Manifest> {
         let Place { bucket, catalog, .. } = self.place;
         let mut manifest = Manifest { number: 1, ..Manifest::default() };
@@ -80,7 +81,7 @@ impl<'a> History<'a> {
         Ok(manifest)
     }
 
-    /// A plain copy can have tenants whose rows are all in its logs.
+    /// Adds the tenants that have rows only in the write-ahead logs, and no catalog yet. A plain copy of a storage can have such tenants.
     pub(crate) async fn add_logged_tenants(&mut self, tenants: impl Iterator<Item = &TenantId>) -> anyhow::Result<()> {
         let directory = self.read_directory_if_intact().await?;
         if let Some(manifest) = self.manifests.last_mut() {
@@ -94,7 +95,7 @@ impl<'a> History<'a> {
         Ok(())
     }
 
-    /// A restore reports the damage when it reads the directory for itself.
+    /// Returns an empty directory if the stored one is damaged. A restore reads it again later, and reports the damage then.
     async fn read_directory_if_intact(&self) -> anyhow::Result<DirectoryCopy> {
         match DirectoryCopy::read(&self.place.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => Ok(DirectoryCopy::default()),

@@ -50,7 +50,8 @@ impl Place {
         tenant: &TenantId,
         report: Report<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<ObjectEntry>)> {
-        // A delete that has taken a step meanwhile could claim to have rewritten blocks that the catalog still has.
+        // The catalog and the deletes must be from the same moment. If a delete advanced between the two reads, it could claim to have
+        // rewritten blocks that the catalog still lists. So list the deletes before and after, and compare.
         let count_steps = |deletes: &[ObjectEntry]| {
             let names = deletes.iter().filter_map(|entry| entry.key.rsplit('/').next());
             names.filter(|name| !name.starts_with(REMOVED) && !name.starts_with(EMPTIED)).count()
@@ -77,7 +78,9 @@ impl Place {
     pub(crate) async fn list_documents(&self, tenant: &TenantId) -> anyhow::Result<Vec<ObjectEntry>> {
         let root = format!("tenants/{tenant}/");
         let mut documents = Vec::new();
-        for folder in self.bucket.list_folders(&root).await?.iter().filter(|it| !NOT_DOCUMENTS.contains(&it.as_str())) {
+        for folder in
+            self.bucket.list_folders(&root).await?.iter().filter(|name| !NOT_DOCUMENTS.contains(&name.as_str()))
+        {
             documents.extend(self.bucket.list(&format!("{root}{folder}/")).await?);
             if INDEXES.contains(&folder.as_str()) {
                 documents.extend(self.bucket.head(&format!("{folder}/{tenant}")).await?);

@@ -19,7 +19,7 @@ const TAKEN_OVER: &str = "this run has paused for so long that another one has t
 pub(crate) enum Activity {
     /// Only one run at a time may add to a backup.
     Writing,
-    /// That run removes old snapshots, unless a restore is reading.
+    /// A backup run removes old snapshots. It skips that while a restore is reading.
     Removing,
     /// A restore reads the backup, once no run is removing.
     Reading,
@@ -34,10 +34,11 @@ impl Activity {
         }
     }
 
-    /// A run whose object is older than this has been killed.
+    /// How long a lease may go without renewal before its run is presumed dead.
     fn abandoned_ms(self) -> u64 {
         match self {
-            // Others wait for these. A run that was only slow notices that its object is gone before it removes anything.
+            // Keep this short, because other runs wait for these leases. It is safe: a run that was only slow checks its lease before it
+            // removes anything.
             Self::Writing | Self::Removing => 15_000,
             // A killed restore only postpones a removal, so a slow one gets more time.
             Self::Reading => 600_000,
@@ -98,6 +99,7 @@ impl<'a> Lease<'a> {
         if others.is_empty() {
             return Ok(false);
         }
+        // Use the modification time of our own lease as the current time, so that only the object store's clock matters.
         let own = bucket.head(&self.key).await?.context(TAKEN_OVER)?;
         if others.iter().any(|other| own.last_modified_ms.abs_diff(other.last_modified_ms) <= activity.abandoned_ms()) {
             return Ok(true);

@@ -10,7 +10,16 @@
 //! | May this tenant get these profiles? | `restore::permission` |
 //! | Which profiles does it lack? | `restore::comparison` |
 //!
-//! The crate knows no settings and prints nothing.
+//! Terms that all modules use:
+//!
+//! - The *storage* is the bucket that the servers use. A *place* is a storage or a backup.
+//! - The *directory* is the list of tenants, limits and tokens. An *owner* is a tenant or the directory.
+//! - A snapshot is stored as a *manifest*, with one *part* per owner. A part refers to an *index*, which lists the owner's objects.
+//! - A *document* is an object that belongs neither to a block nor to the catalog, such as a tenant's settings.
+//! - The *layout* is the set of objects under the keys that a storage uses. In a backup, it holds the newest snapshot.
+//! - A *life* is one use of a tenant's name, until that tenant is erased. The *target* is the tenant that a restore writes to.
+//!
+//! The crate does not read the configuration and prints nothing.
 
 mod place;
 mod progress;

@@ -31,7 +31,7 @@ pub(crate) struct Manifest {
     pub(crate) at_ms: i64,
     /// The name of the storage.
     pub(crate) source: String,
-    /// Random, and the same for as long as each storage continues the last snapshot.
+    /// A random id of the installation. It changes only when `--replace` lets a different installation overwrite the backup.
     pub(crate) installation: String,
     /// The `--keep` for a new tenant in a run without that flag.
     pub(crate) keep_ms: u64,
@@ -126,7 +126,7 @@ impl Manifest {
 }
 
 impl Part {
-    /// Returns a part with the figures of a catalog.
+    /// Returns a part that has only the number of profiles and the bytes of a catalog.
     pub(crate) fn measure(state: &CatalogState) -> Self {
         Self {
             profiles: state.blocks.values().map(|meta| meta.profiles()).sum(),

@@ -81,7 +81,7 @@ impl Place {
         Ok(self.bucket.put(BACKUP_MARK, Bytes::from_static(b"snapshots\n")).await?)
     }
 
-    /// Only servers create these folders.
+    /// Whether a server has ever used this place, judged by two folders that only servers create.
     pub(crate) async fn has_had_server(&self) -> anyhow::Result<bool> {
         Ok(self.bucket.list_folders("").await?.iter().any(|folder| folder == "log" || folder == "server"))
     }
@@ -100,7 +100,7 @@ impl Place {
         Ok(None)
     }
 
-    /// Damage only costs a backup one more refusal, so it counts as no restore.
+    /// Returns when each tenant was last restored. A damaged record is read as empty, which at worst makes a backup refuse that tenant.
     pub(crate) async fn read_restore_times(&self) -> anyhow::Result<BTreeMap<String, i64>> {
         let bytes = self.read_optional(LAST_RESTORE).await?.unwrap_or_default();
         Ok(serde_json::from_slice(&bytes).unwrap_or_default())

@@ -5,10 +5,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use chrono::{DateTime, SecondsFormat};
 use flamelake_model::TenantId;
 
-/// Where a run sends its news.
+/// Where a run reports its progress and events.
 #[derive(Clone, Copy)]
 pub struct Report<'a> {
-    /// Is updated all the time.
+    /// Counters that the run updates continuously.
     pub progress: &'a Progress,
     /// Gets the events as they happen.
     pub listener: &'a dyn Fn(Event),
@@ -29,7 +29,7 @@ pub struct Progress {
     pub removed: AtomicU64,
 }
 
-/// News for the operator.
+/// Something that the operator should be told.
 #[derive(Debug)]
 pub enum Event {
     /// A backup has copied the tenant.
@@ -59,7 +59,7 @@ pub enum Event {
 }
 
 impl Report<'_> {
-    /// For copies that are not part of the result. Their counts go to `progress`.
+    /// Returns a report that discards all events, for temporary copies. Their counts go to `progress`.
     pub(crate) fn silent(progress: &Progress) -> Report<'_> {
         Report { progress, listener: &|_| () }
     }

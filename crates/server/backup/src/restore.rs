@@ -48,17 +48,17 @@ pub struct Restore<'a> {
     pub backup: &'a Place,
     /// The place that is written.
     pub storage: &'a Place,
-    /// Empty: all tenants, and the directory.
+    /// The tenants to restore. If the set is empty, all tenants and the directory are restored.
     pub tenants: BTreeSet<TenantId>,
-    /// The name that the only one of `tenants` gets.
+    /// The flag `--as`: restore the tenant under this name. `tenants` must then have exactly one entry.
     pub new_name: Option<TenantId>,
     /// Selects the newest snapshot up to this time. `None`: the newest that has what is asked for.
     pub at_ms: Option<i64>,
-    /// What is not applied although newer snapshots know it.
+    /// The flag `--undo`: later deletes, revocations and removals that the restore must not apply.
     pub undo: Undo,
-    /// How the caller knows that servers use the storage, if it does.
+    /// Set if the caller has found that servers use the storage. The text describes the evidence, for error messages.
     pub sign_of_use: Option<String>,
-    /// Gets the news.
+    /// Receives progress and events.
     pub report: Report<'a>,
 }
 
@@ -102,7 +102,7 @@ impl<'a> Restore<'a> {
                 self.storage.kind().await? == PlaceKind::Storage,
                 "the storage to restore into is a backup: --storage.… names the target, and --backup.… the source"
             );
-            // No backup removes anything from a plain copy.
+            // A plain copy of a storage needs no lease, because no backup run removes objects from it.
             if self.backup.kind().await? == PlaceKind::Storage {
                 return Box::pin(self.restore()).await;
             }
@@ -152,7 +152,8 @@ impl<'a> Restore<'a> {
         }
     }
 
-    /// An operator who wants the newest state must not get an older one in silence.
+    /// Fails if there is no snapshot, or if the newest is damaged and `--at` is not set. An operator who wants the newest state must not
+    /// silently get an older one.
     fn check_manifests(&self, history: &History<'_>) -> anyhow::Result<()> {
         ensure!(
             !history.manifests.is_empty(),
@@ -176,7 +177,8 @@ impl<'a> Restore<'a> {
 impl Run<'_> {
     /// Whether the storage is the installation of which the snapshot was taken, or was restored as a whole from its backup.
     fn is_storage_of(&self, snapshot: &Manifest) -> bool {
-        let mut same_installation = self.history.manifests.iter().filter(|it| it.installation == snapshot.installation);
+        let manifests = self.history.manifests.iter();
+        let mut same_installation = manifests.filter(|manifest| manifest.installation == snapshot.installation);
         same_installation.any(|manifest| manifest.source == self.request.storage.name)
             || self.earlier_restores.contains(&name_installation(snapshot))
     }

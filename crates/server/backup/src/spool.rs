@@ -80,12 +80,12 @@ impl Spool {
                     self.add(&log, segment, wanted)?;
                     count(&report.progress.segments, 1);
                 }
-                // The owner was writing or deleting there. Real damage is found again.
+                // The ingester may have been writing or deleting this segment. Read it again: real damage is still there the second time.
                 Err(JournalError::Damaged { .. }) if reread_after.replace(last) != Some(last) => {
                     segments = epoch.segments(last).await?
                 }
                 Err(error @ JournalError::Damaged { .. }) => self.damage.push(format!("log {log}: {error}")),
-                // Blocks cover these segments.
+                // The ingester has deleted these segments meanwhile, so their rows are in blocks.
                 Err(JournalError::Missing { .. } | JournalError::Vanished { .. }) => {}
                 Err(JournalError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(error.into()),

@@ -17,7 +17,7 @@ use crate::{Progress, Report};
 
 /// Maximum number of documents or blocks of one tenant that are copied at the same time.
 pub(super) const OBJECTS_AT_ONCE: usize = 4;
-/// A larger document is not one of those that begin with their own checksum.
+/// Documents with an embedded checksum are never larger than this. The limit avoids reading a huge object into memory.
 const SELF_CHECKED_BYTES_MAX: u64 = 8 << 20;
 
 /// The objects that the backup has of one part.
@@ -27,11 +27,11 @@ pub(super) struct Copies<'a> {
     owner: &'a str,
     /// The objects of the last snapshot, by key.
     earlier: HashMap<&'a str, &'a Object>,
-    /// What the layout holds now, by key.
+    /// The objects that are in the backup now, by key.
     present: BTreeMap<String, ObjectEntry>,
     /// For each block, when its newest file was modified.
     blocks_modified_ms: HashMap<Ulid, i64>,
-    /// Objects that were modified before this time need not be read.
+    /// Objects that were last modified before this time were verified by an earlier run, and are not read again.
     verified_ms: i64,
 }
 
@@ -59,7 +59,7 @@ impl<'a> Copies<'a> {
         self.verified_ms = part.verified_ms.filter(|_| !self.request.verifies).unwrap_or(i64::MIN);
     }
 
-    /// Has these objects read again, whatever their times.
+    /// Forces the selected objects to be verified again, whatever their modification times.
     pub(super) fn distrust(&mut self, is_doubted: impl Fn(&str) -> bool) {
         for entry in self.present.values_mut().filter(|entry| is_doubted(&entry.key)) {
             entry.last_modified_ms = i64::MAX;
@@ -87,16 +87,17 @@ impl<'a> Copies<'a> {
             }
         }
         if let Some(held) = held {
-            // After a restore or an interrupted run, only the time differs.
+            // The content can be equal although the modification time differs, for example after a restore or an interrupted run.
             if document.at(&storage.bucket, key).verify().await? == held {
                 return Ok(document.with_digest(held));
             }
+            // Older snapshots still need the content that is about to be overwritten.
             keep_by_checksum(backup.objects_of(self.owner), &document.with_digest(held)).await?;
         }
         storage.objects_of(self.owner).copy(document, &backup.bucket, key, *report).await
     }
 
-    /// Returns what the layout holds under a key.
+    /// Returns the size and checksum of the backup's object under a key. The object is read only if it may have changed.
     async fn read_digest(&self, key: &str) -> anyhow::Result<Option<Digest>> {
         let Some(ObjectEntry { bytes, last_modified_ms, .. }) = self.present.get(key) else { return Ok(None) };
         Ok(Some(match self.earlier.get(key) {
@@ -151,7 +152,7 @@ pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &Objec
     objects.copy(document, objects.bucket, &key, Report::silent(&Progress::default())).await.map(drop)
 }
 
-/// Changes of the directory and the objects of deletes begin with their own checksum.
+/// Whether a document fails its embedded checksum. Only changes of the directory and the objects of deletes have one.
 async fn is_damaged(bucket: &Bucket, document: &Object) -> anyhow::Result<bool> {
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum

@@ -36,7 +36,7 @@ impl Run<'_> {
         let last = self.read_last_directory().await?;
         for _ in 1..ATTEMPTS_MAX {
             match self.copy_admin_folder(directory, last.as_ref()).await {
-                // Old statements and meters are deleted all the time.
+                // Servers keep deleting outdated usage records, so a listed object can vanish before it is copied. List again.
                 Err(error) if is_gone(&error) => {}
                 outcome => return outcome,
             }
@@ -54,7 +54,7 @@ impl Run<'_> {
         if let Some(last) = last {
             copies.continue_from(last.part, &last.documents);
         }
-        // One damaged byte in these would make a restored server refuse all tenants.
+        // Always verify the changes from which the directory is built. One damaged byte would make a restored server refuse all tenants.
         copies.distrust(|key| directory.needs_change(key));
 
         let mut index = storage.list_directory(directory).await?;
@@ -75,9 +75,10 @@ impl Run<'_> {
     }
 }
 
-/// Servers never delete a change, nor the last statement of a month. If the storage lacks one, the backup has the only copy.
+/// Returns the objects of the last snapshot that the storage has lost. Servers never delete a change of the directory, nor the last usage
+/// statement of a month. If the storage lacks one, the backup has the only copy and must keep it.
 fn list_lost<'a>(earlier: &'a [Object], now: &[Object]) -> Vec<&'a Object> {
-    // A change lasts under its key. A statement is replaced by the next one in its folder.
+    // A change is identified by its key. A statement is identified by its folder, because a newer one in that folder replaces it.
     let lasting_name = |object: &Object| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
         "changes" => Some(object.key.clone()),
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),

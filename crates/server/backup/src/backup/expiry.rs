@@ -20,7 +20,7 @@ pub(super) enum Fate {
 pub(super) struct Expiry {
     /// In the order of the manifests.
     pub(super) fates: Vec<Fate>,
-    /// The owners of which a part goes altogether.
+    /// The owners for which at least one part has expired.
     pub(super) shortened: BTreeSet<String>,
 }
 
@@ -46,13 +46,14 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 }
                 shortened.insert(owner.to_owned());
             } else {
-                // One gives the part its place in the list, and the other says when its time runs out.
+                // Keep two snapshots for this part: the first that has it, and the one that replaced it, whose age decides when it expires.
                 is_needed[first] = true;
                 is_needed.get_mut(successor).into_iter().for_each(|is_needed| *is_needed = true);
             }
             first = successor;
         }
     }
+    // The newest snapshot always stays.
     is_needed.last_mut().into_iter().for_each(|is_needed| *is_needed = true);
     let decide = |(owners, is_needed)| if is_needed { Fate::Kept(owners) } else { Fate::Removed };
     Expiry { fates: expired.into_iter().zip(is_needed).map(decide).collect(), shortened }

@@ -1,4 +1,4 @@
-//! The reasons for which a backup does not follow its storage (docs/design/backup.md#what-a-run-refuses).
+//! Checks that keep a run from replacing a good backup with a storage that has lost data (docs/design/backup.md#what-a-run-refuses).
 
 use std::collections::BTreeSet;
 
@@ -14,7 +14,7 @@ use crate::manifest::Manifest;
 const ADVICE: &str = "Restore from it, back up to another place, or overwrite it with --replace";
 
 impl Backup<'_> {
-    /// A wrong prefix or a volume that is not mounted looks like a storage without tenants.
+    /// Fails if no server has ever written to the storage. A wrong prefix or an unmounted volume would otherwise be backed up as empty.
     pub(super) async fn check_source(&self) -> anyhow::Result<()> {
         let folders = self.storage.bucket.list_folders("").await?;
         ensure!(
@@ -55,7 +55,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Two installations without a directory can have the same names of tenants. Only the catalogs tell them apart.
+    /// Fails if the storage has a new address and every tenant that it shares with the backup has failed. This detects a different
+    /// installation that has no directory and happens to use the same tenant names.
     pub(super) fn check_some_tenant_continues(
         &self,
         stored: &BTreeSet<TenantId>,
@@ -90,7 +91,7 @@ impl Run<'_> {
         state: &CatalogState,
         last: &LastCopy<'_>,
     ) -> anyhow::Result<()> {
-        // A restore gives the rows other versions, logs and lives on purpose.
+        // A restore changes the catalog's version, its logs and possibly the tenant's life, so a difference is expected.
         if self.was_restored(tenant) {
             return Ok(());
         }

@@ -12,7 +12,7 @@ use crate::stored_block::description_key;
 
 impl Backup<'_> {
     pub(super) async fn adopt_mirror(&self) -> anyhow::Result<()> {
-        // A run can stop between the manifest and the mark.
+        // An interrupted run may have written the manifest already, but not yet marked the place as a backup with snapshots.
         if self.backup.bucket.list(MANIFESTS).await?.is_empty() {
             self.describe_mirror().await?.create(&self.backup.bucket).await?;
         }

@@ -37,7 +37,7 @@ struct NamedObjects {
     checksums: HashSet<String>,
 }
 
-/// The leases without which nothing may be removed.
+/// The two leases that a run must hold while it removes anything.
 #[derive(Clone, Copy, Debug)]
 struct Leases<'a> {
     writing: &'a Lease<'a>,
@@ -99,11 +99,12 @@ impl Backup<'_> {
 
         leases.check().await?;
         self.backup.bucket.delete_all(&damaged).await?;
+        // Remove manifests before objects, so that an interruption never leaves a snapshot whose objects are missing.
         let kept = self.apply_fates(manifests, expiry.fates).await?;
 
         let mut owners = BTreeSet::from_iter(keeps_ms.into_keys());
         owners.extend(self.list_stored_owners().await?);
-        // The blocks that a failed copy has stored save the next run their transfer.
+        // Leave the objects of a failed tenant alone, so that the next run need not copy the same blocks again.
         let has_failed = |owner: &String| kept.last().is_some_and(|newest| newest.failures.contains_key(owner));
         owners.retain(|owner| !has_failed(owner) || expiry.shortened.contains(owner));
 
@@ -129,7 +130,8 @@ impl Backup<'_> {
                 let has_left = newest.part(owner).is_none();
                 let is_covered = self.covers(owner);
                 if has_left {
-                    // No part records the flag of the runs since the owner has left.
+                    // Newer manifests have no part for this owner, and so no `--keep` for it. Without the flag, take the longer known
+                    // value.
                     let keep_ms = self.keep_ms().filter(|_| is_covered).unwrap_or(own_ms.max(newest.keep_ms));
                     keeps_ms.insert(owner.to_owned(), keep_ms);
                 } else if is_covered {
@@ -143,7 +145,7 @@ impl Backup<'_> {
     /// Returns the manifests that stay.
     async fn apply_fates(&self, manifests: Vec<Manifest>, fates: Vec<Fate>) -> anyhow::Result<Vec<Manifest>> {
         let bucket = &self.backup.bucket;
-        // With a single snapshot, the removal of the last one is not news.
+        // With `--keep 0`, every run removes the previous snapshot, which is not worth a note.
         let has_history = manifests.last().is_some_and(|newest| newest.keep_ms > 0);
         let mut kept = Vec::new();
         for (mut manifest, fate) in manifests.into_iter().zip(fates) {
@@ -193,7 +195,8 @@ impl Backup<'_> {
             None => return Ok(()),
         };
         // The layout has only the documents of the newest snapshot. Those of older ones move to the keys of their checksums.
-        let current = HashSet::<&String>::from_iter(named.newest.iter().flat_map(Index::documents).map(|it| &it.key));
+        let current =
+            HashSet::<&String>::from_iter(named.newest.iter().flat_map(Index::documents).map(|document| &document.key));
         outdated.retain(|entry| !current.contains(&entry.key));
         for entry in outdated.iter().filter(|entry| named.keys.contains(&entry.key)) {
             self.keep_if_named(owner, entry, &named).await?;
@@ -241,7 +244,10 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// Also lists the blocks of older snapshots as removed in the checkpoint. A server on a plain copy would otherwise adopt them.
+    /// Returns the files of the blocks that no kept snapshot needs.
+    ///
+    /// It also rewrites the backup's checkpoint, so that blocks which only older snapshots need are listed as removed. A server that is
+    /// started on a plain copy of the backup would otherwise make them live.
     async fn list_outdated_blocks(&self, tenant: &TenantId, named: &NamedObjects) -> anyhow::Result<Vec<ObjectEntry>> {
         let backup = self.backup;
         let mut files = backup.bucket.list(&blocks_folder(tenant)).await?;

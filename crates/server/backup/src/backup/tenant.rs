@@ -102,7 +102,8 @@ impl Run<'_> {
         // This reads back the blocks that were just made of logged rows.
         self.store_blocks(tenant, &state, &copies, &mut blocks).await?;
 
-        // A delete must look unfinished for as long as the layout has the earlier catalog, whose blocks still hold its rows.
+        // Copy the objects that mark a delete as finished only after the catalog. Until then the backup has the previous catalog, whose
+        // blocks still hold the deleted rows.
         let is_end_of_delete = |document: &Object| document.key.ends_with(REWRITTEN) || document.key.ends_with(RECEIPT);
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
         let mut objects = copies.store_documents(&documents).await?;
@@ -185,7 +186,8 @@ impl Run<'_> {
         copies: &Copies<'_>,
     ) -> anyhow::Result<BlockEntries> {
         let mut entries = BlockEntries::new();
-        // Such blocks would cover up a storage that has lost its data, or undo a restore.
+        // Do not reuse blocks if the storage has lost data, because they would hide the loss. After a restore, they would bring back rows
+        // that the restore has left out.
         let is_logged = |log: &str| self.spool.has_log(tenant, log);
         if state.break_from(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);

@@ -1,7 +1,11 @@
-//! Adds the profiles that a tenant lacks, beside any servers (docs/design/backup.md#into-a-running-installation).
+//! Adds the profiles that a tenant lacks, while servers may be running (docs/design/backup.md#into-a-running-installation).
 //!
-//! Each block is committed as the flush of one segment of a log that has no objects. So the catalog's own rules apply: the commit fails
-//! if another restore was first, the sweeper cleans up after an interrupted one, and the fence of no earlier delete covers the rows.
+//! Each block is committed as if an ingester had flushed one segment of a write-ahead log. That log is fictitious and has no objects. So
+//! the catalog's usual rules apply:
+//!
+//! - The commit fails if another restore has committed the same segment first.
+//! - The sweeper cleans up after an interrupted restore.
+//! - Earlier deletes leave the rows alone, because a delete applies only to the log positions that existed when it began (its fence).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -40,14 +44,16 @@ impl Transfer<'_> {
     pub(super) async fn add_missing(&self) -> anyhow::Result<()> {
         self.check_undone_deletes_have_ended().await?;
         self.adopt_interrupted_commit().await?;
-        // They come first, because servers write findings once the tenant has profiles.
+        // Restore the documents before the blocks. Once the tenant has profiles, servers write findings of their own, and a folder with
+        // such documents is no longer restored.
         if self.plan.scope == Scope::All {
             self.add_documents().await?;
         }
         self.commit_missing_rows().await?;
         self.check_no_new_delete().await?;
 
-        // The compactor finishes these deletes, which removes the findings of their rows. The empty fence covers no row.
+        // Store the deletes that were applied to the restored rows, so that the compactor also removes the findings made from those rows.
+        // Their fence is empty, so they remove no further rows.
         let applied = self.plan.deletes.iter().filter(|delete| delete.is_applied());
         for delete in applied.filter(|delete| !self.plan.target.deletes.contains(&delete.id)) {
             self.store_delete(&delete.request, &Fence::new(delete.request.at_ms, 0, BTreeMap::new())).await?;
@@ -55,7 +61,8 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// A running delete would remove rows that this restore has found in the target, and so has not added.
+    /// Fails while a delete that `--undo` names is still rewriting blocks. The restore would find its rows in the target and not add them,
+    /// and the delete would then remove them.
     async fn check_undone_deletes_have_ended(&self) -> anyhow::Result<()> {
         let bucket = &self.run.request.storage.bucket;
         let undone = self.plan.deletes.iter().filter(|delete| delete.is_named);
@@ -68,8 +75,8 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// An earlier run can have ended between a `block.json` and its commit. The sweeper would commit that block later, and so add its
-    /// rows a second time.
+    /// Commits a block that an interrupted restore has uploaded completely but not committed. Otherwise this run would add the same rows,
+    /// and the sweeper would later commit that block too.
     async fn adopt_interrupted_commit(&self) -> anyhow::Result<()> {
         let catalog = &self.run.request.storage.catalog;
         let tenant = &self.target.tenant;
@@ -88,8 +95,10 @@ impl Transfer<'_> {
         of_snapshot.chain(self.plan.target.deletes.iter().copied()).collect()
     }
 
-    /// Two restores at the same time get the same name, so that only one of them can commit. Each new delete changes the name, so that
-    /// no fence names a log that has yet to get rows.
+    /// Returns the name of the fictitious log, which is derived from the ids of all known deletes.
+    ///
+    /// Two concurrent restores get the same name, so only one of them can commit. Each new delete changes the name, so rows are never added
+    /// to a log that an existing fence covers.
     fn name_log(&self) -> String {
         let mut deletes = self.list_expected_deletes();
         deletes.extend(self.plan.deletes.iter().map(|delete| delete.id));
@@ -190,7 +199,8 @@ impl Transfer<'_> {
         }
     }
 
-    /// The plan has not applied a delete that was accepted since, and rows that are committed after its fence would stay.
+    /// Fails if a delete was accepted after the restore was planned. Neither the restore nor that delete would remove its matches from the
+    /// blocks that are committed from now on.
     async fn check_no_new_delete(&self) -> anyhow::Result<()> {
         let expected = self.list_expected_deletes();
         for entry in self.run.request.storage.list_deletes(&self.target.tenant).await? {

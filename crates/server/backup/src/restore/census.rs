@@ -25,7 +25,7 @@ use crate::objects::is_lost;
 const GROUP_PROFILES: u64 = 250_000;
 const HOUR_NS: i64 = HOUR_MS * 1_000_000;
 
-/// The means to compare one snapshot with its target.
+/// Compares the profiles of one snapshot with those of its target.
 #[derive(Debug)]
 pub(super) struct Census<'a> {
     transfer: &'a Transfer<'a>,
@@ -84,7 +84,7 @@ impl<'a> Census<'a> {
         while let Some((block, outcome)) = comparisons.next().await {
             match outcome {
                 Ok(comparison) => tally.add(&comparison.tally),
-                // Only the catalog says what such a block had.
+                // The block cannot be read, so take its number of profiles from the catalog. They count as expected and not found.
                 Err(error) if is_lost(&error) => {
                     self.transfer.faults.add_block(block.meta.ulid, &error);
                     tally.expected += block.meta.profiles();
@@ -161,7 +161,7 @@ impl<'a> Census<'a> {
             let others = self.transfer.plan.snapshot.blocks.iter().filter(|other| other.meta.ulid != block.meta.ulid);
             for neighbour in others.filter(is_near) {
                 match self.read_snapshot_rows(neighbour, window, &mut sides.neighbours).await {
-                    // Its own turn reports that.
+                    // The damage is reported when that neighbour itself is compared.
                     Err(error) if is_lost(&error) => {}
                     read => read?,
                 }
@@ -175,7 +175,8 @@ impl<'a> Census<'a> {
         let target = &self.transfer.target.tenant;
         let state = storage.catalog.load(target).await?;
         let is_own = |meta: &BlockMeta| {
-            let is_in = |own: &LogRange| meta.log_ranges.iter().all(|it| it.log == own.log && own.from <= it.from);
+            let is_in =
+                |own: &LogRange| meta.log_ranges.iter().all(|range| range.log == own.log && own.from <= range.from);
             meta.is_hourly && !meta.log_ranges.is_empty() && own_flushes.is_some_and(is_in)
         };
         let unreadable = self.unreadable.borrow();
@@ -183,7 +184,7 @@ impl<'a> Census<'a> {
         Ok(live.map(|meta| LocatedBlock::new(storage, target, meta)).chain(self.logged.iter().cloned()).collect())
     }
 
-    /// A damaged block has no rows.
+    /// Reads the rows of one of the target's blocks. A damaged block counts as empty, so that its profiles are restored.
     async fn read_stored_rows(
         &self,
         block: &LocatedBlock,
@@ -240,7 +241,8 @@ async fn read_rows(
     is_needed: &dyn Fn(&Labels) -> bool,
 ) -> anyhow::Result<Vec<(Labels, Vec<ProfileRow>)>> {
     let mut reader = BlockReader::open(block.place.bucket.clone(), &block.tenant, block.meta.ulid).await?;
-    let partitions = reader.meta().partitions.iter().filter(|it| window.services.contains(&it.service_name));
+    let partitions =
+        reader.meta().partitions.iter().filter(|partition| window.services.contains(&partition.service_name));
     let parts = Vec::from_iter(partitions.map(|partition| partition.part));
     let needs = Needs { profiles: true, ..Needs::default() };
     let from = TimestampNs(window.period.first_ns);
@@ -265,7 +267,8 @@ async fn read_rows(
 }
 
 fn to_row(series: &Labels, row: &ProfileRow, purpose: Purpose) -> Row {
-    // The continuation of a very large sum stands for no further profile, but it must not be missing either.
+    // A very large hourly sum is stored as several rows, and only the first counts its profiles. Count at least 1 for each row, so that a
+    // missing one is noticed.
     let profiles = hourly::to_summary(row, hourly::is_hourly(series)).pushes.max(1);
     Row { id: row.id, time_ns: row.time_ns, total: row.total, profiles, purpose }
 }

@@ -34,11 +34,12 @@ struct Stored {
 }
 
 impl Transfer<'_> {
-    /// Returns the blocks that are damaged in the backup, and so in the storage too.
+    /// Writes the tenant's blocks, documents and catalog. Returns the blocks that are damaged in the backup, and so in the storage too.
     pub(super) async fn write_checkpoint(&self, is_billed_already: bool) -> anyhow::Result<BTreeSet<Ulid>> {
         let Restore { storage, report, .. } = self.run.request;
         let snapshot = &self.plan.snapshot;
         let tenant = &snapshot.tenant;
+        // If this run is interrupted, the marker tells the next one that it may overwrite what it finds of this tenant.
         storage.bucket.put(&restoring_key(tenant), Bytes::new()).await?;
         count(&report.progress.bytes_planned, Part::measure(&snapshot.catalog).bytes);
 
@@ -83,7 +84,7 @@ impl Transfer<'_> {
             self.faults.add_block(id, &error.context("it is left out, because deleted rows cannot be taken out of it"));
             return Ok(Stored::default());
         }
-        // A restore saves what it can, and answers then name the block.
+        // Copy whatever is left of the damaged block. Queries then report the damage and name the block.
         self.faults.add_block(id, &error);
         let bucket = &block.place.bucket;
         for file in bucket.list(&block_folder(&block.tenant, id)).await?.into_iter().map(Object::listed) {
@@ -129,7 +130,8 @@ impl Transfer<'_> {
         Ok(keys)
     }
 
-    /// An interrupted run may have restored another snapshot, or rewritten blocks under other ids.
+    /// Deletes the tenant's objects that this run did not write. An interrupted run may have restored another snapshot, or rewritten blocks
+    /// under other ids.
     async fn remove_leftovers(&self, catalog: &CatalogState, written: &BTreeSet<String>) -> anyhow::Result<()> {
         let Restore { storage, report, .. } = self.run.request;
         let tenant = &self.target.tenant;

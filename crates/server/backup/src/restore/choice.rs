@@ -44,7 +44,7 @@ pub(super) fn choose(candidates: &[Candidate<'_>], wish: Wish<'_>) -> anyhow::Re
 
     let mut chosen = BTreeSet::new();
     for &delete in wish.undo {
-        if candidates.iter().any(|it| it.deletes.requested.contains(&delete)) {
+        if candidates.iter().any(|candidate| candidate.deletes.requested.contains(&delete)) {
             let before = find_last_before(candidates, wish.tenant, delete);
             chosen.insert(before.with_context(|| format!("the backup has no snapshot from before delete {delete}"))?);
         } else if wish.stored.requested.contains(&delete) {
@@ -73,7 +73,8 @@ fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Uli
     (after.life() == life_before.number || after.find_origin(&life_before).is_some()).then_some(before)
 }
 
-/// A snapshot between a delete and its undoing lacks the profiles that came back. A later delete may have removed them once more.
+/// Adds the snapshot from before each delete that was undone earlier, if a chosen snapshot was taken between that delete and its undoing.
+/// The chosen one lacks the profiles that came back, and the delete that is undone now may have removed them again.
 fn add_snapshots_before_undone_deletes(candidates: &[Candidate<'_>], wish: Wish<'_>, chosen: &mut BTreeSet<usize>) {
     let undone = candidates.iter().flat_map(|candidate| &candidate.deletes.undone).chain(&wish.stored.undone);
     for delete in BTreeSet::from_iter(undone) {
@@ -87,7 +88,8 @@ fn add_snapshots_before_undone_deletes(candidates: &[Candidate<'_>], wish: Wish<
     }
 }
 
-/// A snapshot that was taken during an interrupted restore has only some of the profiles of the life that was being restored.
+/// If a chosen snapshot was taken while a restore was unfinished, adds the snapshot from which that restore read. The chosen one has only
+/// some of its profiles.
 fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &TenantId, chosen: &mut BTreeSet<usize>) {
     for position in chosen.clone() {
         let origins = candidates[position].settings.list_origins();

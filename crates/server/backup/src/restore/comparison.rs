@@ -24,7 +24,7 @@ pub(super) struct Row {
 pub(super) enum Purpose {
     /// The target must have it.
     Wanted,
-    /// The restore undoes a delete that has not touched it.
+    /// The restore only undoes a delete, and that delete does not match the row. So it does not matter whether the target has it.
     Unaffected,
     /// An applied delete matches it.
     Deleted,
@@ -158,7 +158,8 @@ impl<'a> Hour<'a> {
     }
 }
 
-/// The totals of the rows of one hour that only one side has by their ids.
+/// The totals of one hour's rows that could not be matched by id. `stored` is that of the target. The others are those of the snapshot, by
+/// [`Purpose`].
 #[derive(Debug, Default)]
 struct Balance {
     stored: i64,
@@ -176,6 +177,7 @@ impl Balance {
         }
         // A delete cannot divide a sum, so the target may still have the deleted rows.
         let is_stored = |total: i64| self.stored == total || self.stored == total.wrapping_add(self.deleted);
+        // Totals can prove only that all wanted rows are there, or that none is. Any other total leaves open which ones are missing.
         if is_stored(self.unaffected.wrapping_add(self.wanted)) {
             Presence::Found
         } else if is_stored(self.unaffected) {

@@ -30,7 +30,8 @@ pub(super) struct Delete {
     pub(super) id: Ulid,
     pub(super) request: Request,
     pub(super) predicate: DeletePredicate,
-    /// The fence, if the snapshot has it. Otherwise all rows of the snapshot are older than the fence.
+    /// The log positions up to which the delete applies, if the snapshot has them. Otherwise the delete began after the snapshot, and
+    /// applies to all of its rows.
     pub(super) fence: Option<Fence>,
     /// Whether an operator has undone it in an earlier restore.
     pub(super) is_undone: bool,

@@ -47,7 +47,7 @@ impl Run<'_> {
         let now = self.read_newest_directory(newest).await?;
         let is_damaged = now.is_none();
         if is_damaged {
-            // The profiles are worth more than the tokens.
+            // Report the fault but go on: tokens can be created again, whereas profiles cannot.
             report.fault("the tenants and tokens are damaged in all snapshots".to_owned());
         }
         let mut now = now.unwrap_or_default();

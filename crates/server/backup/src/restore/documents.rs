@@ -25,7 +25,11 @@ impl Transfer<'_> {
             }
             anyhow::Ok(())
         };
-        stream::iter(documents).map(|it| Box::pin(copy(it))).buffer_unordered(OBJECTS_AT_ONCE).try_collect().await
+        stream::iter(documents)
+            .map(|document| Box::pin(copy(document)))
+            .buffer_unordered(OBJECTS_AT_ONCE)
+            .try_collect()
+            .await
     }
 
     /// Stores a delete for the compactor to finish, and returns its keys.
@@ -76,10 +80,12 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// A folder of numbered documents must not mix two histories, so one in which the target has written itself stays as it is.
+    /// Returns the folders in which the target has documents that the snapshot lacks. The restore leaves these folders alone, because
+    /// documents are numbered versions, and two histories must not be mixed.
     fn list_own_folders<'k>(&self, present: &'k BTreeSet<String>) -> BTreeSet<&'k str> {
         let target = &self.target.tenant;
-        let wanted = BTreeSet::from_iter(self.plan.snapshot.documents.iter().map(|it| key_for(&it.key, target)));
+        let wanted =
+            BTreeSet::from_iter(self.plan.snapshot.documents.iter().map(|document| key_for(&document.key, target)));
         let own =
             BTreeSet::from_iter(present.iter().filter(|key| !wanted.contains(*key)).filter_map(|key| folder_of(key)));
         let left_out =

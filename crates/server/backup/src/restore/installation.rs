@@ -27,7 +27,8 @@ impl Run<'_> {
             self.check_no_server()?;
         }
         report.note(format!("restoring the snapshot of {}", show_time(chosen.at_ms)));
-        let newest = self.history.manifests.iter().rfind(|it| it.installation == chosen.installation).unwrap_or(chosen);
+        let manifests = &self.history.manifests;
+        let newest = manifests.iter().rfind(|manifest| manifest.installation == chosen.installation).unwrap_or(chosen);
         let wanted = self.rewind_directory(chosen, newest).await?;
         ensure!(
             !chosen.tenants.is_empty() || !wanted.documents.is_empty(),
@@ -48,7 +49,8 @@ impl Run<'_> {
 
         let mut restored_names = vec![name_installation(chosen)];
         if !is_repeated {
-            // Tenants that only later snapshots have go back in time too: they begin again without profiles.
+            // Tenants that were created after this snapshot get no profiles. Record them as restored too, so that the next backup does not
+            // take that for a loss.
             let later = newest.tenants.keys().filter(|name| !chosen.tenants.contains_key(*name));
             restored_names.extend(later.cloned());
         }
@@ -90,11 +92,11 @@ impl Run<'_> {
         let Restore { at_ms, undo, .. } = self.request;
         let manifests = &self.history.manifests;
         let find_missing =
-            |manifest: &Manifest| undo.tenants.iter().find(|it| !manifest.tenants.contains_key(it.as_str()));
+            |manifest: &Manifest| undo.tenants.iter().find(|tenant| !manifest.tenants.contains_key(tenant.as_str()));
         let chosen = match *at_ms {
             Some(at_ms) => {
-                let dates =
-                    Vec::from_iter(manifests.iter().map(|it| Date { at_ms: it.at_ms, is_misdated: it.is_misdated }));
+                let date_of = |manifest: &Manifest| Date { at_ms: manifest.at_ms, is_misdated: manifest.is_misdated };
+                let dates = Vec::from_iter(manifests.iter().map(date_of));
                 &manifests[select(&dates, at_ms).with_context(|| describe_too_early(at_ms, manifests[0].at_ms))?]
             }
             None => {

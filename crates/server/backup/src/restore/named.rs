@@ -46,7 +46,8 @@ impl Run<'_> {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };
         outcomes.extend(stream::iter(&chosen).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect::<Vec<_>>().await);
-        // A copy in another installation must not pass for the tenant's own storage in a later backup.
+        // The record tells the next backup to accept a changed catalog. Write it only in the installation that this backup belongs to, so
+        // that another one cannot overwrite the backup unnoticed.
         if newest.source.is_empty() || self.is_storage_of(newest) {
             self.record_restores(outcomes.iter()).await?;
         }

@@ -24,12 +24,12 @@ pub(super) struct Life<'a> {
     pub(super) catalog: &'a CatalogState,
 }
 
-/// What another life has to do with the one in a snapshot.
+/// How another life is related to the one in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kinship {
     /// It has the same name and number.
     Same,
-    /// A restore has given it profiles of the same customer. Its earlier deletes were not meant for these.
+    /// A restore has given it profiles of the same customer. The deletes that it had before that restore do not apply to these profiles.
     Heir {
         earlier_deletes: BTreeSet<Ulid>,
     },

@@ -113,7 +113,8 @@ impl Run<'_> {
             }
         };
 
-        // The deletes of the target count, unless it had them before it had anything to do with these profiles.
+        // The target's own deletes apply to the restored profiles too, except those from before it first received profiles of this
+        // customer.
         let ignored = match kinship {
             Kinship::Same | Kinship::PossibleHeir => BTreeSet::new(),
             Kinship::Heir { earlier_deletes } => earlier_deletes,
@@ -137,7 +138,7 @@ impl Run<'_> {
         }
         let deletes = self.read_deletes(&snapshot, version, &stored).await.context("read its deletes")?;
 
-        // A tenant that has gone on since its own delete wants back only what that delete has removed.
+        // If the delete ran in the target itself, the operator wants back only what it has removed, not the whole snapshot.
         let named = Vec::from_iter(deletes.iter().filter(|delete| delete.is_named));
         let undoes_own_deletes = !named.is_empty() && named.iter().all(|delete| target.deletes.contains(&delete.id));
         let is_established = relation != Relation::Empty && !target.settings.has_unfinished_restore();
@@ -180,7 +181,8 @@ impl Run<'_> {
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)
     }
 
-    /// An empty storage at the old address is a new installation, so this requires that the tenant has some data there.
+    /// Whether the storage's tenant is in the installation of which the snapshot was taken. The tenant must have some data there, because
+    /// an empty storage at the old address is a new installation.
     fn is_in_same_installation(&self, stored: &StoredTenant, snapshot: &TenantSnapshot, version: Version<'_>) -> bool {
         let has_data = !stored.is_unused || self.storage_logs.has_rows_above(&stored.name, &stored.catalog);
         // The names of the ingesters' logs have random parts, so another installation knows none of them.
@@ -190,7 +192,7 @@ impl Run<'_> {
         has_data && (shares_log || self.is_storage_of(version.manifest))
     }
 
-    /// A misspelt id must fail before anything is written.
+    /// Fails if `--undo` names a delete that no chosen snapshot is affected by. A misspelt id must fail before anything is written.
     pub(super) async fn check_undone_deletes(
         &self,
         chosen: &[(TenantId, Vec<Version<'_>>)],

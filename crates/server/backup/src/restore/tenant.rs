@@ -24,7 +24,7 @@ pub(super) struct RestoredDirectory<'a> {
     pub(super) records: &'a DirectoryCopy,
     /// Whether they are the storage's own, and may lack the limits of the restored tenants.
     pub(super) is_own: bool,
-    /// Whether the statements that have billed the profiles were restored too.
+    /// Whether the usage records were restored too. They already include the restored profiles.
     pub(super) has_usage: bool,
 }
 
