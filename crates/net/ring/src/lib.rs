@@ -6,6 +6,14 @@
 //!
 //! This crate knows nothing about the roles' work, the write-ahead log or the catalog. The model ([`Snapshot`], [`TokenRing`],
 //! [`choose_tokens`]) does no I/O.
+//!
+//! Terms that the modules use:
+//!
+//! - A *token* is a position on a consistent-hash ring. It has nothing to do with access tokens.
+//! - A member has two keys in the store: its *registration*, which stays until it is removed, and its *liveness record*, which disappears
+//!   when its lease expires.
+//! - An *incarnation* is one run of a member's process. A process is *superseded* when another one registers under its id.
+//! - The *epoch* is a counter that rises whenever a member registers or is removed.
 
 mod spread;
 mod member;

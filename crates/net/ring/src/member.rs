@@ -149,7 +149,8 @@ pub struct Member {
     /// The location of its write-ahead log. `None` if there is nothing to recover when the member is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_url: Option<String>,
-    /// Whether it opens a mark in a tenant's catalog before it holds rows of that tenant. If not, every query must reach it.
+    /// Whether it records in a tenant's catalog that it holds rows of that tenant, with an open mark. Queries can then skip it for other
+    /// tenants. If not, every query must reach it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opens_marks: bool,
     /// The highest format of catalogs and blocks that it reads and allows. Releases that know only format 1 do not state it.
@@ -158,7 +159,7 @@ pub struct Member {
     /// The highest format that its release reads, whatever its settings allow. Use [`Member::readable_format`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads_format: Option<u32>,
-    /// What it has learnt since its start.
+    /// What it has announced to the other members since it started.
     #[serde(flatten)]
     pub announcement: Announcement,
     /// The time of the first registration, in Unix milliseconds.

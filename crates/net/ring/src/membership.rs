@@ -137,6 +137,7 @@ impl Membership {
 
     async fn end(self, leave: bool) -> Result<(), RingError> {
         let Self { registrar, done, _stop } = self;
+        // Stop the heartbeat first. It would otherwise notice the missing keys and register this process again.
         registrar.stop.cancel();
         done.cancelled().await;
         registrar.shared.set_own(None);
@@ -235,6 +236,7 @@ impl Registrar {
             if !fresh && before.as_ref().is_some_and(|member| member.incarnation != own.instance.incarnation) {
                 return Err(self.mark_superseded(&id));
             }
+            // A restarted member keeps its tokens, so that no work moves to other members.
             if let (true, Some(before)) = (fresh, &before) {
                 own.tokens.clone_from(&before.tokens);
                 own.read_only_since_ms = before.read_only_since_ms;
@@ -244,6 +246,7 @@ impl Registrar {
             let renewed_at = self.shared.now();
             let lease = self.ensure_lease(own).await?;
             let registered_at_ms = before.map_or_else(|| self.now_ms(), |member| member.registered_at_ms);
+            // A wiped store has a lower epoch than this process has seen. Continue above both, so that the epoch never falls.
             let epoch = view.epoch().max(self.shared.snapshot().epoch()) + 1;
             let mut writes = vec![
                 Write::Member(Member { tokens: tokens.clone(), ..own.member(registered_at_ms) }),
@@ -251,6 +254,7 @@ impl Registrar {
                 Write::DropForget(id.clone()),
                 Write::Epoch(epoch),
             ];
+            // The first member gives the store's contents a random id. Readers notice from a changed id that the store was wiped.
             if view.origin.is_none() {
                 writes.push(Write::Origin(Ulid::from_parts(self.now_ms().unsigned_abs(), self.shared.clock.random())));
             }
@@ -389,7 +393,8 @@ impl Registrar {
         let lease = self.ensure_lease(own).await?;
         let transaction = Transaction {
             guards: vec![
-                // Members that joined meanwhile have not waited for this process, so it must know up to which epoch they did.
+                // Members that joined while this process was down did not wait until it knew them. This guard makes sure that the epoch
+                // which is recorded below includes all of them.
                 Guard::Epoch(view.epoch_revision()),
                 Guard::Member(id.clone(), stored.revision),
                 Guard::Alive(id.clone(), view.alive_revision(&id)),

@@ -1,4 +1,4 @@
-//! Tracks whether joining members wait for this process (docs/design/tenants.md#which-ingesters-a-query-asks).
+//! Tracks whether this process can be sure that it knows all ingesters (docs/design/tenants.md#which-ingesters-a-query-asks).
 //!
 //! A joining member waits until every healthy querier knows it. So a process that has been healthy without a break, and has seen the epoch
 //! at which it became healthy, knows every ingester that accepts pushes.
@@ -8,7 +8,7 @@ use std::time::Duration;
 use flamelake_runtime::clock::{Moment, SharedClock};
 use parking_lot::Mutex;
 
-/// The time since which this process's liveness key has existed without a break.
+/// The current period in which this process's liveness record has existed without a break. `None` while it may not exist.
 #[derive(Debug, Default)]
 pub(crate) struct Presence(Mutex<Option<Stay>>);
 

@@ -76,6 +76,8 @@ impl Reader {
 
     /// Applies changes until the watch ends, and returns the reason.
     async fn follow(&self, view: &mut View, changes: &mut Changes) -> StoreError {
+        // An implausible view, such as one in which most members have vanished, is held back. `held` is the time left until it is published
+        // anyway.
         let mut held = self.shared.reconsider();
         loop {
             let next = async {

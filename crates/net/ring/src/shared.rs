@@ -43,7 +43,7 @@ struct ReaderState {
     /// For each member that is down: its incarnation, and the monotonic time at which it was first seen down.
     unhealthy_since: BTreeMap<MemberId, (Ulid, Duration)>,
     own: Option<(MemberId, Ulid)>,
-    /// The last origin seen. It changes when the store has lost all its keys.
+    /// The random id of the store's contents, as last seen. It changes when the store has lost all its keys.
     origin: Option<Ulid>,
     /// Members with a log that never left, but that the store has lost. Queries must still include their rows.
     remembered: BTreeMap<MemberId, Arc<Member>>,
@@ -127,6 +127,7 @@ impl Shared {
         self.record_contact();
         let mut state = self.state.lock();
         let own = state.own.clone();
+        // Wake the heartbeat, so that it repairs this process's keys at once.
         if own.is_some_and(|(id, incarnation)| !is_registered(&view, &id, incarnation)) {
             self.own_keys_changed.notify_one();
         }
@@ -134,6 +135,7 @@ impl Shared {
         let doubt = find_anomaly(&before, &view);
         state.view = view;
         state.remember(&before);
+        // A wiped or restored store is more likely than the loss of most members. Keep the old snapshot while they register again.
         if let Some(doubt) = doubt {
             let since = *state.held_since.get_or_insert_with(|| {
                 self.metrics.refused_total.inc();
@@ -176,6 +178,7 @@ impl Shared {
         self.metrics.members.set(members as i64);
         self.metrics.members_healthy.set(healthy as i64);
         self.metrics.epoch.set(i64::try_from(next.epoch()).unwrap_or(i64::MAX));
+        // Do not wake the subscribers if nothing has changed for them.
         if next.epoch() == before.epoch() && next.members() == before.members() {
             return;
         }

@@ -61,6 +61,7 @@ impl Snapshot {
     /// Builds a snapshot from members in any order. `epoch` counts the changes of membership.
     pub fn new(epoch: u64, mut members: Vec<MemberStatus>) -> Self {
         members.sort_by(|a, b| a.member.id.cmp(&b.member.id));
+        // Once any member has seen a catalog in a newer format, the members that cannot read it get no more work.
         let stored = members.iter().filter_map(|seen| seen.member.announcement.stored_format).max().unwrap_or(1);
         members.iter_mut().for_each(|seen| seen.is_outdated = seen.member.readable_format() < stored);
         let [ingesters, gateways, compactors] =
@@ -109,6 +110,7 @@ impl Snapshot {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<Arc<Member>> {
+        // A tenant that may use all ingesters needs no subset, so its services go straight onto the token ring.
         if tenant_shards >= self.ingesters.members.len() {
             return self.ingesters_for(RingKey::of_service(tenant, service), count);
         }

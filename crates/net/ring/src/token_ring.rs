@@ -44,6 +44,7 @@ impl TokenRing {
     /// smaller `count` is a prefix of the result for a larger one.
     pub fn neighbours(&self, key: RingKey, count: usize, usable: impl Fn(usize) -> bool) -> Vec<usize> {
         let one_zone = self.zone_count <= 1;
+        // With several zones, the next member of a zone can be anywhere on the ring, so all members are collected first.
         let enough = if one_zone { count } else { usize::MAX };
         let mut seen = vec![false; self.zones.len()];
         let mut found = Vec::new();

@@ -32,6 +32,7 @@ pub fn choose_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Membe
     all.dedup_by_key(|(token, _)| *token);
     let owners = others.iter().filter(|member| !member.tokens.is_empty()).count() as u64;
     let mut shares = Shares::of(&all, mine + 1, seed);
+    // The keys that the member lacks for an equal share. Each remaining token takes an equal part of them.
     let mut wanted = (CIRCLE / (owners + 1)).saturating_sub(shares.by_owner[mine]);
     while kept.len() < count {
         let left = (count - kept.len()) as u64;

@@ -173,7 +173,7 @@ fn peak_bytes() -> u64 {
     peak.and_then(|line| line.split_whitespace().next()?.parse::<u64>().ok()).unwrap_or_default() * 1024
 }
 
-fn run(step: &str, folder: &Path, (services, profiles): (usize, usize), allocator: &str) -> String {
+fn run(step: &str, folder: &Path, services: usize, profiles: usize, allocator: &str) -> String {
     let this = std::env::current_exe().expect("this program");
     let mut command = Command::new(this);
     command.args([step, &folder.display().to_string(), &services.to_string(), &profiles.to_string()]);
@@ -223,8 +223,9 @@ fn table() {
 /// The CPU seconds and peak bytes of one merge, measured in a child process.
 fn measure(size: (usize, usize), allocator: &str) -> (f64, f64) {
     let folder = tempfile::tempdir().expect("a folder");
-    run("prepare", folder.path(), size, "");
-    let output = run("merge", folder.path(), size, allocator);
+    let (services, profiles) = size;
+    run("prepare", folder.path(), services, profiles, "");
+    let output = run("merge", folder.path(), services, profiles, allocator);
     let (seconds, bytes) = output.split_once(' ').expect("two numbers");
     (seconds.parse().expect("a number"), bytes.parse().expect("a number"))
 }

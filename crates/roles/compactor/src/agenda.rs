@@ -11,15 +11,17 @@ use parking_lot::Mutex;
 
 use crate::CompactorConfig;
 
-/// Pauses are multiples of a step. A step is the configured interval, but at most this long, so that long intervals do not multiply.
+/// Idle tenants are checked less and less often, with pauses that are counted in steps. A step is the configured interval, but at most this
+/// long, so that a long interval does not lead to pauses of weeks.
 const POLL_STEP_MAX: Duration = Duration::from_secs(60);
 const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
 /// The first pause after work that found nothing, in steps. Each further one is twice as long.
 const PAUSE_FIRST: u32 = 8;
 const POLL_PAUSE_MAX: u32 = 16;
-/// This is below half of the default `catalog.delete-delay`, after which a cached catalog must be read from its checkpoint.
+/// The longest pause between polls of an empty catalog, in steps. It is less than half of the default `catalog.delete-delay`. After that
+/// time, a cached catalog would have to be read again from its checkpoint.
 const EMPTY_POLL_PAUSE_MAX: u32 = 56;
-/// A day, with the default interval.
+/// The longest pause between two cleanups, in steps. With the default interval, it is a day.
 const CLEANUP_PAUSE_MAX: u32 = 96;
 const EMPTY_CLEANUP_PAUSE_MAX: u32 = 7 * CLEANUP_PAUSE_MAX;
 /// The pause between two checks that a catalog still exists.
@@ -32,19 +34,19 @@ pub(crate) struct CatalogFacts {
     pub(crate) is_format_2: bool,
     /// The size of the live blocks.
     pub(crate) bytes: u64,
-    /// Differs between states with different live blocks, because their ids are random.
+    /// The XOR of the ids of the live blocks. Ids are random, so different sets of blocks have different digests.
     pub(crate) digest: u128,
     /// The number of live blocks of levels 0, 1, and 2 or higher.
     pub(crate) levels: [i64; 3],
     /// The time of the newest row in the block that expires first.
     pub(crate) oldest_ns: Option<i64>,
-    /// The same among the blocks with single profiles.
+    /// Like `oldest_ns`, but only among the blocks that have not become hourly sums.
     pub(crate) oldest_single_ns: Option<i64>,
     /// When the files of a removed block can be destroyed, in Unix milliseconds.
     pub(crate) destruction_ms: Option<i64>,
     /// Whether a delete has recently replaced a block.
     pub(crate) has_deleted: bool,
-    /// Whether an ingester has an open mark, so that blocks are to be expected.
+    /// Whether an ingester has announced rows that are not in blocks yet, so that new blocks are to be expected.
     has_marks: bool,
 }
 
@@ -97,7 +99,7 @@ struct Entry {
     poll: Pace,
     /// The version that had nothing to merge, and the Unix time in nanoseconds at which a window of it becomes complete.
     merged: Option<(u64, i64)>,
-    /// The two retentions that this plan had.
+    /// The retentions with which the last plan was made: that of single profiles, and that of hourly sums.
     retention_ns: [Option<i64>; 2],
     /// Whether the last check of the retention found no expired block.
     is_retained: bool,
@@ -194,7 +196,8 @@ impl Agenda {
         }
     }
 
-    /// Weeks are cut before they expire, so another retention needs another plan.
+    /// Plans the tenant again if its retention has changed. Blocks of a whole week are cut into days before they expire, so the plan
+    /// depends on the retention.
     pub(crate) fn note_retention(&self, tenant: &TenantId, retention_ns: [Option<i64>; 2]) {
         self.change(tenant, |entry| {
             if std::mem::replace(&mut entry.retention_ns, retention_ns) != retention_ns {
@@ -243,6 +246,7 @@ impl Agenda {
         let Entry { facts: Some(facts), sweep, swept_version, has_pending_deletes, .. } = self.get(tenant) else {
             return true;
         };
+        // A catalog that has changed since the last sweep may have new garbage, so a long pause is cut short.
         let steps = if facts.version == swept_version { sweep.steps } else { sweep.steps.min(PAUSE_FIRST) };
         has_pending_deletes
             || facts.destruction_ms.is_some_and(|at_ms| at_ms <= now_ms)

@@ -54,6 +54,7 @@ impl Compactor {
         let mut shares_min = 1;
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
         while lost < LOST_RACES_MAX && self.merges_for(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
+            // Plan again for every merge, because the previous one and other processes have changed the blocks.
             let state = self.deps.catalog.load_unlisted(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
@@ -63,11 +64,13 @@ impl Compactor {
                 self.note_plan(tenant, &state, tasks.is_empty(), now_ns);
             }
             let Some(first) = self.own_task(tenant, tasks) else { break };
+            // Allow at least one merge per turn, so that a tenant always makes progress.
             if turn.merges > 0 && self.deps.clock.monotonic().saturating_sub(started) >= length {
                 turn.is_cut_short = true;
                 break;
             }
-            // Wait before the deletes are read. A delete expects that a merge which did not see it has already chosen the id of its result.
+            // Acquire the permits before reading the deletes, because this can block for long. A delete relies on this order: a merge that
+            // has not seen the delete must already have chosen the id of its result, so that the delete can wait for that block.
             let shares = self.shares_of(&state, &first.job).max(shares_min);
             let _shares = self.merge_shares.acquire_many(shares).await;
             if !self.merges_for(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
@@ -83,13 +86,16 @@ impl Compactor {
                 self.own_task(tenant, self.plan(tenant, &state, &excluded, now_ns))
             };
             let Some(task) = task else { break };
-            // Without the blocks that deletes hold, the job may have become a larger one.
+            // The new plan may have a larger job than the permits allow. Start over, and acquire the permits for a large one.
             if self.shares_of(&state, &task.job) > shares {
                 shares_min = SMALL_MERGES;
                 continue;
             }
             match self.run_task(tenant, &state, &task).await {
-                Ok(true) => (turn.merges, lost) = (turn.merges + 1, 0),
+                Ok(true) => {
+                    turn.merges += 1;
+                    lost = 0;
+                }
                 Ok(false) => lost += 1,
                 Err(failed) => self.handle_failure(tenant, &task.job, failed).await?,
             }
@@ -106,12 +112,12 @@ impl Compactor {
         }
     }
 
-    /// Whether all members read blocks that are cut by time, or have hourly sums.
+    /// Whether all members can read blocks of version 3, which may be cut by time or hold hourly sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
         state.format.max(self.deps.catalog.allowed_format()) >= VERSION_PERIODS
     }
 
-    /// Plans the tasks that the retention by size allows.
+    /// Plans the tenant's merges, without those that `compactor.retention-size` does not allow.
     pub(crate) fn plan(
         &self,
         tenant: &TenantId,
@@ -172,6 +178,7 @@ impl Compactor {
         }
     }
 
+    /// Returns how many permits of the merge semaphore a job needs: one for a small job, and those of a whole merge otherwise.
     fn shares_of(&self, state: &CatalogState, job: &Job) -> u32 {
         let bytes: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
         if bytes <= self.config.memory_bytes_max.0 / SMALL_SHARE { 1 } else { SMALL_MERGES }
@@ -200,8 +207,9 @@ impl Compactor {
         let job = &task.job;
         let started = self.deps.clock.monotonic();
         let _active = self.active_merges.begin(tenant, job, self.deps.clock.unix_nanos() / 1_000_000);
-        let ids = (0..(task.cuts.len() + 1) << task.split_bits)
-            .map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
+        // The task writes one block for each combination of period and shard.
+        let result_count = (task.cuts.len() + 1) << task.split_bits;
+        let ids = (0..result_count).map(|_| self.deps.catalog.next_block_id_after(state, &job.blocks));
         let ids: Vec<Ulid> = ids.collect();
         let merge_job = MergeJob {
             ulids: &ids,
@@ -255,6 +263,7 @@ impl Compactor {
             // The plan was outdated: another process has merged the block, and it has been swept.
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
+            // No single source is to blame, so all blocks of the job are excluded.
             (MergeError::Write(_) | MergeError::MixedShards, _) => job.blocks.clone(),
             (MergeError::Hourly(SourceError::Damaged { missing: false, .. }), _) => job.blocks.clone(),
             _ => failed.damaged_block().into_iter().collect(),
@@ -337,6 +346,7 @@ impl Compactor {
         }
         self.agenda
             .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
+        // The agenda knows neither the progress of other compactors nor the grace periods, so these two cases are always planned.
         let is_due = self.shared.contains(tenant)
             || self.summable.lock().contains_key(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
@@ -344,6 +354,7 @@ impl Compactor {
             if is_due { self.take_turn(tenant, self.config.compaction_interval).await } else { Ok(Turn::default()) };
         let facts = self.agenda.facts(tenant).unwrap_or(facts);
         self.publish_live_blocks(tenant, &facts).await;
+        // Ingesters leave the checkpoints of a large catalog to the compactor, because writing one would delay a flush.
         let blocks = facts.levels.iter().sum::<i64>() as usize;
         let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
         if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {

@@ -50,7 +50,7 @@ pub(crate) const TENANTS_AT_ONCE: usize = 16;
 pub(crate) const SMALL_MERGES: u32 = 4;
 
 impl CompactorConfig {
-    /// The shares that running merges divide between them. A small merge takes one.
+    /// The number of permits of the semaphore that limits concurrent merges. A small merge takes one, and any other [`SMALL_MERGES`].
     pub(crate) fn merge_shares(&self) -> usize {
         self.compaction_concurrency
             .max(1)

@@ -34,7 +34,8 @@ use crate::config::TENANTS_AT_ONCE;
 use crate::error::DeleteError;
 
 impl Compactor {
-    /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. It also sets the fence if all ingesters respond.
+    /// Accepts a delete. Once this succeeds, the delete is durable and will be completed. If all ingesters respond, it also sets the fence:
+    /// the position in each write-ahead log up to which the delete applies.
     #[boxed]
     pub async fn create_delete(&self, tenant: &TenantId, request: &DeleteRequest) -> Result<DeleteStatus, DeleteError> {
         let max = self.config.deletes_pending_max;
@@ -46,12 +47,14 @@ impl Compactor {
         folder.put_new(&Request::new(id, self.now_ms(), request.selector.clone(), &request.predicate)).await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
+        // The delete is durable from here on. Later rounds make up for the next two steps, so their failures are only logged.
         if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
             warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the notice of the delete was not stored; it may be completed later than usual");
         }
         if let Err(error) = self.fence(tenant, &folder).await {
             warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete waits for the ingesters");
         }
+        // Start the work in this process at once, without waiting for the next round of the tenant's owner.
         self.new_delete_tenants.lock().insert(tenant.clone());
         self.delete_accepted.notify_one();
         self.read_status(&folder).await?.ok_or_else(|| folder.damaged("request.json", "it is gone"))
@@ -111,6 +114,7 @@ impl Compactor {
             Some(rewritten) => rewritten,
             None => self.rewrite_blocks(tenant, &folder, &fence, &predicate).await?,
         };
+        // A repair or a restore may have made an old block live again since the rewrite. Check such blocks before the receipt is written.
         let suspects = |state: &CatalogState| rewritten.suspects(&fence, state);
         let state = self.rewrite_until_clean(tenant, &folder, &predicate, suspects).await?;
         for data in &self.derived {

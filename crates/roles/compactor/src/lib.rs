@@ -3,6 +3,16 @@
 //!
 //! It has no state of its own. Work that it does twice or too late is wasted but never loses data, because the catalog decides which
 //! commits take effect (docs/design/catalog.md#merging).
+//!
+//! Terms that the modules use:
+//!
+//! - Each tenant has one *owner* among the compactors. A *round* is one pass over all owned tenants.
+//! - A *window* is a fixed period whose blocks are merged together: 2 hours for level 1 and a day for level 2, by default.
+//! - A *shard* is a subset of the services, chosen by a hash of their names. A *split* divides a block into smaller shards, and a *cut*
+//!   divides it by time.
+//! - A *partition* holds the rows of one service within a block.
+//! - The *fence* of a delete is the position in each write-ahead log up to which the delete applies.
+//! - To *sweep* is to delete the files that the catalog no longer needs.
 
 mod config;
 mod ownership;

@@ -1,5 +1,7 @@
-//! Closes the open marks that no ingester will close (docs/design/tenants.md#marks-that-are-lost-or-left-over). While a catalog has one,
-//! the queries of its tenant go to all ingesters.
+//! Closes the open marks that no ingester will close (docs/design/tenants.md#marks-that-are-lost-or-left-over).
+//!
+//! An ingester opens a mark in a tenant's catalog while it holds rows that are not in blocks, so that queries know to ask it. A mark is
+//! left over if its ingester has left the ring. A repair of the catalog replaces all marks with one that sends queries to every ingester.
 
 use flamelake_catalog::{CatalogError, CatalogState, Commit, OpenMark};
 use flamelake_model::TenantId;
@@ -9,7 +11,7 @@ use tracing::{info, warn};
 use crate::Compactor;
 
 impl Compactor {
-    /// Returns whether such a mark stays open, so that the next round must try again.
+    /// Closes the leftover marks. Returns whether the mark of a repair had to stay open, so that the next round must try again.
     pub(crate) async fn close_stray_marks(
         &self,
         tenant: &TenantId,
@@ -45,7 +47,7 @@ impl Compactor {
         if let Some((ingester, error)) = &failed {
             warn!(%tenant, ingester, %error, "lost marks cannot be collected yet");
         }
-        // Without any ingester, this process has not heard of the ring.
+        // An empty list means that this process has not read the ring yet, so it proves nothing.
         failed.is_none() && !members.is_empty()
     }
 }

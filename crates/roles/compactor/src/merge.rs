@@ -50,7 +50,7 @@ const SAMPLE_BYTES: u64 = 24;
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
 /// Prefetched data may use `1 / AHEAD_SHARE` of the limit for rows.
 const AHEAD_SHARE: u64 = 4;
-/// What the writer keeps until a partition ends may use this many times the limit for rows.
+/// The block writer buffers some data until a partition ends. That data may use this many times the memory limit for rows.
 const JOINED_FACTOR: u64 = 3;
 /// Maximum number of sources that are opened at the same time.
 const OPENS_AT_ONCE: usize = 16;
@@ -222,6 +222,7 @@ async fn encode(
     let mut counts = Counts::default();
     let ahead_bytes_max = rows_bytes_max / AHEAD_SHARE;
     for run in ahead::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
+        // The prefetched bytes stay in memory for as long as this guard exists.
         let _ahead = ahead::fetch(&readers, &run, ahead_bytes_max).await?;
         for (service, mut inputs) in run.services {
             let symbols = merge_symbols(&readers, &mut inputs).await?;
@@ -230,7 +231,9 @@ async fn encode(
                 Some(labels) => Some(HourlySums::plan(&readers[0], &service, &series, labels).await?),
                 None => None,
             };
-            let slices = slices(&readers, &inputs, series, rows_bytes_max >> u8::from(sums.is_some())).await?;
+            // Hourly sums get half of the memory, and the rows from which they are made get the other half.
+            let slice_bytes_max = if sums.is_some() { rows_bytes_max / 2 } else { rows_bytes_max };
+            let slices = slices(&readers, &inputs, series, slice_bytes_max).await?;
             // Hourly sums are collected across slices anyway.
             let joined_bytes_max = if sums.is_some() { 0 } else { rows_bytes_max.saturating_mul(JOINED_FACTOR) };
             let merger = RowsMerger::new(&readers, &inputs, rows_bytes_max);
@@ -238,6 +241,7 @@ async fn encode(
             while let Some(slices) = partitions.next() {
                 for (at, period) in results.targets(&service, slices[0].period)? {
                     let Some(uploads) = uploads.get_mut(&ulids[at]) else { continue };
+                    // Symbols are written before the rows. With several slices, an extra pass must find out which stacks they use.
                     let mut used = match slices.len() {
                         1 => None,
                         _ => Some(merger.find_used_stacks(&slices, period, &*symbols).await?),
@@ -250,6 +254,7 @@ async fn encode(
                                 sums.add(&one);
                                 flamelake_runtime::pause().await;
                             }
+                            // Write the sums after the last slice, or earlier if they outgrow their memory.
                             if partitions.len() == 0 || sums.bytes() > rows_bytes_max / 2 {
                                 series = sums.take();
                             }
@@ -293,6 +298,7 @@ async fn merge_symbols(readers: &[BlockReader], inputs: &mut [Input]) -> Result<
         let symbols = reader.symbols(input.part, SymbolDetail::Locations).await;
         symbols.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })
     };
+    // A single input keeps its symbols and stack ids, which saves building a table.
     if let [only] = inputs {
         return symbols_of(only).await;
     }

@@ -14,7 +14,7 @@ pub trait Ownership: Debug + Send + Sync {
         false
     }
 
-    /// This process's place among the compactors that share the merges of large tenants. `None` if it works alone.
+    /// This process's position among the compactors that share the merges of large tenants. `None` if it works alone.
     fn seat(&self) -> Option<Seat> {
         None
     }
@@ -25,7 +25,7 @@ pub trait Ownership: Debug + Send + Sync {
     }
 }
 
-/// A place among several compactors.
+/// The position of one compactor among all of them. It runs the tasks whose lane, modulo `count`, equals `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Seat {
     /// The position of this process, from 0.

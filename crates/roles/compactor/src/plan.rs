@@ -18,12 +18,13 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_shards;
 use crate::CompactorConfig;
 
-/// A job may have one partition for this many of its allowed bytes. The files of a small partition are tiny, but its metadata stays in
+/// A job may have one partition per this many bytes of its size limit. The files of a small partition are tiny, but its metadata stays in
 /// memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
 /// The number of partitions that a job may have with any budget.
 const PARTITIONS_MIN: u64 = 1024;
-/// A merged block of a whole day rests if it has more than `1 / RESTING_SHARE` of the bytes of a job.
+/// A merged block of a whole day counts as large above `1 / RESTING_SHARE` of a job's size limit. A large block *rests*: it is not merged
+/// again for the length of one short window.
 const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
@@ -35,7 +36,7 @@ pub struct Job {
     pub blocks: Vec<Ulid>,
 }
 
-/// A job, with the number of its results and its place among the compactors.
+/// A job, together with how its result is divided and which compactor runs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
     /// The sources, which all belong to one shard. A split or a cut can have a single one.
@@ -124,6 +125,7 @@ pub fn plan<'a>(
         }
         for (window, candidates) in windows {
             let is_complete = now_ns >= limits.completion_ns(window, window_ns);
+            // A window that is still open gets more blocks, so only full groups of new blocks are worth merging now.
             let blocks_min = match (is_complete, level) {
                 (true, _) => 2,
                 (false, 1) => limits.blocks_max,
@@ -152,7 +154,8 @@ pub(crate) fn next_completion_ns<'a>(
     blocks.into_iter().flat_map(completions).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
-/// Until when a large block of a day is left alone, so that a trickle of late profiles does not have it written again in every round.
+/// Returns the time until which a large block of a day is not merged again, or `None` for other blocks. Without this pause, a trickle of
+/// late profiles would have it rewritten in every round.
 fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
     let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
     let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;
@@ -172,7 +175,8 @@ fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
         let is_full = out.last().is_none_or(|group| group.len() >= limits.blocks_max);
         if is_full || bytes > limits.bytes_max || partitions > partitions_max {
             out.push(Vec::new());
-            (bytes, partitions) = (block.bytes, block.partition_count());
+            bytes = block.bytes;
+            partitions = block.partition_count();
         }
         out.last_mut().expect("pushed above if there was none").push(block.ulid);
     }

@@ -1,4 +1,5 @@
-//! Announces that profiles leave their blocks, so that the usage can count them first (docs/design/admin.md#usage).
+//! Notifies the usage accounting before and after profiles are removed, so that it can count them while they still exist
+//! (docs/design/admin.md#usage).
 
 use flamelake_api::roles::LeavingBlock;
 use flamelake_block::meta::BlockMeta;
@@ -7,7 +8,7 @@ use futures::future::join_all;
 
 use crate::Compactor;
 
-/// Hourly sums are left out, because their profiles were counted when they became sums.
+/// Describes the blocks for such a notification. Hourly sums are left out, because their profiles were counted when they became sums.
 pub(crate) fn list_leaving<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Vec<LeavingBlock> {
     let describe = |meta: &BlockMeta| LeavingBlock {
         id: meta.ulid.0,

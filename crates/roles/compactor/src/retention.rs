@@ -122,6 +122,7 @@ fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
     let mut ranges =
         Vec::from_iter(blocks.into_iter().map(|meta| (hour(meta.min_time_ns), hour(meta.max_time_ns) + 1)));
     ranges.sort_unstable();
+    // Add up the union of the ranges, so that an hour with several blocks counts once.
     let mut hours = 0;
     let mut counted = i64::MIN;
     for (first, end) in ranges {

@@ -219,7 +219,7 @@ impl Compactor {
                 warn!(%tenant, error = &error as &dyn std::error::Error, "hourly sums cannot be written on the nearly full disk: free some space, or enlarge the disk");
             }
             let waits = [GraceCondition::Expired, GraceCondition::Summable]
-                .map(|it| self.deps.catalog.is_observing(tenant, it));
+                .map(|condition| self.deps.catalog.is_observing(tenant, condition));
             self.agenda.set_retained(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
@@ -245,6 +245,7 @@ impl Compactor {
         if !self.agenda.is_existence_check_due(tenant, now) {
             return Ok(false);
         }
+        // If the newest known version has vanished, the catalog was lost or replaced. A sweep repairs it from the blocks.
         if !self.deps.catalog.has_version(tenant, facts.version).await? {
             self.agenda.require_sweep(tenant);
             return Ok(true);
@@ -255,7 +256,8 @@ impl Compactor {
 
     /// Sweeps a tenant, and returns the number of blocks that are kept for an operator.
     async fn sweep(&self, tenant: &TenantId, before: &CatalogFacts) -> Result<usize, CatalogError> {
-        // The list must stop naming a block before its files are destroyed, and a former owner may have put an old list.
+        // The list of live blocks for SQL engines must stop naming a block before its files are destroyed. Write it again even if this
+        // process has already done so, because a former owner may have overwritten it with an older one.
         if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
             self.agenda.set_published(tenant, None);
             self.publish_live_blocks(tenant, before).await;
@@ -273,7 +275,7 @@ impl Compactor {
             }
         }
         let ingesters = self.deps.ingesters.all_for_admin();
-        // Without any ingester, this process has not heard of the ring.
+        // An empty list means that this process has not read the ring yet. Every ingester would then seem to have left.
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
             let retention = self.deps.limits.for_tenant(tenant).whole_retention();

@@ -7,11 +7,12 @@ use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
 use parking_lot::Mutex;
 
-/// The tenants that have a notice.
+/// The tenants whose owner has asked the other compactors for help, with a notice in the bucket.
 #[derive(Debug, Default)]
 pub(crate) struct SharedTenants(pub(crate) Mutex<BTreeMap<TenantId, Option<Wait>>>);
 
-/// Since when this process has had nothing to do while the same job of another compactor came first.
+/// Tracks how long the first job of the plan has been waiting for another compactor, so that this one can take it over. The job is
+/// identified by its first block.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Wait {
     pub(crate) first_block: Ulid,

@@ -12,7 +12,7 @@ use crate::plan::Task;
 use crate::shared_tenants::Wait;
 
 const FOLDER: &str = "shared-merges/";
-/// A tenant without shards is shared if its jobs have as many blocks as this many full ones.
+/// A tenant without shards is shared only if its backlog would fill this many jobs.
 const BACKLOG_JOBS: usize = 4;
 
 impl Compactor {
@@ -35,7 +35,8 @@ impl Compactor {
                 && !self.deps.ownership.is_barred(tenant))
     }
 
-    /// Has the owner put the notice when there is work for several compactors, and remove it when all work is done.
+    /// Writes the tenant's notice when there is work for several compactors, and removes it when all work is done. Only the owner does
+    /// this.
     pub(crate) async fn update_notice(
         &self,
         tenant: &TenantId,
@@ -69,7 +70,8 @@ impl Compactor {
         if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
             return Some(tasks.swap_remove(at));
         }
-        // Later jobs wait for this one. Its compactor may be stuck, or may have excluded one of its blocks without telling anyone.
+        // All remaining jobs belong to other compactors. Take over the first one if it stays undone for long, because later jobs wait for
+        // it. Its compactor may be stuck, or may have excluded one of its blocks, which other processes cannot see.
         let first = tasks.into_iter().next()?;
         let now = self.deps.clock.monotonic();
         let first_block = first.job.blocks[0];

@@ -10,7 +10,7 @@ use crate::Compactor;
 use crate::retention::overdue;
 
 impl Compactor {
-    /// Looks at the files with each sweep, and in every round while one of them is in its grace period.
+    /// Deletes the expired uploads. They are listed with each sweep, and in every round while one of them is in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let condition = GraceCondition::ExpiredUpload;
@@ -21,11 +21,9 @@ impl Compactor {
         let folder = format!("tenants/{tenant}/adhoc/");
         let if_expired = |key: String| {
             let id: Ulid = key.strip_prefix(&folder)?.get(..ulid::ULID_LEN)?.parse().ok()?;
-            overdue(
-                (id.timestamp_ms() as i64).saturating_mul(1_000_000),
-                limits.retention_period,
-                self.deps.clock.unix_nanos(),
-            )?;
+            // The name of a file begins with its id, which contains the time of the upload.
+            let uploaded_ns = (id.timestamp_ms() as i64).saturating_mul(1_000_000);
+            overdue(uploaded_ns, limits.retention_period, self.deps.clock.unix_nanos())?;
             limits.retention_includes_uploads.then_some((id, key))
         };
         let mut expired = BTreeMap::from_iter(

@@ -25,12 +25,12 @@ pub struct RingInquiries {
     ring: RingHandle,
     own_id: MemberId,
     peers: Peers,
-    /// They send requests too, so a strong reference would make a cycle.
+    /// The components that answer each topic. They hold this value to send requests, so a strong reference would form a cycle.
     respondents: Mutex<BTreeMap<u32, Weak<dyn Respondent>>>,
 }
 
 impl RingInquiries {
-    /// Has no respondents yet.
+    /// Creates the service. It answers no topic until [`register`](Self::register) is called.
     pub fn new(ring: RingHandle, own_id: MemberId, peers: Peers) -> Arc<Self> {
         Arc::new(Self { ring, own_id, peers, respondents: Mutex::default() })
     }

@@ -234,7 +234,8 @@ impl QueryTargets for RingMembers {
         let RingView { epoch, ingesters } = self.view();
         let members =
             ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect();
-        // An ingester that this process has missed may open no marks. Only the answers of the others would reveal it, so all are asked.
+        // A query skips the ingesters in `marking` unless the tenant's catalog names them. That is safe only if this process knows all
+        // ingesters. Otherwise the list stays empty and all are queried, so that their answers can reveal a newer ring.
         let complete = self.ring.complete_snapshot().filter(|snapshot| snapshot.epoch() == epoch);
         let marking = complete.iter().flat_map(|snapshot| snapshot.members()).filter(|seen| seen.member.opens_marks);
         IngesterSet { epoch, members, marking: marking.map(|seen| seen.member.id.to_string()).collect() }
@@ -307,7 +308,7 @@ impl StoreGateways for RingMembers {
             Some(seen) if seen.member.id == self.own => {}
             // Every member has reached epoch 0, so it answers at once. The query itself reports a broken connection.
             Some(seen) => drop(self.remote.wait_for_epoch(&seen.member, 0).await),
-            // A process that has left the ring counts as silent.
+            // A process that has left the ring is treated like one that never answers.
             None => std::future::pending().await,
         }
     }

@@ -51,7 +51,7 @@ impl Recoverer {
         }
     }
 
-    /// Whether this process is the first heir of the lost ingester, and therefore recovers it.
+    /// Whether this process is the preferred ingester to take over the log of the lost one, and therefore recovers it.
     fn is_heir_of(&self, lost: &str) -> bool {
         heirs(&self.ring.snapshot(), lost).first().is_some_and(|member| member.id == self.own)
     }

@@ -17,8 +17,8 @@ use crate::remote::Remote;
 
 /// Delay between attempts to reach etcd or a member.
 const PAUSE: Duration = Duration::from_millis(200);
-/// How many lease lifetimes to wait for members that do not answer. By then they are either considered dead by all members, or they learn
-/// of this process from an ingester (`IngesterSet::epoch`).
+/// How long to wait for members that do not answer, as a multiple of the lease's TTL. By then they are either considered dead by all
+/// members, or they learn of this process from an ingester (`IngesterSet::epoch`).
 const LEASES: u32 = 3;
 
 /// Changes this process's state in the ring, and admits or refuses pushes accordingly.

@@ -1,7 +1,8 @@
 //! Agrees with the other distributors over how many ingesters each tenant and service is spread (docs/design/pushes.md#routing).
 //!
-//! The number for a profile is the highest that any distributor has stated for the profile's own time. A statement begins in the future,
-//! and is never withdrawn. So a repetition gets the number that the first copy got, through any distributor, also while it changes.
+//! A retried push must reach the same ingester as the first attempt, even through another distributor and while the number changes. So each
+//! distributor publishes *statements* in the ring: "from this time to that time, use at least so many ingesters". A profile uses the
+//! highest number that was stated for its own timestamp. A statement begins in the future, and is never withdrawn.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,7 +10,7 @@ use flamelake_ring::Spread;
 
 /// A statement begins this many seconds after it is made, so that all distributors have it by then.
 const LEAD_S: i64 = 5;
-/// A statement lasts for one to two of these periods, and ends with one, so that many are renewed by one write.
+/// A statement lasts for one to two of these periods. It ends at a multiple of the period, so that one write renews many statements.
 const PERIOD_S: i64 = 3600;
 /// A profile that is further from the present is routed like a current one. Otherwise an import would never be spread.
 const OWN_TIME_WITHIN_S: i64 = 600;
@@ -19,7 +20,7 @@ const STATED_MAX: usize = 8192;
 /// The statements that one distributor knows and makes. All times are in Unix seconds.
 #[derive(Debug, Default)]
 pub(crate) struct Spreads {
-    /// All that the ring has shown. Routing follows only these.
+    /// The statements that were read from the ring. Routing uses only these, so that all distributors agree.
     known: BTreeSet<Spread>,
     own: BTreeSet<Spread>,
     /// The numbers that this distributor has yet to state, by key.

@@ -10,7 +10,8 @@ use crate::records::Change;
 
 const FORMAT: u32 = 1;
 const FOLDER: &str = "admin/changes/";
-/// Has a recent version. It is stored among the profiles, so it shows the loss of the whole folder to a process that has just started.
+/// This object holds a recent version number of the directory. It is stored outside `admin/`, so that a starting process notices if that
+/// whole folder was lost.
 const VERSION_MARKER: &str = "tenants/@directory";
 pub(crate) const REQUESTS_AT_ONCE: usize = 64;
 
@@ -27,7 +28,7 @@ pub(crate) fn version_of(key: &str) -> Option<u64> {
     key.strip_prefix(FOLDER)?.strip_suffix(".json")?.parse().ok()
 }
 
-/// What follows a known version.
+/// The changes after a known version.
 #[derive(Debug, Default)]
 pub(crate) struct News {
     /// The readable changes in their order, from the newest snapshot on.
@@ -50,7 +51,7 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
     }
 }
 
-/// Takes one request if `known` is the newest version.
+/// Reads the changes after the `known` version, or all that are needed if it is `None`. If nothing has changed, this takes one request.
 pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<News, StatusError> {
     let marked = match known {
         Some(version) => version,
@@ -91,7 +92,7 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
 pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool, StatusError> {
     change.format = FORMAT;
     bucket.put_if_absent(&key(change.version), with_checksum(&to_json(change)).into()).await.map_err(to_status)?;
-    // After a lost response, a retry reports that the name is taken.
+    // Read the change back instead of trusting the put. After a lost response, its retry reports that the name is taken.
     Ok(read(bucket, change.version).await?.id == change.id)
 }
 

@@ -124,7 +124,7 @@ impl DirectoryCopy {
     fn drop_tokens_of(&mut self, tenant: &TenantId) {
         self.records
             .tokens
-            .retain(|_, token| token.iter().flat_map(|it| &it.tenants).all(|own| own != tenant.as_str()));
+            .retain(|_, token| token.iter().flat_map(|record| &record.tenants).all(|own| own != tenant.as_str()));
     }
 
     pub(crate) fn of(records: Records) -> Self {

@@ -117,10 +117,12 @@ impl Admin {
         action: &str,
         decide: &(dyn Fn(&State) -> Result<Records, StatusError> + Sync),
     ) -> Result<(), StatusError> {
-        // Such a member would apply the default retention, and let suspended tenants in.
+        // Refuse the change while a member runs a release without the admin API. That member would apply the default retention, and accept
+        // requests of suspended tenants.
         let answers = self.deps.members.ask::<Health>(Topic::Admin, &MemberRequest::Health).await;
-        if let Some((member, _)) =
-            answers.iter().find(|(_, it)| it.as_ref().is_err_and(|it| it.code == ErrorCode::Unimplemented))
+        if let Some((member, _)) = answers
+            .iter()
+            .find(|(_, answer)| answer.as_ref().is_err_and(|error| error.code == ErrorCode::Unimplemented))
         {
             let why = format!(
                 "the member {member} runs an earlier release, which would ignore this change: finish the upgrade"
@@ -148,7 +150,8 @@ impl Admin {
         Ok(())
     }
 
-    /// All else that a process remembers is tied to the life. These two would write to the bucket while the objects are deleted.
+    /// Drops an erased tenant's in-memory rows and cached catalog, which could otherwise be written to the bucket while its objects are
+    /// deleted. Other caches need no clearing, because they are tied to the tenant's life.
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
             return Err(StatusError::unavailable(format!("this member still works for the tenant {tenant}")));

@@ -14,12 +14,13 @@ use crate::records::{Records, TenantRecord, TokenRecord};
 use crate::service::Admin;
 
 const BY: &str = "the server";
-/// Each has a folder for each tenant.
+/// The top-level folders that have a subfolder per tenant.
 const FOLDERS: [&str; 3] = ["tenants", "async-queries", "pending-deletes"];
-/// Each has an object with the name of a tenant.
+/// The top-level folders that have one object per tenant, named after it.
 const INDEXES: [&str; 4] = ["findings", "recording-rules", "shared-merges", "restoring"];
 
-/// Waiting does not repair a damaged catalog or statement, and the bill must not keep a customer's data from being erased.
+/// Turns a failure to count the usage into a warning if its cause is damaged data. Retrying would not help, and billing must not keep a
+/// customer's data from being erased.
 fn despite_damage(tenant: &TenantId, counted: Result<(), StatusError>) -> Result<(), StatusError> {
     match counted {
         Err(error) if error.code == ErrorCode::DataLoss => {
@@ -42,7 +43,8 @@ impl Admin {
         due.flat_map(|(name, _)| TenantId::parse(name)).filter(|tenant| self.owns(tenant)).collect()
     }
 
-    /// The receipt is written by a call that finds nothing left.
+    /// Advances the erasure of a tenant. It takes at least two calls if the tenant has objects, because the receipt is written only when a
+    /// listing finds nothing left.
     pub(crate) async fn erase_tenant(&self, tenant: &TenantId) -> Result<(), StatusError> {
         let begin = |record: &mut TenantRecord| {
             record.state = if self.is_due(record) { TenantState::Erasing } else { record.state };
@@ -92,13 +94,13 @@ impl Admin {
         Ok(objects)
     }
 
-    /// Returns how many there were.
+    /// Deletes all objects of the tenant, and returns their number.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
         // Members refuse to forget a tenant that is not erased. They check that after the listing, so no key belongs to a new tenant of the same name.
         self.deps.directory.refresh().await?;
         self.require(MemberRequest::Forget(tenant.to_string())).await?;
-        // Blocks without their catalog would look like a loss, and be repaired.
+        // Delete the blocks first. Blocks without a catalog would look like a lost catalog, and a repair would make them live again.
         let (blocks, others): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| key.split('/').nth(2) == Some("blocks"));
         self.bucket.delete_all(&blocks).await.map_err(to_status)?;

@@ -111,7 +111,7 @@ impl TargetDirectory {
         self.directory.clock.sleep((POLL_INTERVAL + READING_TIME).saturating_sub(age)).await;
     }
 
-    /// Returns the means to keep restored profiles out of the target's bill.
+    /// Returns a [`RestoreCredit`], which keeps restored profiles out of the target's bill.
     pub fn open_credit(&self, target: TenantLife, catalog: Arc<CatalogStore>) -> RestoreCredit {
         RestoreCredit::new(Arc::clone(&self.directory), catalog, target)
     }

@@ -20,7 +20,7 @@ pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(10);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// A start or a stop waits this long for the bucket.
 const PATIENCE: Duration = Duration::from_secs(3);
-/// A process that is killed loses the counts of this time.
+/// How often the meters are saved. A process that is killed loses what it has counted since.
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 const MARKER_INTERVAL: Duration = Duration::from_secs(5);
 const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
@@ -100,7 +100,7 @@ impl Admin {
         loop {
             pause = if self.note_readable() { POLL_INTERVAL } else { pause };
             self.sleep(pause).await;
-            // A process without peers does so too, because a restore changes the directory from outside.
+            // Even a single server polls, because a restore changes the directory from outside.
             self.report("directory", self.refresh().await);
             pause = (pause * 2).min(POLL_INTERVAL);
         }
@@ -139,7 +139,7 @@ impl Admin {
         while self.deps.owns.is_some() {
             let mut pause = POLL_INTERVAL;
             for tenant in self.list_due_removals() {
-                // Each attempt makes all ingesters write their rows.
+                // Wait longer after a failure, because each attempt makes all ingesters flush.
                 if !self.report("removal", self.erase_tenant(&tenant).await) {
                     pause = SAVE_INTERVAL;
                 }
@@ -164,7 +164,7 @@ impl Admin {
     }
 
     async fn visit_daily(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
-        // Release 0.2.0 has set retentions without this.
+        // Release 0.2.0 set retentions without protecting them against a rollback, so make up for that here.
         self.report("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
         self.count_days(tenant, meters, end_day).await
     }
@@ -176,7 +176,7 @@ impl Admin {
         let mut due = BTreeSet::from_iter(
             self.deps.catalog.tenants().await.map_err(to_status)?.into_iter().filter(|tenant| self.owns(tenant)),
         );
-        // A merge or a suspended process can write after the receipt.
+        // A merge or a suspended process can write objects after the tenant was erased. Delete these too.
         for tenant in due.iter().filter(|tenant| directory.state_of(tenant) == Ok(TenantState::Removed)) {
             self.report("removal", self.delete_objects(tenant).await.map(drop));
         }

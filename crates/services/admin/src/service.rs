@@ -27,11 +27,11 @@ pub struct AdminDeps {
     pub token_file: Option<Arc<Tokens>>,
     /// The blocks of each tenant.
     pub catalog: Arc<CatalogStore>,
-    /// They hold the rows that are not in blocks yet.
+    /// The ingesters, which hold the rows that are not in blocks yet.
     pub ingesters: Arc<dyn AdminTargets>,
     /// All processes.
     pub members: Arc<dyn Inquiries>,
-    /// Those of this process's roles.
+    /// The meters of this process's roles.
     pub meters: Vec<Arc<Meter>>,
     /// In a compactor, whether it works for a tenant.
     pub owns: Option<OfTenant>,
@@ -59,7 +59,7 @@ pub struct Admin {
     pub(crate) metrics: Metrics,
     /// Names the stored meters of this process.
     pub(crate) run_id: String,
-    /// By day, because a recount of many tenants would read them again for each.
+    /// Caches the sum of the saved meters of each day. A recount of many tenants would otherwise read them again for each tenant.
     pub(crate) meter_sums: tokio::sync::Mutex<BTreeMap<i64, MeterSum>>,
 }
 

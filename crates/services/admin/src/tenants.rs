@@ -54,9 +54,10 @@ impl Admin {
         directory.state.read().check()?;
         let mut meters = meters?.remove(&today).unwrap_or_default().0;
         let mut names: BTreeSet<TenantId> = stored?.into_iter().collect();
-        // A query for a misspelt name makes no tenant.
-        let pushing =
-            meters.iter().filter(|(_, services)| services.values().any(|it| it.profiles > 0 || !it.refused.is_empty()));
+        // Only pushes count. A query for a misspelt name must not make it appear as a tenant.
+        let pushing = meters
+            .iter()
+            .filter(|(_, services)| services.values().any(|work| work.profiles > 0 || !work.refused.is_empty()));
         names.extend(pushing.filter_map(|(key, _)| Some(TenantLife::parse(key)?.tenant)));
         match only {
             Some(tenant) => names.extend(
@@ -75,7 +76,10 @@ impl Admin {
             ),
         }
         let mut at_the_door = BTreeMap::from_iter(
-            senders.into_iter().rev().map(|it| (it.sender.tenant, (it.last_at_ms, it.sender.reason))),
+            senders
+                .into_iter()
+                .rev()
+                .map(|refused| (refused.sender.tenant, (refused.last_at_ms, refused.sender.reason))),
         );
         let row = |tenant: TenantId| {
             let TenantRecord { life, state, title, removal, .. } = directory.find_tenant(&tenant).unwrap_or_default();
@@ -89,7 +93,7 @@ impl Admin {
             let refusal = work
                 .last_refusal
                 .max(at_the_door.remove(tenant.as_str()))
-                .filter(|it| it.0 >= self.now_ms() - REFUSED_MS);
+                .filter(|refusal| refusal.0 >= self.now_ms() - REFUSED_MS);
             TenantRow {
                 tenant: tenant.to_string(),
                 life,
@@ -249,7 +253,7 @@ impl Admin {
         let grace_ms = i64::try_from(period.as_millis()).unwrap_or(i64::MAX);
         let edit = |record: &mut TenantRecord| {
             let is_repeated =
-                record.removal.as_ref().is_some_and(|it| grace.is_none() || it.grace_ms == Some(grace_ms));
+                record.removal.as_ref().is_some_and(|removal| grace.is_none() || removal.grace_ms == Some(grace_ms));
             if record.state < TenantState::Erasing && !is_repeated {
                 let now_ms = self.now_ms();
                 let was_suspended = record.state == TenantState::Suspended;

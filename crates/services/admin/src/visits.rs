@@ -58,14 +58,14 @@ impl Visits {
         let known = self.refused.entry(sender).or_default();
         *known = (known.0.max(last_at_ms), known.1 + requests);
         if self.refused.len() > SENDERS_MAX {
-            // A flood of strangers must not displace the agents whose tokens are known.
+            // Prefer recent senders with a known token, so that a flood of anonymous requests does not displace misconfigured agents.
             let mut all = Vec::from_iter(std::mem::take(&mut self.refused));
             all.sort_by_key(|(sender, (at_ms, _))| (*at_ms < last_at_ms - HOUR_MS, sender.token.is_empty(), -at_ms));
             self.refused = all.into_iter().take(SENDERS_MAX * 3 / 4).collect();
         }
     }
 
-    /// Those of the last hour, the newest first.
+    /// Lists the senders that were refused in the last hour, the newest first.
     pub(crate) fn list_refused(&self, now_ms: i64) -> Vec<RefusedSender> {
         let recent = self.refused.iter().filter(|(_, (at_ms, _))| *at_ms >= now_ms - HOUR_MS);
         let mut all = Vec::from_iter(recent.map(|(sender, &(last_at_ms, requests))| RefusedSender {
@@ -73,7 +73,7 @@ impl Visits {
             last_at_ms,
             requests,
         }));
-        all.sort_by_key(|it| -it.last_at_ms);
+        all.sort_by_key(|refused| -refused.last_at_ms);
         all
     }
 }

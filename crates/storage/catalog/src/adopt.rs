@@ -29,7 +29,8 @@ impl CatalogStore {
                     Some(proof) if suspicion.as_ref() == Some(&proof) => {
                         adopted.extend(self.repair(tenant, proof).await?.0)
                     }
-                    // An audit reads deletes and logs after the state, so commits in between look like a loss. A real one lasts.
+                    // The audit reads the deletes and logs later than the state, so a concurrent commit can look like a lost one. Audit
+                    // again, and repair only if the same evidence is found twice.
                     proof => {
                         suspicion = proof;
                         continue;
@@ -55,7 +56,7 @@ impl CatalogStore {
         Ok((state, audit))
     }
 
-    /// Returns the blocks whose commit was still missing and valid.
+    /// Makes the commits that the writers of these blocks did not make. Returns the blocks that became live through them.
     async fn commit_flushes(
         &self,
         tenant: &TenantId,
@@ -63,6 +64,7 @@ impl CatalogStore {
     ) -> Result<Vec<Ulid>, CatalogError> {
         let mut adopted = Vec::new();
         while let Some(ranges) = blocks.first().map(|meta| meta.log_ranges.clone()) {
+            // Blocks with the same log ranges come from one flush, and must become live together.
             let add: Vec<_> = blocks.extract_if(.., |meta| meta.log_ranges == ranges).collect();
             let ids: Vec<Ulid> = add.iter().map(|meta| meta.ulid).collect();
             if let CommitOutcome::Committed(_) = self.commit(tenant, Commit::of_flush(add)).await? {

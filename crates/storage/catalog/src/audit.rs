@@ -55,6 +55,7 @@ impl CatalogStore {
         Box::pin(async move {
             let unlisted: Vec<Ulid> = inventory.blocks().filter(|block| !state.lists(*block)).collect();
             let is_whole = state.blocks.values().all(|meta| inventory.is_complete(meta));
+            // In the usual case, the catalog and the files agree, and nothing more needs to be read.
             if unlisted.is_empty() && is_whole && health == ChainHealth::Intact {
                 return Ok(Audit { inventory, ..Audit::default() });
             }
@@ -76,7 +77,8 @@ impl CatalogStore {
         })
     }
 
-    /// Checks the unlisted blocks. Live ones are checked only if they have such a rival, or if the chain is damaged.
+    /// Finds out which unlisted blocks hold deleted rows. A live block is checked only if it shares rows with an unlisted one, or if the
+    /// chain is damaged.
     async fn check_deletes(&self, tenant: &TenantId, evidence: &mut Evidence<'_>) -> Result<(), CatalogError> {
         if evidence.erasures.deletes.is_empty() {
             return Ok(());
@@ -89,7 +91,8 @@ impl CatalogStore {
         self.find_deleted_rows(tenant, &mut evidence.erasures, blocks).await
     }
 
-    /// The sources of a merge can replace its result if that is missing, or if another block repeats only some of its rows.
+    /// Repeats the audit with the removed sources of merges as further candidates, and returns the better result. The sources can replace a
+    /// merged block whose files are missing, or which shares only some of its rows with an unlisted block.
     async fn undo_merges(
         &self,
         tenant: &TenantId,
@@ -117,8 +120,8 @@ impl CatalogStore {
         Ok(if !has_all_rows || unmerged.rescues_more_than(&audit) { unmerged } else { audit })
     }
 
-    /// Restores the partitions of the abridged entries that may belong to a flush of several blocks. Only their services show that they
-    /// are not rivals.
+    /// Returns the state with full metadata for the blocks that may belong to a flush of several blocks. Such blocks have the same log
+    /// ranges, so only their lists of services show that they are not duplicates.
     async fn with_services_of_flushes<'a>(
         &self,
         tenant: &TenantId,

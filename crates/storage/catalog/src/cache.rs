@@ -19,7 +19,7 @@ use crate::{CatalogConfig, CatalogError, CatalogState};
 
 /// Newcomers get `1 / NEWCOMERS_SHARE` of each limit.
 const NEWCOMERS_SHARE: usize = 32;
-/// The traces of evicted tenants get `1 / TRACES_SHARE` of the bytes.
+/// What is remembered of evicted catalogs (see `traces`) may use `1 / TRACES_SHARE` of the bytes.
 const TRACES_SHARE: usize = 8;
 /// A settled tenant whose state was not confirmed for this long gives way to any newcomer.
 const IDLE: Duration = Duration::from_secs(3600);
@@ -88,6 +88,7 @@ impl Entry {
         Size { tenants: 1, blocks: self.confirmed.state.blocks.len(), bytes: self.bytes.min(max.bytes / 4 * 3) }
     }
 
+    /// Whether this newcomer may evict a settled tenant: it was used twice since that one was last used, or that one has long been idle.
     fn displaces(&self, settled: &Self) -> bool {
         self.used_before > settled.used || self.confirmed.at.monotonic > settled.confirmed.at.monotonic + IDLE
     }
@@ -99,7 +100,7 @@ pub(crate) struct Cache {
     newcomers: Queue,
     settled: Queue,
     traces: Traces,
-    /// The ended lives of each name that had any, when its state was last used.
+    /// For each name, how many of its lives had ended when its state was last used. A higher count means that the tenant was erased since.
     endings: HashMap<TenantId, u64>,
     max: Size,
     tick: u64,

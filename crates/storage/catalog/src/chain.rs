@@ -20,7 +20,7 @@ pub(crate) const FETCH_AHEAD: u64 = 65;
 /// Ids of the commits that were read. A writer looks for its own among them.
 pub(crate) type CommitIds = Vec<Ulid>;
 
-/// What was found under the key of one version.
+/// What was found under the key of one version. A seal is written by a repair, and ends a damaged chain.
 #[derive(Debug)]
 pub(crate) enum Link {
     Commit(Box<StoredCommit>),
@@ -83,8 +83,10 @@ impl CatalogStore {
         let listed_at = Moment::now(&self.inner.clock);
         let listed = self.list_catalog(tenant).await?;
         let requested_at = Moment::now(&self.inner.clock);
+        // Fetch the checkpoint and the commits above it concurrently, which saves a round trip.
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
+        // If the version after the last listed one is absent, the state is confirmed without a further request.
         let is_newest = matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(Link::Absent)));
         let confirmed_at = is_newest.then_some(requested_at);
         let mut chain = Chain { state: state?, damage: Damage::default(), seal: None, listed_at, confirmed_at };

@@ -9,7 +9,7 @@ use flamelake_runtime::boxed;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
-/// The writers of a large catalog still write one checkpoint in this many, in case no compactor runs.
+/// The writers of commits still write every 16th checkpoint of a large catalog, in case no compactor runs.
 const FALLBACK_EVERY: u64 = 16;
 
 impl CatalogStore {
@@ -52,7 +52,8 @@ impl CatalogStore {
         }
     }
 
-    /// By default, a catalog is large above 1,024 blocks. Frequent checkpoints make smaller ones a burden.
+    /// Whether checkpoints are too costly for the writer of a commit. By default, that is above 1,024 blocks. The limit falls with
+    /// `catalog.checkpoint-every`, because they are then written more often.
     fn is_large(&self, blocks: usize) -> bool {
         blocks as u64 > self.inner.config.checkpoint_every.saturating_pow(2) / 4
     }

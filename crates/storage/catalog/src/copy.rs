@@ -12,7 +12,7 @@ use crate::chain::{Chain, CommitIds, Link};
 use crate::ranges::Rows;
 use crate::{CatalogError, CatalogState, CatalogStore, KeepReason, keys};
 
-/// Only a repair raises the version by more than this between two backups.
+/// More commits than this never happen between two backups. If the version has risen by more, a repair has made it jump.
 const COMMITS_MAX: u64 = 1 << 30;
 /// Maximum number of attempts to read a catalog that looks damaged and keeps changing.
 const ATTEMPTS_MAX: u32 = 16;
@@ -76,8 +76,8 @@ impl CatalogStore {
         Ok(found)
     }
 
-    /// A catalog forgets a log once all of its rows have expired or were deleted. The commits that did so still name the log or its
-    /// blocks. A catalog that was lost and began again has no such commit.
+    /// Whether the catalog may have dropped the logs of the `earlier` copy in the normal way, after all their rows expired or were deleted.
+    /// The commits that did so name such a log or its blocks. A catalog that was lost and began again has no such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,
@@ -87,7 +87,8 @@ impl CatalogStore {
         for version in earlier.version + 1..=state.version {
             let commit = match self.read_link(tenant, version).await? {
                 Link::Commit(stored) => stored.commit,
-                // Checkpoints have replaced the commits. The catalog has gone on from the earlier version, and nothing speaks against it.
+                // The old commits have been swept, so this cannot be checked. The version has risen normally, so assume that nothing was
+                // lost.
                 Link::Absent => return Ok(true),
                 Link::Seal(_) | Link::Unreadable(_) => return Ok(false),
             };

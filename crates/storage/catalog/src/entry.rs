@@ -13,7 +13,8 @@ use crate::ranges::is_part_of_a_flush;
 /// An entry lists the partitions of a block that is not a shard and has at most this many. So small tenants are planned without any further request.
 const LISTED_PARTITIONS_MAX: usize = 16;
 
-/// Returns the entry for a block's metadata. An entry stays as it is.
+/// Returns the catalog entry for a block: its metadata without the list of files, and without a long list of partitions. Metadata that is
+/// already in this form is returned unchanged.
 pub(crate) fn entry_of(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
     let partitions_max = match meta.shard.is_whole() {
         // A repair tells the blocks of one flush apart by their services.
@@ -27,7 +28,7 @@ pub(crate) fn entry_of(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
     Arc::new(meta.abridged(partitions_max))
 }
 
-/// The only services that a selector can match, with their shards. It is `None` inside if the selector does not spell them out.
+/// The only services that a selector can match, with their shards. It holds `None` if the selector does not list them by name.
 #[derive(Debug)]
 pub struct NamedServices<'a>(Option<Vec<(&'a str, Shard)>>);
 

@@ -47,7 +47,8 @@ pub(crate) struct Erasures {
 }
 
 impl Erasures {
-    /// Returns a log whose watermark is below the rows of an emptied block. That block has no successor to show that commits are lost.
+    /// Returns a log whose watermark is below the rows of a block that a delete has emptied. That proves that commits were lost. No other
+    /// evidence exists in this case, because an emptied block leaves no block behind.
     pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
         let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
         let uncovered = self.emptied.ranges().find(|range| match state.watermark(&range.log) {

@@ -39,7 +39,7 @@ pub enum CatalogError {
 }
 
 impl CatalogError {
-    /// Returns the text of an error that lasts, because the block is damaged or gone. Any other error ends the caller's work.
+    /// Returns the text of a permanent error, which means that the block is damaged or missing. A transient error is returned as `Err`.
     pub(crate) fn unless_lasting(error: ReadError) -> Result<String, Self> {
         match error {
             ReadError::Storage { source, .. } if !matches!(source, StorageError::NotFound { .. }) => Err(source.into()),

@@ -7,7 +7,17 @@
 //! The catalog is only an index of the blocks. A damaged catalog is therefore repaired from the blocks, and the sweeper destroys a block
 //! only with proof that its rows are not needed (promise P9).
 //!
-//! The crate knows nothing about heads or the ring, and does not read samples.
+//! Terms that the modules use:
+//!
+//! - A block is *live* if queries read it. A *removed* block is no longer live, but its files still exist. An *unlisted* block has files,
+//!   but the catalog does not know it. To *adopt* it is to make it live.
+//! - A *flush* is an ingester's writing of rows from its write-ahead log into blocks. A log's *watermark* is the last segment whose rows
+//!   are in blocks.
+//! - A *checkpoint* stores a whole state, so that readers need not apply all commits.
+//! - The *floor* is a block id at or below which no block can be added. It keeps a late commit from adding a block that was swept.
+//! - An *abridged* entry describes a block with a summary instead of its lists of files and partitions.
+//!
+//! The crate knows nothing about the ingesters' memory or the ring, and does not read samples.
 
 mod config;
 mod error;

@@ -81,7 +81,7 @@ impl CatalogStore {
                 Some(known) if listing == ListingPolicy::Now || self.is_listing_due(&known) => {
                     self.catch_up_and_compare(tenant, known, commit_ids).await?
                 }
-                // An unstored repair has no chain in the bucket against which it could be confirmed.
+                // This state was repaired only in memory, so the bucket has no commits with which to confirm it.
                 Some(known) if known.unstored.is_some() => Some(known),
                 Some(known) => self.catch_up(tenant, known, commit_ids).await?,
                 None => None,
@@ -99,6 +99,7 @@ impl CatalogStore {
     }
 
     fn is_listing_due(&self, known: &ConfirmedState) -> bool {
+        // After a repair that could not be stored, list more often, because each listing tries to store it again.
         let every = if known.unstored.is_some() { LIST_EVERY / 12 } else { LIST_EVERY };
         known.listed_at.elapsed(&self.inner.clock) >= every
     }
@@ -151,6 +152,7 @@ impl CatalogStore {
             let version = known.state.version;
             // Usually the next version does not exist. If it does, more are likely, so the number of parallel requests doubles.
             let links = join_all((1..=ahead).map(|next| self.read_link(tenant, version.saturating_add(next)))).await;
+            // Check this after the requests, because the process may have been suspended while they ran.
             if self.is_stale(known.at) {
                 return Ok(None);
             }

@@ -78,8 +78,10 @@ impl PartitionListCache {
         now: Duration,
     ) -> PartitionList {
         if self.bytes >= self.bytes_max && now.saturating_sub(self.emptied_at) >= FULL_FOR {
-            (self.partition_lists, self.services, self.bytes, self.emptied_at) =
-                (HashMap::new(), HashSet::new(), 0, now);
+            self.partition_lists = HashMap::new();
+            self.services = HashSet::new();
+            self.bytes = 0;
+            self.emptied_at = now;
         }
         let has_room = self.bytes < self.bytes_max;
         let entry = |part: PartitionMeta| {

@@ -1,7 +1,8 @@
 //! Repairs a catalog that is damaged, absent or behind its blocks (docs/design/catalog.md#repair).
 //!
-//! The old chain is sealed first, so that all processes move to the same result. The result is a checkpoint at a much higher version;
-//! the damaged objects stay where they are.
+//! A repair first *seals* the old chain: it puts an object under the next version, which blocks further commits and names the version at
+//! which the catalog continues. So all processes move to the same result, a checkpoint at that much higher version. The damaged objects
+//! stay where they are.
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::sync::Arc;
@@ -29,7 +30,7 @@ pub(crate) type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
 /// A block that has waited this long for its commit is adopted. Adopting is always safe; waiting only avoids needless commits.
 const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 
-/// The number of versions among which a repair chooses.
+/// A repair adds a random number below this to its version.
 const VERSION_SPREAD: u128 = 1 << 20;
 
 /// The inputs of a repair that do not come from the catalog's objects, and its result.
@@ -189,7 +190,9 @@ impl CatalogStore {
             damage.note(keys::catalog_folder(tenant), proof);
         }
         self.apply_audit(&mut state, &audit, &damage, &known);
-        (state.version, state.id) = (seal.unwrap_or(own_seal).continues_at, Some(self.new_id()));
+        // If another process has sealed the chain, finish its repair under the version that it chose.
+        state.version = seal.unwrap_or(own_seal).continues_at;
+        state.id = Some(self.new_id());
         let stored = match sealed {
             Ok(_) => {
                 let key = keys::checkpoint(tenant, state.version);
@@ -218,6 +221,8 @@ impl CatalogStore {
         now_us.max(version.saturating_add(1)).saturating_add(offset)
     }
 
+    /// Changes `state` as the audit says: adopts and drops blocks, raises the watermarks, and records the rows that are lost. `known` is
+    /// the state that this process had before.
     pub(crate) fn apply_audit(&self, state: &mut CatalogState, audit: &Audit, damage: &Damage, known: &CatalogState) {
         // The commit that raised the format may be lost.
         state.raise_format(audit.adoptable.iter().map(|meta| meta.version).fold(known.format, u32::max));
@@ -230,6 +235,8 @@ impl CatalogStore {
             state.reasons.remove(&meta.ulid);
             state.insert(meta);
         }
+        // Raise each watermark over all rows that are in blocks, were deleted, or were covered before. An ingester would otherwise replay
+        // them from its log.
         let before = state.covered.clone();
         let held = state.blocks.values().flat_map(|meta| &meta.log_ranges);
         let ends = held.chain(audit.erased.ranges()).map(|range| (&range.log, &range.to));
@@ -241,6 +248,7 @@ impl CatalogStore {
             // Without the start of the chain, lost rows cannot be told apart from expired ones.
             state.lost.clear();
         } else {
+            // Rows that a watermark has just passed are lost, unless a block holds them or a delete has removed them.
             let skipped = before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.watermark(&log)));
             let whole: Vec<LogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();

@@ -89,6 +89,7 @@ impl<'a> Selection<'a> {
         let order = Order::of(&self.candidates, self.erasures);
         let has_parts =
             self.candidates.iter().any(|candidate| candidate.meta.is_split || !candidate.meta.shard.is_whole());
+        // First select the blocks without an alternative. Then choose among the rest in order of preference.
         self.select_needed(&order, (0..order.by_rank.len()).collect(), &mut Vec::new());
         for &at in &order.by_rank {
             if self.choices[at] != Choice::Open {
@@ -97,7 +98,8 @@ impl<'a> Selection<'a> {
             let mut decided = Vec::new();
             let affected = self.select(at, &order, &mut decided);
             self.select_needed(&order, affected, &mut decided);
-            // A part of an unfinished split looks as good as any other block, but excludes sources whose other parts do not exist.
+            // One result of an unfinished split looks as good as any other block. But selecting it excludes its sources, whose other rows
+            // are in no block. If the choice has left rows out, take it back.
             let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
                 decided.iter().for_each(|other| self.choices[*other] = Choice::Open);

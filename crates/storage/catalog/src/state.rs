@@ -17,7 +17,8 @@ const RANGES_COMPARED: usize = 64;
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CatalogState {
-    /// From 2, its entries are abridged and its blocks can be shards. From 3, they can be cut by time. It never decreases.
+    /// The storage format. From format 2, entries are abridged and blocks can be shards. From format 3, blocks can be cut by time. It never
+    /// decreases.
     pub format: u32,
     /// Increases by one with each commit, and jumps at a repair.
     pub version: u64,
@@ -113,6 +114,7 @@ impl CatalogState {
     /// Makes a block live, with an entry in the catalog's format.
     pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
         let mut entry = if self.is_format_2() { entry_of(meta) } else { Arc::clone(meta) };
+        // The shards of a window have equal log ranges, which can be long. Sharing one list saves most of their memory.
         let mut newest = self.blocks.values().rev().take(if meta.shard.is_whole() { 0 } else { RANGES_COMPARED });
         if let Some(other) = newest.find(|other| other.log_ranges == meta.log_ranges) {
             Arc::make_mut(&mut entry).log_ranges = other.log_ranges.clone();
@@ -247,7 +249,8 @@ impl CatalogState {
                 None => drop(self.covered.remove(log)),
             }
         }
-        (self.version, self.id) = (stored.version, Some(stored.id));
+        self.version = stored.version;
+        self.id = Some(stored.id);
     }
 
     /// Serialises the state as a checkpoint.

@@ -77,14 +77,15 @@ impl CatalogStore {
         self
     }
 
-    /// Lets this store follow what the admin API has set: the lives of names, and retentions that earlier releases would ignore.
+    /// Gives this store access to what the admin API has set: which tenants were erased, and which have a retention that earlier releases
+    /// would ignore.
     #[must_use]
     pub fn with_limits(self, limits: Arc<dyn LimitsSource>) -> Self {
         self.inner.limits.get_or_init(|| limits);
         self
     }
 
-    /// How often this process has seen a life of the name end.
+    /// How often this process has seen a tenant of this name be erased, which ends one life of the name.
     pub fn count_endings(&self, tenant: &TenantId) -> u64 {
         self.inner.limits.get().map_or(0, |limits| limits.lives().count_endings(tenant))
     }
@@ -126,6 +127,8 @@ impl CatalogStore {
     /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;
+        // A storage without tenants and without logged rows is new. It may use the newest format at once, because there is no release to
+        // roll back to.
         if names.is_empty() && !self.inner.upgrade.knows_whether_new() {
             let logs = self.inner.bucket.list(keys::LOGS).await?;
             self.inner.upgrade.note_whether_new(!logs.iter().any(|entry| keys::may_hold_rows(&entry.key)));

@@ -126,6 +126,7 @@ impl CatalogStore {
         let waits = self.observe_unlisted(tenant, &state, &audit).await?;
         let seen_for = |block: Ulid| waits.get(&block).copied().unwrap_or_default().elapsed();
         let is_overdue = audit.adoptable.iter().any(|meta| self.is_commit_overdue(meta.ulid, seen_for(meta.ulid)));
+        // Repair the catalog before anything is destroyed. If it has lost commits, needed blocks look like garbage.
         if audit.proof_of_loss(&state).is_some() || is_overdue {
             self.rebuild(tenant).await?;
             (state, audit) = self.audit_newest(tenant).await?;
@@ -140,7 +141,7 @@ impl CatalogStore {
             !audit.changes_state() && (**garbage == GarbageReason::Deleted || has_waited(**block))
         };
         let orphans: BTreeMap<Ulid, GarbageReason> =
-            audit.garbage.iter().filter(is_due).map(|(a, b)| (*a, *b)).collect();
+            audit.garbage.iter().filter(is_due).map(|(block, garbage)| (*block, *garbage)).collect();
         let forget = self.removed_long_ago(&state, &audit, &waits);
         let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.reason_of(*block)))).collect();
         self.destroy(tenant, &audit.inventory, &removed).await?;

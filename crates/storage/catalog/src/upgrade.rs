@@ -27,7 +27,7 @@ pub(crate) struct FormatUpgrade {
     members: OnceLock<Members>,
     /// The format that every check has found all members to read, and since when on the monotonic clock.
     agreed: Mutex<Option<(u32, Duration)>>,
-    /// The highest format of any catalog that was read or written. Waiting for it would not keep a rollback possible.
+    /// The highest format of any catalog that was read or written. It is allowed without a delay, because a rollback is already impossible.
     stored: AtomicU32,
     /// Whether the installation is new, so that there is nothing to roll back to. `None` until that is known.
     is_new: Mutex<Option<bool>>,
@@ -57,7 +57,7 @@ impl FormatUpgrade {
         self.is_new.lock().is_some()
     }
 
-    /// Any sign of an earlier installation outweighs an empty storage.
+    /// Records whether the installation looks new. Once any call has passed `false`, it stays that way.
     pub(crate) fn note_whether_new(&self, is_new: bool) {
         *self.is_new.lock().get_or_insert(true) &= is_new;
     }

@@ -38,7 +38,7 @@ pub enum CommitOutcome {
     },
     /// The commit can never become part of the chain.
     Invalid {
-        /// Returns the newest state.
+        /// The newest state.
         state: Arc<CatalogState>,
         /// The first rule that the commit violates.
         why: InvalidCommit,
@@ -102,7 +102,8 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// It does not wait for `catalog.upgrade-delay`, because a rollback in that time is what it protects against.
+    /// Returns the format that protects a retention which the admin API has set. It does not wait for `catalog.upgrade-delay`, because a
+    /// rollback in that time is what it protects against.
     fn format_for_retention(&self, tenant: &TenantId) -> u32 {
         let is_needed = self.inner.limits.get().is_some_and(|limits| limits.has_stored_retention(tenant));
         let is_readable = || self.inner.upgrade.common_format(&self.inner.config) >= FORMAT_OF_DIRECTORY;
@@ -130,6 +131,7 @@ impl CatalogStore {
         for attempt in 0..ATTEMPTS_MAX {
             let mut commit_ids = CommitIds::new();
             let confirmed = self.load_confirmed(tenant, &mut commit_ids, ListingPolicy::IfDue).await?;
+            // An earlier put may have succeeded although its response was lost.
             if has_put && commit_ids.contains(&stored.id) {
                 return Ok(CommitOutcome::Committed(confirmed.state));
             }
@@ -143,7 +145,8 @@ impl CatalogStore {
                 self.cache_for(tenant).forget(tenant);
                 return Err(error);
             }
-            (stored.version, stored.after) = (confirmed.state.version + 1, confirmed.state.id);
+            stored.version = confirmed.state.version + 1;
+            stored.after = confirmed.state.id;
             stored.format = stored.format.max(format);
             if stored.format >= FORMAT_SHARDS {
                 stored.commit.add.iter_mut().for_each(|meta| *meta = entry_of(meta));
@@ -208,6 +211,7 @@ fn outcome_from_state(state: &Arc<CatalogState>, commit: &Commit) -> Option<Comm
         _ => Coverage::Open,
     };
     let coverages: Vec<Coverage> = commit.covered.iter().map(|(log, range)| coverage(log, range)).collect();
+    // Another process, such as one that recovered the log, may have committed all or some of the same rows.
     if !coverages.is_empty() && coverages.iter().all(|coverage| *coverage == Coverage::Done) {
         return done();
     }

@@ -14,6 +14,7 @@ impl Compactor {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }
+        // Make sure that the list of ingesters is current. The rows of an ingester that has just joined would otherwise escape the delete.
         self.deps.ingesters.confirm().await.map_err(|(name, error)| DeleteError::Ingester { name, error })?;
         let members = self.deps.ingesters.all_for_admin();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;

@@ -28,8 +28,9 @@ pub(super) struct Rewritten {
     pub(super) format: u32,
     pub(super) at_ms: i64,
     pub(super) version: u64,
+    /// The blocks that had files but were not live at that time. They may hold deleted rows, so the receipt waits until they are gone.
     pub(super) waiting: BTreeSet<Ulid>,
-    /// False if a release wrote it that did not look for what remains.
+    /// False if an earlier release wrote this record. Such releases did not fill in `remaining`.
     #[serde(default)]
     pub(super) knows_remaining: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -202,7 +203,8 @@ impl Folder {
         for entry in entries.iter().filter(|entry| entry.key.starts_with(&prefix)) {
             all.extend(self.read::<RemovedRows>(&entry.key[self.prefix.len()..]).await?);
         }
-        // If a block had matches, the rewrites of its sources have lost a race with a merge or another delete, and removed nothing.
+        // If a block still had matches, then the rewrites of its sources were never committed: they lost a race with a merge or another
+        // delete. Leave their records out, so that no row is counted twice.
         let lost: BTreeSet<Ulid> = all.iter().flat_map(|removed| removed.sources.clone()).collect();
         all.retain(|removed| !lost.contains(&removed.block));
         Ok(all)
@@ -233,7 +235,7 @@ impl Folder {
             remaining: receipt
                 .as_ref()
                 .and_then(|receipt| receipt.remaining.clone())
-                .or(rewritten.and_then(|it| it.remaining)),
+                .or(rewritten.and_then(|rewritten| rewritten.remaining)),
             receipt,
             undone_at_ms: self.read::<Undone>(UNDONE).await?.map(|undone| undone.at_ms),
         }))

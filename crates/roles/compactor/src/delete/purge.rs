@@ -34,6 +34,7 @@ impl Compactor {
         if non_live.iter().any(is_in_the_way) {
             return Ok(false);
         }
+        // The write-ahead logs can still hold the deleted rows.
         let members = self.deps.ingesters.all_for_admin();
         let purged = join_all(members.iter().map(|member| member.api.purge_log())).await;
         for (member, purged) in members.iter().zip(purged) {

@@ -15,7 +15,8 @@ use flamelake_wire::deletes::{Remaining, WholeHours};
 use crate::Compactor;
 use crate::error::MergeError;
 
-/// The offered selector names the services only if their names have at most this many bytes. Escaped, they then fit into a request.
+/// The receipt suggests a selector that would delete the remaining sums. It names their services only if the names have at most this many
+/// bytes, so that it fits into a request.
 const SERVICE_BYTES_MAX: usize = 4 << 10;
 
 /// The kept sums that have been found so far.
@@ -36,7 +37,7 @@ fn hour_of(ms: i64) -> i64 {
 }
 
 impl Compactor {
-    /// Call it with a state from whose blocks the delete has removed all that it can.
+    /// Describes the profiles that the delete had to leave, if there are any. Call it after the delete has rewritten the blocks of `state`.
     pub(super) async fn find_remaining(
         &self,
         tenant: &TenantId,
@@ -84,7 +85,8 @@ impl Compactor {
             let _ahead = reader.read_ahead(run, needs).await?;
             for &part in run {
                 let entries = reader.series(part).await?;
-                let lost = Vec::from_iter(entries.iter().map(|it| predicate.lost_labels(reader.meta(), &it.labels)));
+                let lost =
+                    Vec::from_iter(entries.iter().map(|entry| predicate.lost_labels(reader.meta(), &entry.labels)));
                 let series = Vec::from_iter((0..entries.len() as u32).filter(|at| lost[*at as usize].is_some()));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
                     for sum in rows.iter().map(|row| hourly::to_summary(row, true)) {
@@ -94,8 +96,8 @@ impl Compactor {
                         }
                         let hour = hour_of(sum.first_ms);
                         let (first, last) = kept.hours.unwrap_or((hour, hour));
-                        (kept.hours, kept.profiles) =
-                            (Some((first.min(hour), last.max(hour))), kept.profiles + sum.pushes);
+                        kept.hours = Some((first.min(hour), last.max(hour)));
+                        kept.profiles += sum.pushes;
                         kept.is_hour_cut |= hour < start || end < hour + HOUR_MS - 1;
                         kept.lost_labels.extend(lost[at as usize].iter().flatten().map(|name| (*name).to_owned()));
                         kept.services
@@ -110,7 +112,8 @@ impl Compactor {
     }
 }
 
-/// A sum has the time of its first profile, which can be before the range of the delete.
+/// Returns the times at which to look for sums. They begin at a whole hour, because a sum has the time of its first profile, which can be
+/// before the range of the delete.
 fn times_of_sums(predicate: &DeletePredicate) -> (TimestampNs, TimestampNs) {
     (TimestampMs(hour_of(predicate.range.start().0)).to_ns(), predicate.range.end_ns())
 }

@@ -138,6 +138,7 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Arc<CatalogState>, DeleteError> {
         let (rest, removed) = self.write_rest(tenant, folder, state, source, predicate).await?;
+        // Write the record before the commit. After a crash in between, the receipt would otherwise not count these rows.
         folder.put_removed(&removed).await?;
         let outcome =
             self.deps.catalog.replace(tenant, &[source.ulid], Vec::from_iter(rest), RemovalReason::Deleted).await?;

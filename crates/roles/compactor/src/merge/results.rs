@@ -1,7 +1,8 @@
 //! The blocks that a merge writes: which rows each of them gets, and which rows its `block.json` claims.
 //!
-//! Together they claim exactly what the sources did, also where there are no rows. Otherwise a repair could not tell an empty part from a
-//! missing one. So an empty shard gets a block, and an empty period goes to its neighbour.
+//! A `block.json` claims rows by naming a shard and ranges of write-ahead logs. Together, the results must claim exactly what the sources
+//! did, even where there are no rows. Otherwise a repair of the catalog could not tell an empty part from a missing one. So an empty shard
+//! gets a block, and an empty period is added to its neighbour.
 
 use std::collections::BTreeSet;
 
@@ -80,8 +81,8 @@ impl Results {
         if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
     }
 
-    /// Adds series to a result, and returns the parts of its files that are ready for upload. The first series of a partition come with
-    /// the stacks of all, unless they are its only ones.
+    /// Adds series to a result, and returns the parts of its files that are ready for upload. If a partition is written in several calls,
+    /// the first must pass the stacks of all of them in `used`.
     pub(super) async fn write(
         &mut self,
         at: usize,
@@ -111,6 +112,7 @@ impl Results {
         at: usize,
         work: impl FnOnce(&mut Part) -> Result<(), WriteError> + Send + 'static,
     ) -> Result<Vec<(String, Bytes)>, MergeError> {
+        // Encoding is CPU-bound and runs on a blocking thread. That thread must own the writers, so they move there and back.
         let mut parts = std::mem::take(&mut self.parts);
         let write = move || work(&mut parts[at]).map(|()| parts);
         self.parts = spawn_blocking(write).await.map_err(|_| MergeError::WriterDied)??;

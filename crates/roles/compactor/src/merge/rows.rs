@@ -71,14 +71,7 @@ impl<'a> RowsMerger<'a> {
             slice.series.iter().map(|one| SeriesBuilder::new(one, &slice.repeated, self.bytes_max)).collect();
         for (at, input) in self.inputs.iter().enumerate() {
             let wanted = find_in_input(slice.series.iter(), at);
-            self.read(
-                input,
-                &wanted,
-                (TimestampNs(period.first_ns), TimestampNs(period.last_ns)),
-                &mut builders,
-                counts,
-            )
-            .await?;
+            self.read(input, &wanted, period, &mut builders, counts).await?;
         }
         if builders.iter().any(|one| one.is_too_large) {
             let block = self.readers.first().map(|reader| reader.meta().ulid).unwrap_or_default();
@@ -87,7 +80,8 @@ impl<'a> RowsMerger<'a> {
         Ok(builders.into_iter().map(|one| one.rows).collect())
     }
 
-    /// Finds what [`rows`](Self::rows) will return for some slices. Symbols are written before the rows, and only the used ones may be.
+    /// Finds the stacks that [`rows`](Self::rows) will return for some slices. The writer needs them in advance, because it writes the
+    /// symbols before the rows, and must write only those that are used.
     pub(super) async fn find_used_stacks(
         &self,
         slices: &[Slice],
@@ -122,7 +116,7 @@ impl<'a> RowsMerger<'a> {
             };
             let from = TimestampNs(period.first_ns);
             let to = TimestampNs(period.last_ns);
-            // With the columns of `read`, the reader caches nothing.
+            // Request all columns, as `read` does, because the reader then caches nothing.
             let ids = Vec::from_iter(wanted.keys().copied());
             let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
             read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
@@ -134,7 +128,7 @@ impl<'a> RowsMerger<'a> {
         &self,
         input: &Input,
         wanted: &BTreeMap<u32, usize>,
-        (from, to): (TimestampNs, TimestampNs),
+        period: Period,
         builders: &mut [SeriesBuilder<'_>],
         counts: &mut Counts,
     ) -> Result<(), MergeError> {
@@ -148,6 +142,8 @@ impl<'a> RowsMerger<'a> {
                 builders[*to].append(&batch, input.stacks.as_deref(), counts);
             }
         };
+        let from = TimestampNs(period.first_ns);
+        let to = TimestampNs(period.last_ns);
         let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut take).await;
         read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })
     }

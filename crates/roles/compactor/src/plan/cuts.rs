@@ -1,7 +1,10 @@
 //! Plans where blocks are cut by time (docs/design/shards.md#rows-belong-to-their-own-time).
 //!
-//! The copies of a repeated push have the same service and time. So they meet in a merge if, in the end, no two blocks of a shard overlap
-//! in time. All lists of blocks are in the order of their oldest rows.
+//! A retried push can be stored by two ingesters, and a merge drops the duplicate only if it reads both copies. The copies have the same
+//! service and time. So blocks are cut and merged until no two blocks of a shard overlap in time.
+//!
+//! All lists of blocks here are sorted by the time of their oldest rows. A `take_…` function removes the blocks that it plans for from the
+//! list.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -10,7 +13,7 @@ use flamelake_block::meta::BlockMeta;
 
 use super::{Job, PlanLimits, RESTING_SHARE, Task, groups, rest_ends_ns};
 
-/// One job writes at most one block more than this, like a split.
+/// Maximum number of cuts per job. A job thus writes at most 16 blocks, as a split does.
 const CUTS_MAX: u64 = 15;
 /// A short window is cut into at most this many parts. Each part repeats the symbols, so shorter ones hardly get smaller.
 const PARTS_PER_WINDOW_MAX: i64 = 128;
@@ -84,11 +87,12 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
     let mut tasks = Vec::new();
     let mut overlapping = BTreeSet::new();
     let mut end_ns = i64::MIN;
+    // A chain is a run of blocks in which each one overlaps an earlier one in time.
     let chains = blocks.chunk_by(|block, next| {
         end_ns = end_ns.max(block.max_time_ns);
         next.min_time_ns <= end_ns
     });
-    // An ingester stores a repetition only if it is very late, so the blocks of one ingester can wait for the day.
+    // One ingester drops retried pushes itself, unless they are very late. So its blocks can wait for the merge of the whole day.
     for chain in chains.filter(|chain| chain.len() > 1 && (level == 2 || have_several_ingesters(chain))) {
         overlapping.extend(chain.iter().map(|block| block.ulid));
         if !chain.iter().any(is_resting) {
@@ -137,7 +141,8 @@ fn windows_of(block: &BlockMeta, window_ns: i64) -> RangeInclusive<i64> {
     block.min_time_ns.div_euclid(window_ns)..=block.max_time_ns.div_euclid(window_ns)
 }
 
-/// Whether the rows come from more than one ingester. An ingester keeps the ids of its profiles over a restart.
+/// Whether the rows come from more than one ingester. Several logs of one ingester count as one, because it remembers the ids of its
+/// profiles across a restart.
 fn have_several_ingesters(blocks: &[&BlockMeta]) -> bool {
     let mut ingesters = blocks.iter().flat_map(|block| &block.log_ranges).map(|range| range.log.split('/').next());
     ingesters.next().is_some_and(|first| ingesters.any(|other| other != first))

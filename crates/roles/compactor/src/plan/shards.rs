@@ -14,7 +14,7 @@ use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns, weeks};
 
 /// One job writes at most 2 to the power of this many blocks. More would be so small that requests cost more than a second pass.
 const SPLIT_BITS_MAX: u8 = 4;
-/// One plan writes at most this many blocks again, only to add their sums.
+/// Maximum number of blocks that one plan rewrites only to add the precomputed sums that they lack.
 const REWRITES_MAX: usize = 4;
 
 /// The blocks whose newest rows are in one window, by shard and in the order of their oldest rows.
@@ -27,7 +27,8 @@ struct Window<'a> {
 
 /// Returns tasks that share no block: level 1 before level 2, and the oldest window first. Blocks in `excluded` are ignored.
 ///
-/// The lane of a block does not depend on other blocks. So `compactors` processes that plan at different versions rarely take the same one.
+/// Which compactor gets a block does not depend on other blocks. So the `compactors` processes rarely pick the same block, even if they
+/// plan with different versions of the catalog.
 pub fn plan_shards<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
@@ -93,9 +94,10 @@ pub(crate) fn next_change_ns<'a>(
     blocks.into_iter().flat_map(changes).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
-/// An earlier release would drop the mark from the catalog, so blocks are written again only once all members can cut.
+/// Whether a block should be rewritten to add precomputed sums. This waits until all members read version 3, because an earlier release
+/// would drop `has_sums` from the catalog, and the block would be rewritten again and again.
 fn lacks_sums(block: &BlockMeta, limits: &PlanLimits) -> bool {
-    let is_worth = block.partitions.iter().any(|it| it.profiles >= PROFILES_MIN)
+    let is_worth = block.partitions.iter().any(|partition| partition.profiles >= PROFILES_MIN)
         || block.profiles() > PROFILES_MIN / 4 * block.services().max(4) as u64;
     limits.may_cut && !block.has_sums && is_worth
 }
@@ -125,6 +127,7 @@ impl Window<'_> {
             // Consecutive shards and windows go to different compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
             let task = |blocks, split_bits, lane| Task { split_bits, lane, ..Job { level: self.level, blocks }.into() };
+            // A shard that is too large is split. Any other is merged, but only once no larger shard is left that still has rows for it.
             if shard.bits() < bits {
                 let split_bits = (bits - shard.bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -169,6 +172,7 @@ impl Window<'_> {
 
     /// The window has 2 to the power of this many shards. Shards are never joined, so the number does not fall.
     fn bits(&self, limits: &PlanLimits) -> u8 {
+        // Returns how many halvings bring `size` down to `max / share`. The margin leaves the shards room to grow.
         let needed = |size: u64, max: u64, share: u64| match size > max {
             true => (size.div_ceil((max / share).max(1)) - 1).checked_ilog2().map_or(0, |bits| bits + 1),
             false => 0,

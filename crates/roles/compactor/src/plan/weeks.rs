@@ -1,6 +1,7 @@
-//! Plans the level above the day (docs/design/shards.md#weeks).
+//! Plans the merges of days into blocks of a week, which is level 3 (docs/design/shards.md#weeks).
 //!
-//! A block of a week that must not stay is left to `cuts`, which divides it into days like any other block that has several.
+//! The retention removes whole blocks, so a week is cut back into days before it begins to expire. This module then simply leaves the block
+//! to `cuts`, which divides every block that spans several days.
 
 use std::collections::BTreeMap;
 
@@ -12,12 +13,14 @@ const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
 /// A week waits this many days for late rows. It is cut this long before its first day begins to expire.
 const MARGIN_DAYS: i64 = 1;
-/// It is merged only if it can stay for this many days, because it has to be written twice more.
+/// A week is merged only if the result can stay for this many days, because merging and cutting it rewrites its rows twice.
 const STAY_DAYS_MIN: i64 = 14;
-/// The end of a range reads all profiles of its partitions, so a week must not have many more than a large day.
+/// Maximum number of profiles in a block of a week. A query whose range ends inside a block reads all profiles of the partitions that it
+/// needs, so a week must not have many more than a large day.
 const PROFILES_MAX: u64 = 500_000;
 
-/// Takes the blocks of the weeks that stay, and returns the merges of weeks. These must wait for all other tasks of their blocks.
+/// Removes from `blocks` the blocks of a week that need no cut yet, and returns the merges of weeks. The caller must drop a merge while
+/// another task uses one of its blocks.
 pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
     let mut weeks = BTreeMap::<i64, BTreeMap<_, Vec<&BlockMeta>>>::new();
     for block in blocks.iter() {
@@ -29,7 +32,7 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
                 && own.iter().map(|block| block.profiles()).sum::<u64>() <= PROFILES_MAX
                 && groups(own, limits).len() == 1
     };
-    // Copies of a push meet only within one shard.
+    // Skip a week in which one shard contains another. A merge reads only one shard, so it could miss the duplicate of a retried push.
     weeks.retain(|week, shards| {
         let is_nested = shards.keys().any(|shard| shard.ancestors().any(|larger| shards.contains_key(&larger)));
         shards.retain(|_, own| fits(own));
@@ -39,7 +42,7 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
         let week = week_of(block.max_time_ns, limits);
         block.level < LEVEL
             || week_of(block.min_time_ns, limits) != week
-            || weeks.get(&week).is_none_or(|it| !it.contains_key(&block.shard))
+            || weeks.get(&week).is_none_or(|shards| !shards.contains_key(&block.shard))
     });
     let mut tasks = Vec::new();
     for (week, shards) in weeks.into_iter().filter(|(week, _)| limits.may_cut && merge_ns(*week, limits) <= now_ns) {

@@ -14,7 +14,8 @@ use tracing::warn;
 
 use crate::changes::to_status;
 
-/// About this many ids are in memory. A day with more is counted in several parts, which the copies of a profile share.
+/// Roughly the maximum number of profile ids in memory. A day with more is counted in several periods. The copies of a profile have the
+/// same time, so they fall into the same period.
 const ROWS_MAX: u64 = 2_000_000;
 
 type Ids = HashSet<ProfileId>;
@@ -66,8 +67,11 @@ impl BlockCounter<'_> {
         let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
         for block in blocks {
-            let largest =
-                blocks.iter().map(|other| other.shard).filter(|it| it.contains(block.shard)).min_by_key(|it| it.bits());
+            let largest = blocks
+                .iter()
+                .map(|other| other.shard)
+                .filter(|shard| shard.contains(block.shard))
+                .min_by_key(|shard| shard.bits());
             shards.entry(largest).or_default().push(block);
         }
         for blocks in shards.into_values() {
@@ -121,8 +125,9 @@ impl BlockCounter<'_> {
             },
             None => None,
         };
-        let listed = listed.as_deref().unwrap_or_default().iter().map(|it| (&it.service.name, it.samples, it.profiles));
-        let all = block.partitions.iter().map(|it| (&it.service_name, it.samples, it.profiles)).chain(listed);
+        let listed =
+            listed.as_deref().unwrap_or_default().iter().map(|part| (&part.service.name, part.samples, part.profiles));
+        let all = block.partitions.iter().map(|part| (&part.service_name, part.samples, part.profiles)).chain(listed);
         Ok(all
             .map(|(service, samples, profiles)| ServiceRows { service: service.clone(), samples, profiles })
             .collect())
@@ -160,8 +165,8 @@ pub(super) async fn read_ids(
 ) -> Result<BTreeMap<String, Ids>, ReadError> {
     let mut ids = BTreeMap::<String, Ids>::new();
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
-    let parts = reader.meta().partitions.iter().filter(|it| it.min_time_ns <= to.0 && from.0 <= it.max_time_ns);
-    let parts = Vec::from_iter(parts.map(|it| it.part));
+    let parts = reader.meta().partitions.iter().filter(|part| part.min_time_ns <= to.0 && from.0 <= part.max_time_ns);
+    let parts = Vec::from_iter(parts.map(|partition| partition.part));
     let needs = Needs { profiles: true, ..Needs::default() };
     for run in reader.runs_to_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;

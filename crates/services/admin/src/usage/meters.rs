@@ -87,7 +87,7 @@ impl Admin {
         let mut sum = MeteredDay::default();
         if sums.get(&day).is_none_or(|known| known.0 != objects) {
             for some in objects.chunks(READS_AT_ONCE) {
-                for (bytes, (key, _)) in try_join_all(some.iter().map(|it| self.bucket.get(&it.0)))
+                for (bytes, (key, _)) in try_join_all(some.iter().map(|object| self.bucket.get(&object.0)))
                     .await
                     .map_err(to_status)?
                     .iter()

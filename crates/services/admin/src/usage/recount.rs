@@ -78,7 +78,8 @@ impl Admin {
         blocks: &[LeavingBlock],
         occasion: Occasion<'_>,
     ) -> Result<(), StatusError> {
-        let days = BTreeSet::from_iter(blocks.iter().flat_map(|it| to_day(it.min_time_ns)..=to_day(it.max_time_ns)));
+        let days =
+            BTreeSet::from_iter(blocks.iter().flat_map(|block| to_day(block.min_time_ns)..=to_day(block.max_time_ns)));
         let first_open_day = self.first_open_day();
         let has_open_day = days.last().is_some_and(|day| *day >= first_open_day);
         let end_day = if has_open_day { i64::MAX } else { first_open_day };

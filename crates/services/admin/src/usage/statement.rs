@@ -19,7 +19,7 @@ pub(super) fn to_date(day: i64) -> NaiveDate {
     DateTime::from_timestamp_millis(day * DAY_MS).unwrap_or_default().date_naive()
 }
 
-/// Has its first day, and displays as `2026-12`.
+/// A calendar month, stored as the number of its first day. It displays as `2026-12`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Month(i64);
 

@@ -29,7 +29,8 @@ pub enum KeepReason {
     NotComparable(String),
     /// Its flush had several blocks, and the last one is missing.
     FlushIncomplete,
-    /// It holds rows of the delete with this id, and others that no live block holds. The compactor writes it again without the first.
+    /// It holds rows of the delete with this id, and other rows that no live block holds. The compactor rewrites it without the deleted
+    /// rows.
     HoldsDeletedRows(Ulid),
 }
 
@@ -231,7 +232,7 @@ impl Audit {
         merged.filter(|meta| kept.iter().any(|kept| share_rows(meta, kept))).map(|meta| meta.ulid).collect()
     }
 
-    /// Whether it adopts a block that `other` only keeps, and gives up no row for that.
+    /// Whether this audit makes a block live that `other` can only keep for an operator, and loses no row by doing so.
     pub(super) fn rescues_more_than(&self, other: &Self) -> bool {
         let is_adopted = |block: Ulid| self.adoptable.iter().any(|meta| meta.ulid == block);
         let was_known = |block: Ulid| other.kept.contains_key(&block);
