@@ -1,16 +1,12 @@
 //! Metrics for the memory, CPU time, files and threads of this process, under the standard names of Prometheus clients.
 //!
-//! They are read from `/proc` at each scrape. Values that cannot be read are skipped, because other systems have no `/proc`.
-
-use std::fs;
+//! They are measured at each scrape. Values that the system does not report are skipped.
 
 use flamelake_runtime::metrics::Metric as _;
+use flamelake_runtime::system;
 use prometheus::core::{Collector, Desc};
 use prometheus::proto::MetricFamily;
 use prometheus::{Counter, Gauge};
-
-/// Clock ticks per second for the times in `/proc`. Linux fixes this for user space, whatever the kernel's own tick rate is.
-const TICKS_PER_SECOND: f64 = 100.0;
 
 /// Reads the values from the kernel at every scrape.
 pub(crate) struct ProcessCollector {
@@ -38,26 +34,23 @@ impl ProcessCollector {
                 &[],
             ),
         };
-        if let Some(seconds) = start_seconds() {
+        if let Some(seconds) = system::usage().start_seconds {
             collector.start_seconds.set(seconds);
         }
         collector
     }
 
     fn refresh(&self) {
-        if let Some(seconds) = cpu_seconds() {
+        let usage = system::usage();
+        if let Some(seconds) = usage.cpu_seconds {
             // Counters can only increase, so ignore a negative difference caused by rounding.
             self.cpu_seconds.inc_by((seconds - self.cpu_seconds.get()).max(0.0));
         }
-        if let Ok(status) = fs::read_to_string("/proc/self/status") {
-            let kib = |name| field(&status, name).map(|value| value * 1024.0);
-            set(&self.resident_bytes, kib("VmRSS:"));
-            set(&self.virtual_bytes, kib("VmSize:"));
-            set(&self.threads, field(&status, "Threads:"));
-        }
-        set(&self.open_fds, fs::read_dir("/proc/self/fd").ok().map(|entries| entries.count() as f64));
-        let limits = fs::read_to_string("/proc/self/limits").ok();
-        set(&self.max_fds, limits.and_then(|limits| field(&limits, "Max open files")));
+        set(&self.resident_bytes, usage.resident_bytes.map(|bytes| bytes as f64));
+        set(&self.virtual_bytes, usage.virtual_bytes.map(|bytes| bytes as f64));
+        set(&self.threads, usage.threads.map(|count| count as f64));
+        set(&self.open_fds, usage.open_files.map(|count| count as f64));
+        set(&self.max_fds, system::open_files_limit().map(|count| count as f64));
     }
 
     fn gauges(&self) -> [&Gauge; 6] {
@@ -81,27 +74,4 @@ fn set(gauge: &Gauge, value: Option<f64>) {
     if let Some(value) = value {
         gauge.set(value);
     }
-}
-
-/// The number after `name` in a file with one entry per line.
-fn field(table: &str, name: &str) -> Option<f64> {
-    let line = table.lines().find_map(|line| line.strip_prefix(name))?;
-    line.split_whitespace().next()?.parse().ok()
-}
-
-/// Reads a field of `/proc/self/stat` by its number. Splitting starts after the program's name, at field 3, because the name can contain
-/// spaces.
-fn stat_field(number: usize) -> Option<f64> {
-    let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    let (_, fields) = stat.rsplit_once(") ")?;
-    fields.split(' ').nth(number - 3)?.parse().ok()
-}
-
-fn cpu_seconds() -> Option<f64> {
-    Some((stat_field(14)? + stat_field(15)?) / TICKS_PER_SECOND)
-}
-
-fn start_seconds() -> Option<f64> {
-    let boot = field(&fs::read_to_string("/proc/stat").ok()?, "btime ")?;
-    Some(boot + stat_field(22)? / TICKS_PER_SECOND)
 }

@@ -77,9 +77,8 @@ fn address(settings: &ServerSettings) -> anyhow::Result<String> {
 }
 
 fn host_name() -> anyhow::Result<String> {
-    let name = std::fs::read_to_string("/proc/sys/kernel/hostname");
-    let name = name.context("this machine does not tell its name: set ring.instance-id and ring.instance-addr")?;
-    Ok(name.trim().to_owned())
+    let name = flamelake_runtime::system::host_name();
+    name.context("this machine does not tell its name: set ring.instance-id and ring.instance-addr")
 }
 
 #[cfg(test)]

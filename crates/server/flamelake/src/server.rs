@@ -51,6 +51,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     for warning in check::settings(&given, values)? {
         warn!("{warning}");
     }
+    flamelake_runtime::system::warn_of_missing_facts();
     let clock = SystemClock::shared();
     let registry = flamelake_telemetry::new_registry();
     let started = clock.monotonic();

@@ -2,6 +2,7 @@
 //!
 //! The parser walks the DER encoding only as far as the two times. rustls has already validated everything else.
 
+use asn1::{Tlv, UtcTime, X509GeneralizedTime};
 use chrono::NaiveDate;
 
 use super::files::{Pem, TlsError};
@@ -40,65 +41,38 @@ impl Validity {
     }
 }
 
-const SEQUENCE: u8 = 0x30;
-const INTEGER: u8 = 0x02;
-const VERSION: u8 = 0xa0;
-const UTC_TIME: u8 = 0x17;
-const GENERALIZED_TIME: u8 = 0x18;
-
 /// A certificate is a sequence whose first element is a sequence of version, serial number, algorithm, issuer and validity (RFC 5280,
 /// section 4.1).
 fn parse_der(certificate: &[u8]) -> Option<Validity> {
-    let (to_be_signed, _) = element(element(certificate, SEQUENCE)?.0, SEQUENCE)?;
-    let after_version = element(to_be_signed, VERSION).map_or(to_be_signed, |(_, rest)| rest);
-    let (_, rest) = element(after_version, INTEGER)?;
-    let (_, rest) = element(rest, SEQUENCE)?;
-    let (_, rest) = element(rest, SEQUENCE)?;
-    let (times, _) = element(rest, SEQUENCE)?;
-    let (from, rest) = time(times)?;
-    let (until, _) = time(rest)?;
+    let certificate = elements(certificate).next()?;
+    let to_be_signed = elements(certificate.data()).next()?;
+    // Certificates of version 1 omit the version.
+    let mut fields = elements(to_be_signed.data()).skip_while(|field| field.tag() == asn1::explicit_tag(0));
+    let validity = fields.nth(3)?;
+    let mut times = elements(validity.data());
+    let from = unix_seconds(&times.next()?)?;
+    let until = unix_seconds(&times.next()?)?;
     Some(Validity { from, until })
 }
 
-/// Returns the content of the first DER element and the bytes after it, or `None` if it has another tag or is truncated.
-fn element(bytes: &[u8], tag: u8) -> Option<(&[u8], &[u8])> {
-    let [found, first, rest @ ..] = bytes else { return None };
-    if *found != tag {
-        return None;
-    }
-    let (length, rest) = match first {
-        0..=0x7f => (usize::from(*first), rest),
-        // Long form: the next bytes hold the length. Four bytes are enough for any file within the size limit.
-        0x81..=0x84 => {
-            let (digits, rest) = rest.split_at_checked(usize::from(first - 0x80))?;
-            (digits.iter().fold(0, |length, digit| (length << 8) | usize::from(*digit)), rest)
-        }
-        _ => return None,
-    };
-    rest.split_at_checked(length)
+/// Iterates over consecutive DER elements, up to the first malformed one.
+fn elements(mut bytes: &[u8]) -> impl Iterator<Item = Tlv<'_>> {
+    std::iter::from_fn(move || {
+        let (element, rest) = asn1::strip_tlv(bytes).ok()?;
+        bytes = rest;
+        Some(element)
+    })
 }
 
-/// Parses a DER time. Returns Unix seconds and the bytes after it.
-fn time(bytes: &[u8]) -> Option<(i64, &[u8])> {
-    let (digits, rest, year_digits) = match bytes.first()? {
-        &UTC_TIME => element(bytes, UTC_TIME).map(|(digits, rest)| (digits, rest, 2))?,
-        _ => element(bytes, GENERALIZED_TIME).map(|(digits, rest)| (digits, rest, 4))?,
+/// Converts a DER time. Years up to 2049 are encoded as `UtcTime`, and later ones as `GeneralizedTime`.
+fn unix_seconds(element: &Tlv<'_>) -> Option<i64> {
+    let time = match element.parse::<UtcTime>() {
+        Ok(time) => time.as_datetime().clone(),
+        Err(_) => element.parse::<X509GeneralizedTime>().ok()?.as_datetime().clone(),
     };
-    let digits = std::str::from_utf8(digits).ok()?.strip_suffix('Z')?;
-    if !digits.bytes().all(|byte| byte.is_ascii_digit()) || digits.len() != year_digits + 10 {
-        return None;
-    }
-    let (year, others) = digits.split_at(year_digits);
-    let year: i32 = year.parse().ok()?;
-    // A two-digit year is in the range 1950 to 2049.
-    let year = match year_digits {
-        2 if year < 50 => year + 2000,
-        2 => year + 1900,
-        _ => year,
-    };
-    let part = |at: usize| others.get(at..at + 2)?.parse::<u32>().ok();
-    let date = NaiveDate::from_ymd_opt(year, part(0)?, part(2)?)?;
-    Some((date.and_hms_opt(part(4)?, part(6)?, part(8)?)?.and_utc().timestamp(), rest))
+    let date = NaiveDate::from_ymd_opt(time.year().into(), time.month().into(), time.day().into())?;
+    let moment = date.and_hms_opt(time.hour().into(), time.minute().into(), time.second().into())?;
+    Some(moment.and_utc().timestamp())
 }
 
 #[cfg(test)]
@@ -110,9 +84,15 @@ mod tests {
 
     use super::*;
 
+    const SEQUENCE: u8 = 0x30;
+    const INTEGER: u8 = 0x02;
+    const UTC_TIME: u8 = 0x17;
+    const GENERALIZED_TIME: u8 = 0x18;
+
     fn time_of(tag: u8, text: &str) -> Option<i64> {
         let bytes = [&[tag, text.len() as u8], text.as_bytes()].concat();
-        time(&bytes).map(|(time, _)| time)
+        let element = elements(&bytes).next()?;
+        unix_seconds(&element)
     }
 
     #[test]

@@ -2,6 +2,8 @@
 //!
 //! The debug information has only line tables, with bare names such as `{async_block#0}`. The symbol table has the full paths, but is tens
 //! of megabytes in size. So it is read from the file only for new addresses, and only the requested names are cached.
+//!
+//! This needs Linux's `/proc`. On other systems, profiles keep the bare names.
 
 use std::collections::HashMap;
 use std::fs::File;
@@ -89,11 +91,13 @@ fn parse_mapping(line: &str, file: &Path) -> Option<usize> {
 mod tests {
     use super::*;
 
+    #[cfg(target_os = "linux")]
     #[inline(never)]
     fn a_function_of_this_test() -> usize {
         std::hint::black_box(7)
     }
 
+    #[cfg(target_os = "linux")]
     #[test]
     fn a_function_is_found_by_its_address_with_its_path() {
         assert_eq!(a_function_of_this_test(), 7);

@@ -1,0 +1,48 @@
+//! Facts about the machine and this process that only the operating system knows.
+//!
+//! Each system has one module with the same functions. A fact that the system does not report is `None`.
+
+#[cfg(not(target_os = "macos"))]
+mod linux;
+#[cfg(target_os = "macos")]
+mod macos;
+mod usage;
+
+#[cfg(not(target_os = "macos"))]
+pub use linux::{available_bytes, host_name, open_files_limit, resident_bytes, usage};
+#[cfg(target_os = "macos")]
+pub use macos::{available_bytes, host_name, open_files_limit, resident_bytes, usage};
+pub use usage::Usage;
+
+/// Logs each fact that this system does not report, with its consequence. Call it once, at startup.
+pub fn warn_of_missing_facts() {
+    if available_bytes().is_none() {
+        tracing::warn!("the system does not report the size of its memory: set `memory.limit`, or a default applies");
+    }
+    if resident_bytes().is_none() {
+        tracing::warn!("the system does not report the memory of this process, so only estimates limit its use");
+    }
+    if open_files_limit().is_none() {
+        tracing::warn!("the system reports no open-file limit, so connections are not limited to a share of it");
+    }
+    if usage().threads.is_none() {
+        tracing::warn!("the system does not report the number of threads, so the metric process_threads stays at 0");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn this_process_is_measured() {
+        let usage = usage();
+        assert!(usage.cpu_seconds.is_some());
+        assert!(usage.start_seconds.is_some_and(|seconds| seconds > 1e9));
+        assert!(usage.resident_bytes.is_some_and(|bytes| bytes > 1 << 10));
+        assert!(usage.virtual_bytes >= usage.resident_bytes);
+        assert!(usage.open_files.is_some_and(|count| count > 0));
+        assert!(open_files_limit() >= usage.open_files);
+        assert!(!host_name().unwrap().is_empty());
+    }
+}
