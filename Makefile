@@ -9,6 +9,8 @@ FLAMELAKE := $(CARGO_TARGET_DIR)/release/flamelake
 export FLAMELAKE_BIN ?= $(FLAMELAKE)
 DATA ?= ./data
 SERVER_ARGS = --target=all --storage.filesystem.dir=$(DATA) $(ARGS)
+# macOS allows 256 open files by default, which would leave 64 connections for each port.
+RAISE_OPEN_FILES := $(if $(filter Darwin,$(shell uname -s)),ulimit -Sn 10240;)
 # Linters and the test runner, where scripts/lib/install-tools.sh puts them.
 export PATH := $(HOME)/.cache/flamelake/tools-venv/bin:$(PATH)
 # Tests compile our own crates with little optimisation; `make test-release` tests them as they are released.
@@ -21,18 +23,18 @@ RUN_TESTS = PROPTEST_RNG_SEED=$(SEED) cargo nextest run $(CARGO_FLAGS) $(TEST_PR
 # Runs each of its arguments as a command, also after a failure, and ends with the number of skipped tests and their reasons.
 COLLECT_SKIPS := python3 scripts/lib/skips.py collect
 
-.PHONY: print-bin help run dev cluster-up server build web page test test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
+.PHONY: print-bin help run dev cluster-up server build web page test test-duration test-release test-real quick check bench book chart-test docs-test image-test golden fuzz sim tools docs
 .DEFAULT_GOAL := help
 
 help: ## Show the targets.
-	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/^([a-z-]+):.*## /  make \1\t/' | expand -t 16
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { print "  make " $$1 "\t" $$2 }' $(MAKEFILE_LIST) | expand -t 16
 
 run: tools server ## Build what is missing and start Flamelake on port 4040 with data in ./data.
-	exec $(FLAMELAKE) $(SERVER_ARGS)
+	$(RAISE_OPEN_FILES) exec $(FLAMELAKE) $(SERVER_ARGS)
 
 dev: tools page ## Like `run`, but compile incrementally and without optimisation: for trying out an edit.
 	cargo build --locked --profile quick -p flamelake
-	exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
+	$(RAISE_OPEN_FILES) exec $(CARGO_TARGET_DIR)/quick/flamelake $(SERVER_ARGS)
 
 server: tools page ## Build the server and command line.
 	@[ -x $(FLAMELAKE) ] || echo "Compiling the optimised server. The first build takes about 14 minutes on two free cores; later ones compile only what has changed."
@@ -41,10 +43,15 @@ server: tools page ## Build the server and command line.
 build: server ## Build these and the tools of benchmarks and simulation.
 	cargo build $(CARGO_FLAGS) --workspace --bins
 
-test: tools page ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
+test: test-duration tools page ## Install what the tests need, run them all, and list those that were skipped. With CI=true, a skip for an installable tool fails.
+	@echo "Step 1 of 2: installing the programs that the tests use."
 	@scripts/lib/install-tools.sh runner
 	@scripts/lib/install-tools.sh test
+	@echo "Step 2 of 2: testing the web UI, the Rust code, the HTTP API and the scripts. Each Rust test prints its number and the total."
 	@$(COLLECT_SKIPS) scripts/check/test-web.sh '$(RUN_TESTS)' scripts/check/api-test.py 'PYTHONPATH=scripts/lib python3 -m unittest cluster.tests skips_tests'
+
+test-duration:
+	@echo "After 'make run', 'make test' takes about 35 minutes on two cores, of which 15 are spent compiling. 'make quick' runs fewer tests."
 
 test-release: TEST_PROFILE =
 test-release: export FLAMELAKE_FULL_TESTS = 1
@@ -56,7 +63,7 @@ test-real: server ## Test beside real third-party software (scripts/real); night
 
 quick: tools page ## Run within two minutes of an edit: unit tests, laws, simulated stories, a test of each promise.
 	@scripts/lib/install-tools.sh runner
-	@$(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick'
+	@$(RAISE_OPEN_FILES) $(COLLECT_SKIPS) '$(RUN_TESTS) --profile quick'
 
 check: tools ## What CI checks besides tests: format, lints, dependencies, documentation.
 	@scripts/lib/install-tools.sh check

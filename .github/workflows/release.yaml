@@ -1,4 +1,4 @@
-# Works once the repository is public on GitHub. A tag v1.2.3 makes a release: archives and Debian packages for two machines, the chart, checksums, a signature
+# Works once the repository is public on GitHub. A tag v1.2.3 makes a release: archives and Debian packages for two machines, an archive for macOS, the chart, checksums, a signature
 # of the checksums, the image. To verify what was downloaded:
 #   sha256sum --check --ignore-missing SHA256SUMS
 #   cosign verify-blob --bundle SHA256SUMS.sigstore.json --certificate-oidc-issuer https://token.actions.githubusercontent.com \
@@ -30,13 +30,32 @@ jobs:
         run: cargo test --release --locked -p flamelake-pprof
       - uses: actions/upload-artifact@v7
         with: {name: "binary-${{ matrix.arch }}", path: dist, if-no-files-found: error}
+  macos:
+    runs-on: macos-15
+    # A failure on macOS does not hold back the release for Linux.
+    continue-on-error: true
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+      - run: rustup toolchain install 1.95 --profile minimal && rustup default 1.95
+      - uses: actions/setup-node@v6
+        with: {node-version: "24"}
+      - uses: actions/setup-python@v6
+        with: {python-version: "3.13"}
+      - run: brew install protobuf gnu-tar
+      - run: make server
+      - run: scripts/release/package.sh dist
+      - name: The program in the archive starts
+        run: tar -xzf dist/*.tar.gz -C "$RUNNER_TEMP" && "$RUNNER_TEMP/flamelake-arm64/flamelake" --help
+      - uses: actions/upload-artifact@v7
+        with: {name: binary-darwin-arm64, path: dist, if-no-files-found: error}
   image:
     needs: binary
     uses: ./.github/workflows/image.yaml
     permissions: {contents: read, packages: write, id-token: write}
     with: {version: "${{ github.ref_name }}"}
   release:
-    needs: [binary, image]
+    needs: [binary, macos, image]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
     permissions: {contents: write, id-token: write}

@@ -12,8 +12,8 @@ give_up() {
 mode="${1:-}"
 
 sources=(index.html vite.config.ts tsconfig.json package.json package-lock.json src public scripts)
-if [ -f dist/index.html ] && [ -z "$(find "${sources[@]}" -newer dist/index.html -type f -print -quit)" ]; then exit 0; fi
-command -v npm >/dev/null || give_up "no Node: the page is not built (apt-get install nodejs npm, version 20.19 or newer)"
+if [ -f dist/index.html ] && [ -z "$(find "${sources[@]}" -newer dist/index.html -type f)" ]; then exit 0; fi
+command -v npm >/dev/null || give_up "no Node: the page is not built (it needs version 20.19 or newer: apt-get install nodejs npm, or brew install node)"
 if [ ! -d node_modules ] || [ package-lock.json -nt node_modules/.package-lock.json ]; then
   say "installing what the page is built with (npm ci)"
   npm ci --silent --no-progress || give_up "npm ci failed: the page is not built"

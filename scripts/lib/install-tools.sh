@@ -5,12 +5,24 @@
 #
 # If the step `test` cannot install a tool, it continues, and the tests that need the tool report a skip. With CI=true, such a skip is a failure.
 # When you add or remove a program here, update INSTALLED_PROGRAMS in crates/tools/testkit/src/tools.rs, unless scripts/lib/stores starts it.
+# The steps `build` and `runner` must work with bash 3.2 and the BSD tools of macOS.
 set -euo pipefail
 
 say() { printf 'tools: %s\n' "$*"; }
 as_root() { if [ "$(id -u)" = 0 ]; then "$@"; else sudo "$@"; fi; }
+# Prints how to get Debian's packages on a system without apt.
+explain_install() {
+  case "$(uname -s) $1" in
+    "Darwin build-essential") say "a C compiler and make are missing: run 'xcode-select --install', then run this again" ;;
+    "Darwin protobuf-compiler") say "protoc is missing: run 'brew install protobuf' (https://brew.sh), then run this again" ;;
+    "Darwin python3") say "Python is missing: run 'brew install python' (https://brew.sh), then run this again" ;;
+    *" build-essential") say "a C compiler and make are missing: install gcc and make with your package manager, then run this again" ;;
+    *" protobuf-compiler") say "protoc is missing: install it and its standard .proto files with your package manager, then run this again" ;;
+    *) say "this system has no apt: install its equivalent of these Debian packages, then run this again: $*" ;;
+  esac
+}
 apt_install() {
-  command -v apt-get >/dev/null || { say "install by hand: $*"; exit 1; }
+  command -v apt-get >/dev/null || { explain_install "$@"; exit 1; }
   say "installing by apt: $*"
   as_root apt-get update -qq
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" >/dev/null
@@ -21,7 +33,8 @@ apt_download() { { apt-get download -qq "$1" || { as_root apt-get update -qq && 
 
 build() {
   # libdeflate, zstd and jemalloc are C: a compiler and make build them.
-  command -v cc >/dev/null && command -v make >/dev/null || apt_install build-essential
+  # macOS has a `cc` even without a compiler, so it is run and not only looked up.
+  cc --version >/dev/null 2>&1 && command -v make >/dev/null || apt_install build-essential
   # The messages of etcd are compiled by protoc, with the well-known types of libprotobuf-dev.
   if ! command -v protoc >/dev/null \
     || { [ "$(command -v protoc)" = /usr/bin/protoc ] && [ ! -e /usr/include/google/protobuf/descriptor.proto ]; }; then
@@ -324,4 +337,5 @@ faketime() {
     || say "could not get libfaketime: the test with wrong clocks will skip, saying so"
   rm -rf "$scratch"
 }
-"${1:-build}" "${@:2}"
+[ $# -gt 0 ] || set -- build
+"$@"

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # Packs the built server for the machine that runs this: a release archive and a Debian package, in the folder OUT (default: dist).
 # FLAMELAKE_BIN: the server. Needs dpkg-deb for the package. Same server and same commit, same bytes.
+# On macOS it packs only the archive, and needs GNU tar (brew install gnu-tar).
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 out="${1:-dist}"
@@ -9,8 +10,12 @@ binary="${FLAMELAKE_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}/rele
 version="$(scripts/release/version.sh)"
 case "$(uname -m)" in
   x86_64) arch=amd64 ;;
-  aarch64) arch=arm64 ;;
+  aarch64 | arm64) arch=arm64 ;;
   *) echo "package: no name for $(uname -m)"; exit 1 ;;
+esac
+case "$(uname -s)" in
+  Darwin) system=darwin tar=gtar ;;
+  *) system=linux tar=tar ;;
 esac
 SOURCE_DATE_EPOCH="$(git log -1 --format=%ct)"
 export SOURCE_DATE_EPOCH
@@ -19,16 +24,19 @@ scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
 scripts/release/sbom.py > "$scratch/flamelake.cdx.json"
 
-archive="$out/flamelake-v$version-linux-$arch.tar.gz"
+archive="$out/flamelake-v$version-$system-$arch.tar.gz"
 folder="$scratch/flamelake-$arch"
 mkdir "$folder"
 install -m 755 "$binary" "$folder/flamelake"
 install -m 644 LICENSE README.md CHANGELOG.md "$scratch/flamelake.cdx.json" "$folder"
-mkdir "$folder/systemd"
-install -m 644 deploy/systemd/*.service "$folder/systemd"
-tar --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -C "$scratch" -c "flamelake-$arch" | gzip -n > "$archive"
-install -m 644 "$scratch/flamelake.cdx.json" "$out/flamelake-v$version-linux-$arch.cdx.json"
+if [ "$system" = linux ]; then
+  mkdir "$folder/systemd"
+  install -m 644 deploy/systemd/*.service "$folder/systemd"
+fi
+"$tar" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -C "$scratch" -c "flamelake-$arch" | gzip -n > "$archive"
+install -m 644 "$scratch/flamelake.cdx.json" "$out/flamelake-v$version-$system-$arch.cdx.json"
 echo "package: $archive"
+[ "$system" = linux ] || exit 0
 
 command -v dpkg-deb >/dev/null || { echo "package: the Debian package needs dpkg-deb"; exit 1; }
 root="$scratch/root"
