@@ -10,7 +10,7 @@
 //! - A *window* is a fixed period whose blocks are merged together: 2 hours for level 1 and a day for level 2, by default.
 //! - A *shard* is a subset of the services, chosen by a hash of their names. A *split* divides a block into smaller shards, and a *cut*
 //!   divides it by time.
-//! - A *partition* holds the rows of one service within a block.
+//! - A *partition* is the part of a block that holds the rows of a single service.
 //! - The *fence* of a delete is the position in each write-ahead log up to which the delete applies.
 //! - To *sweep* is to delete the files that the catalog no longer needs.
 

@@ -26,7 +26,8 @@ const ATTEMPTS_MAX: u32 = 64;
 /// A snapshot follows after this many changes, or after one for each [`RECORDS_PER_CHANGE`] records if that is more.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
-/// A change that follows another within this time leaves the version marker to the background, because some stores allow one overwrite a second.
+/// If a change follows another within this time, the background task writes the version marker later. Some object stores allow only one
+/// overwrite of a key per second.
 const MARKER_PAUSE_MS: i64 = 2000;
 /// In a token, this stands for all tenants. Earlier releases also accepted it as the name of one.
 pub(crate) const ALL_TENANTS: &str = "*";
@@ -62,7 +63,8 @@ pub(crate) struct State {
 }
 
 impl State {
-    /// An unknown change could be a revocation or a longer retention, so nothing may rely on the records then.
+    /// Fails if the directory is damaged or has not been read yet. A missed change could be a revocation or a longer retention, so the
+    /// records must not be used then.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
         let why =
             self.damage.as_deref().or(self.version.is_none().then_some("the bucket has not answered since the start"));
@@ -99,7 +101,8 @@ pub(crate) fn parse_grant(tenants: &[String], rights: &[String]) -> Result<Token
 }
 
 impl Directory {
-    /// It refuses all tenants until it has been read. With `requires_creation`, it goes on refusing those that it does not have.
+    /// Creates an empty copy, which refuses all tenants until it has been read. With `requires_creation`, it also refuses every tenant that
+    /// an operator has not created.
     pub fn new(bucket: Bucket, clock: SharedClock, limits: Arc<TenantLimits>, requires_creation: bool) -> Arc<Self> {
         let (state, visits, writing, is_marker_due) = Default::default();
         Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing, is_marker_due })
@@ -183,10 +186,10 @@ impl Directory {
         for name in state.records.tokens.keys().take_while(|_| is_snapshot) {
             records.tokens.entry(name.clone()).or_default();
         }
-        // In this order, the receipts of a name come before its record.
+        // Go in reverse order of names, so that the receipts of earlier lives (`acme@0`) are applied before the current record (`acme`).
         for (name, mut record) in records.tenants.into_iter().rev() {
             if let Ok(tenant) = TenantId::parse(&name) {
-                // Release 0.2.0 drops the field when it rewrites a record.
+                // Release 0.2.0 drops the field `life` when it rewrites a record, so recover it from the receipts.
                 record.life = record.life.max(state.records.find_unused_life(&name));
                 self.limits.lives().set(&tenant, record.life + u64::from(record.state == TenantState::Removed));
                 self.limits.set_stored(&name, &record.limits);
@@ -247,7 +250,7 @@ impl Directory {
             self.apply(&mut self.state.write(), change);
             self.is_marker_due.store(true, Ordering::Release);
             if !is_in_burst {
-                // The background repeats it, and reports a failure.
+                // Ignore a failure, because the background task retries the write and reports it.
                 self.write_version_marker().await.ok();
             }
         }

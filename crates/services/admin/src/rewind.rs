@@ -1,6 +1,7 @@
 //! The rules by which a restore returns to an earlier directory (docs/design/backup.md#the-directory).
 //!
-//! Going back must not open what an operator has closed since. So revocations, suspensions and removals stay, and each has a note.
+//! A restore must not give back access that an operator has withdrawn since the snapshot. So later revocations, suspensions and removals
+//! stay in force, and the restore prints a note for each.
 
 use std::collections::BTreeSet;
 
@@ -36,7 +37,8 @@ impl Rewind<'_> {
             let record = if name == tenant.as_str() {
                 self.rewind_tenant(&tenant, now, &mut notes)
             } else {
-                // This is the receipt of an earlier life. That of an undone life would give the tenant the next number.
+                // This record is the receipt of an earlier life. Leave it out if that removal is undone, because it would give the tenant
+                // the number of the next life.
                 let is_undone = self.is_undone(&tenant) && number >= self.then.settings_of(&tenant).life();
                 (!is_undone).then(|| now.clone())
             };

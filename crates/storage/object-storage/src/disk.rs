@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flamelake_runtime::clock::SharedClock;
 
-/// The reserve is at most this share of the disk, so that a small volume stays usable.
+/// The reserve is at most `1 / RESERVE_SHARE` of the disk, so that a small volume stays usable.
 const RESERVE_SHARE: u64 = 20;
 /// With this much space beyond twice the reserve, the disk cannot fill up before the next measurement.
 const PLENTY_BYTES: u64 = 4 << 30;

@@ -109,7 +109,8 @@ impl Cause {
         })
     }
 
-    /// Returns the request and its outcome. Texts of another form, such as those of a local folder, are only freed of repetitions.
+    /// Returns the request and its outcome. For an error without an HTTP request, such as one of a local folder, it returns the chain of
+    /// causes without repeated texts.
     fn describe(&self, error: &object_store::Error) -> String {
         let whole = chain(error).map(ToString::to_string).fold(String::new(), |whole, text| match whole.as_str() {
             "" => text,

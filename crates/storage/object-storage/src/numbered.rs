@@ -112,7 +112,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Ok(next.map_err(|error| StatusError::from_coded(&error))?.is_some())
     }
 
-    /// Like [`Self::update`], for a change in place that is always written.
+    /// Like [`Self::update`], but `change` edits the content in place, and the result is always written.
     pub async fn change(
         &self,
         tenant: &TenantId,
@@ -176,6 +176,7 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         }
         let before_ms = self.clock.unix_nanos() / 1_000_000 - KEEP.as_millis() as i64;
         let is_old = |(number, entry): &(u64, ObjectEntry)| *number < own.number && entry.last_modified_ms < before_ms;
+        // A state's age counts from when its successor was written, because readers may have used it until then.
         let replaced = listed.windows(2).filter(|pair| is_old(&pair[1]));
         let old: Vec<String> = replaced.take(SWEEP_MAX).map(|pair| pair[0].1.key.clone()).collect();
         if let Err(error) = self.bucket.delete_all(&old).await {

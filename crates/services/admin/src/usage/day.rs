@@ -1,4 +1,4 @@
-//! Counts the profiles of one day again, and keeps those that have gone apart from those that have come.
+//! Recounts the profiles of one day. Removed and newly arrived profiles are counted separately, so that they do not cancel out.
 
 use std::collections::{BTreeMap, BTreeSet};
 

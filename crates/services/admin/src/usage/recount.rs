@@ -173,7 +173,8 @@ impl Occasion<'_> {
     }
 }
 
-/// Deleted and expired profiles were accepted all the same. Billing must not keep them from going, so a failure is only reported.
+/// Counts profiles before a delete or the retention removes them, because they are billed too. Billing must not block the removal, so a
+/// failure is only reported.
 #[async_trait]
 impl DerivedData for Admin {
     async fn before_removal(&self, tenant: &TenantId, blocks: &[LeavingBlock]) {

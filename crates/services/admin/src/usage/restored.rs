@@ -77,7 +77,8 @@ impl RestoreCredit {
 impl DayUsage {
     /// Makes sure that the next count sees the restored profiles as a gain. `stored` is what the day's blocks hold before the restore.
     fn prepare_for_restore(&mut self, stored: &BTreeMap<String, u64>) {
-        // The names may be shortened or pooled, so the counts go through a statement too.
+        // A statement shortens long service names and pools the services above its limit. Apply the counts to a copy, so that they get the
+        // same names.
         let mut counted = self.clone();
         counted.set_stored(stored.clone());
         for (name, service) in &mut self.services {
@@ -89,7 +90,7 @@ impl DayUsage {
             }
             // An earlier restore has added these. New pushes are left to a count that also reads the meters.
             service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
-            // What is still announced was never added, because that restore was interrupted.
+            // Profiles that are still announced were never added, because that restore was interrupted.
             service.restoring_profiles = 0;
         }
         self.digest = 0;
