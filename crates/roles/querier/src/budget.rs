@@ -30,7 +30,7 @@ pub(crate) struct ChargedTree {
     _charge: Charge,
 }
 
-/// A closure that borrowed the field would take the tree without its charge.
+/// The field is private, because a `move` closure that used it directly would capture only the tree, and release the charge too early.
 impl std::ops::Deref for ChargedTree {
     type Target = Tree;
 

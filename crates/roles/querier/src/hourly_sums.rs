@@ -1,6 +1,8 @@
-//! Knows which hours are stored as sums, and what follows for a query (docs/design/hourly-sums.md#queries).
+//! Finds the hours for which old profiles have been replaced by hourly sums, and adapts ranges and steps of queries to them
+//! (docs/design/hourly-sums.md#queries).
 //!
-//! Only the blocks can tell. The retention and `hourly_labels` may have changed since the sums were made.
+//! This is read from the blocks and not from the configuration, because the retention and `hourly_labels` may have changed since the sums
+//! were made.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -82,8 +84,8 @@ impl HourlySums {
         }
     }
 
-    /// Takes a summed hour from both sides of a comparison if each has only a part of it, because the sum would be compared with itself.
-    /// Fails if nothing is left of a side. Each side is the start and the end of a range.
+    /// Removes a summed hour from both sides of a comparison if each covers only a part of it, because its sum would be compared with
+    /// itself. Fails if nothing is left of a side. Each side is the start and the end of a range.
     pub(crate) fn separate(&self, mut sides: [(&mut i64, &mut i64); 2]) -> Result<(), StatusError> {
         sides.sort();
         let [(first_start, first_end), (second_start, second_end)] = sides;
@@ -118,7 +120,8 @@ impl HourlySums {
             return Some(text + ". This query needs single profiles, so it leaves the sums out.");
         }
         text += ", without span ids. Ranges and steps are widened to whole hours.";
-        let matchers = selector.matchers().iter().filter(|it| blocks.iter().any(|block| block.may_lack_label_of(it)));
+        let matchers =
+            selector.matchers().iter().filter(|matcher| blocks.iter().any(|block| block.may_lack_label_of(matcher)));
         if let Some(names) = list(matchers.map(|matcher| matcher.name())) {
             text += &format!(
                 " Sums that were made without the label {names} (hourly_labels) are left out, because the selector needs it."

@@ -3,9 +3,9 @@
 //!
 //! Guarantees:
 //!
-//! - Each row comes from either an ingester or a store-gateway, never both, even during flushes and compactions (P2).
-//! - An answer never depends on how the rows are distributed (P8).
-//! - The number of queries, their queue and their duration are bounded (P5).
+//! - Each row comes from either an ingester or a store-gateway, never both, even during flushes and compactions.
+//! - An answer never depends on how the rows are distributed.
+//! - The number of queries, their queue and their duration are bounded.
 //!
 //! The querier reads the catalog, but does not depend on the block format, the query engine or the bucket.
 

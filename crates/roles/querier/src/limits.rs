@@ -46,7 +46,7 @@ impl QueryLimits {
 
     /// Extracts the query limits of one tenant.
     pub(crate) fn of(limits: &Limits) -> Self {
-        // Expired data may or may not have been deleted yet, and answers must not depend on that (P8).
+        // Expired data may or may not have been deleted yet, and answers must not depend on that.
         let lookback = least(limits.max_query_lookback, limits.whole_retention());
         // A length that covers the whole look-back could only refuse a range for ending in the future, where nothing is read.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;

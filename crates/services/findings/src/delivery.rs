@@ -1,5 +1,5 @@
-//! Decides what a tenant's webhook gets in a round. A chat gets each finding once. An Alertmanager gets all open ones again and again,
-//! because it forgets them when it restarts, and the end of each.
+//! Decides what is sent to a tenant's webhook in a round. A chat receives each finding once. An Alertmanager receives all open findings in
+//! every round, because it forgets them when it restarts. It is also notified when each one ends.
 
 use flamelake_analysis::finding::{Finding, FindingState};
 use flamelake_model::{StatusError, TenantId};
@@ -21,7 +21,8 @@ impl Findings {
 
     /// Whether the next round has something to post.
     pub(crate) fn has_post(&self, tenant: &TenantId, document: &Document) -> bool {
-        self.find_destination(tenant).is_some_and(|it| !self.list_post(tenant, document, it.format).is_empty())
+        self.find_destination(tenant)
+            .is_some_and(|destination| !self.list_post(tenant, document, destination.format).is_empty())
     }
 
     fn list_post(&self, tenant: &TenantId, document: &Document, format: Format) -> Vec<Finding> {
@@ -34,7 +35,8 @@ impl Findings {
             if is_open && (stored.is_news(now_ms) || stored.is_told && format == Format::Alertmanager) {
                 post.push(finding.clone());
             }
-            // Other labels make another alert, as when a regression reaches production.
+            // Alertmanager identifies an alert by its labels. So the old alert is resolved when they change, as when a regression reaches
+            // production.
             if let Some(labels) = alerted
                 .clone()
                 .filter(|labels| format == Format::Alertmanager && (!is_open || *labels != finding.labels))
@@ -52,7 +54,7 @@ impl Findings {
         let Some(destination) = self.find_destination(tenant) else { return Ok(document) };
         let format = destination.format;
         let mut post = self.list_post(tenant, &document, destination.format);
-        // Messages are marked first, so a kill can lose one, but never repeat one.
+        // Findings are marked as sent before they are posted. So a crash can lose a chat message, but never repeat one.
         if format == Format::Slack && !post.is_empty() {
             let claim = |document: &mut Document| {
                 let post = self.list_post(tenant, document, format);
@@ -89,6 +91,7 @@ impl Findings {
 
 /// Changes each posted finding, given the first of its entries in the post.
 fn mark(document: &mut Document, post: &[Finding], change: fn(&mut StoredFinding, &Finding)) {
+    // In reverse, so that the first entry of a finding is applied last.
     for sent in post.iter().rev() {
         document.find_mut(&sent.id).into_iter().for_each(|stored| change(stored, sent));
     }

@@ -1,6 +1,7 @@
 //! What is stored about a tenant, and how it changes (docs/formats/documents.md#findings).
 //!
-//! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and it is told once.
+//! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and the webhook is
+//! notified once.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,7 +15,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::metrics::OpenCounts;
 
-/// Beyond these numbers, the oldest entries are dropped. Findings that are not resolved go last.
+/// Beyond these numbers, the oldest entries are dropped. Resolved findings are dropped before the others.
 const FINDINGS_MAX: usize = 2000;
 const RELEASES_MAX: usize = 2000;
 const ERASED_MAX: usize = 256;
@@ -50,9 +51,9 @@ pub(crate) struct Census {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct StoredFinding {
-    /// Without prices.
+    /// The finding, without prices. Those are added when it is read, so that they follow the current settings.
     pub(crate) finding: Finding,
-    /// Whether the webhook has got it.
+    /// Whether it has been sent to the webhook.
     pub(crate) is_told: bool,
     /// The finding's labels while an Alertmanager has it as an open alert.
     pub(crate) alerted: Option<BTreeMap<String, String>>,
@@ -74,7 +75,7 @@ pub(crate) struct StoredRelease {
 /// One result of a check.
 #[derive(Clone, Debug)]
 pub(crate) enum Change {
-    /// A finding is there, or was there if its state is resolved.
+    /// A check has seen this finding. If its state is resolved, it has already ended.
     Found(Box<StoredFinding>),
     /// The finding with this id has been gone since that time.
     Gone(String, i64),
@@ -88,7 +89,7 @@ pub(crate) fn finding_id(kind: FindingKind, service: &str, subject: &str) -> Str
     let mut hash = Xxh3::new();
     for part in [kind.name(), service, subject] {
         hash.update(part.as_bytes());
-        // This byte does not occur in UTF-8.
+        // This byte does not occur in UTF-8, so different parts cannot give the same input.
         hash.update(&[0xff]);
     }
     format!("{:016x}", hash.digest())
@@ -105,7 +106,7 @@ impl StoredFinding {
         if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
     }
 
-    /// Whether the webhook should get it. Old history that was imported is not news.
+    /// Whether it should be sent to the webhook. Findings in imported history that is older than a day are not sent.
     pub(crate) fn is_news(&self, now_ms: i64) -> bool {
         let Finding { kind, state, found_ms, seen_ms, .. } = self.finding;
         !self.is_told
@@ -114,19 +115,20 @@ impl StoredFinding {
             && found_ms.min(seen_ms) + DAY_MS > now_ms
     }
 
-    /// Takes over what a newer check has found, and keeps what people have done and been told.
+    /// Replaces the finding with the result of a newer check, but keeps whether it was dismissed and whether it was sent.
     fn renew(&mut self, mut new: Self) {
         let old = &self.finding;
         // Judging an earlier range again says nothing about the present.
         if new.finding.seen_ms < old.seen_ms {
             return;
         }
-        // Something that comes and goes within a day is one piece of news.
+        // A finding that returns within a day of being resolved is not announced again.
         let is_back = old.kind != FindingKind::Regression
             && old.state == FindingState::Resolved
             && old.resolved_ms.is_some_and(|at_ms| at_ms + DAY_MS < new.finding.seen_ms);
         if !is_back {
-            (new.is_told, new.finding.found_ms) = (self.is_told, old.found_ms);
+            new.is_told = self.is_told;
+            new.finding.found_ms = old.found_ms;
             if old.state != FindingState::Resolved && old.since_ms < new.finding.since_ms {
                 (new.finding.since_ms, new.finding.version) = (old.since_ms, old.version.clone());
             }
@@ -181,8 +183,11 @@ impl Document {
 
     fn apply_release(&mut self, new: StoredRelease) {
         let Release { service, version, verdict, .. } = &new.release;
-        // A verdict outlives the profiles that it was based on, and a check that began before it.
-        let is_judged = |it: &Release| it.verdict.is_final() || it.environments.iter().any(|it| it.verdict.is_final());
+        // A final verdict is never replaced by an undecided one. Its profiles may have expired since, or the new result may come from a
+        // check that began earlier.
+        let is_judged = |release: &Release| {
+            release.verdict.is_final() || release.environments.iter().any(|environment| environment.verdict.is_final())
+        };
         if self.find_release(service, version).is_some_and(|old| is_judged(&old.release)) && !is_judged(&new.release) {
             return;
         }
@@ -198,8 +203,8 @@ impl Document {
     pub(crate) fn resolve_unseen(&mut self, now_ms: i64) {
         for stored in &mut self.findings {
             let Finding { kind, seen_ms, found_ms, .. } = stored.finding;
-            if seen_ms.max(found_ms) + if kind == FindingKind::Outlier { OUTLIER_UNSEEN_MS } else { UNSEEN_MS } < now_ms
-            {
+            let unseen_max_ms = if kind == FindingKind::Outlier { OUTLIER_UNSEEN_MS } else { UNSEEN_MS };
+            if seen_ms.max(found_ms) + unseen_max_ms < now_ms {
                 stored.resolve(seen_ms);
             }
         }
@@ -210,7 +215,8 @@ impl Document {
         let has_expired = self.oldest_ms().is_some_and(|own_ms| own_ms < oldest_ms);
         self.findings.retain(|stored| stored.age_ms() >= oldest_ms);
         self.releases.retain(|stored| stored.release.since_ms >= oldest_ms);
-        self.findings.sort_by_key(|it| (it.finding.state == FindingState::Resolved, Reverse(it.finding.seen_ms)));
+        self.findings
+            .sort_by_key(|stored| (stored.finding.state == FindingState::Resolved, Reverse(stored.finding.seen_ms)));
         self.releases.sort_by_key(|stored| Reverse(stored.release.since_ms));
         self.findings.truncate(FINDINGS_MAX);
         self.releases.truncate(RELEASES_MAX);
@@ -223,12 +229,13 @@ impl Document {
         self.findings.iter().map(StoredFinding::age_ms).chain(releases).min()
     }
 
-    /// Drops whatever may come from the profiles of a delete. Stored entries do not know all labels of their profiles, so every entry of a
-    /// service that the selector can match goes, unless it is about another time.
+    /// Drops every entry that may be derived from deleted profiles. Entries do not record all labels of their profiles, so this drops all
+    /// entries of each service that the selector can match, except those about another time.
     pub(crate) fn erase(&mut self, delete_id: &str, selector: &Selector, range: TimeRange) {
         if self.erased.iter().any(|id| id == delete_id) {
             return;
         }
+        // An entry also depends on the baseline and the history before its start.
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
             selector.admits(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
@@ -239,7 +246,7 @@ impl Document {
         self.releases.retain(|StoredRelease { release, .. }| {
             let judged_ms = release.evidence.as_ref().map_or(0, |evidence| evidence.candidate.until_ms);
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
-            let latest_ms = release.environments.last().map_or(release.since_ms, |it| it.since_ms);
+            let latest_ms = release.environments.last().map_or(release.since_ms, |environment| environment.since_ms);
             // The reason of a failed release names the function of its finding.
             let has_lost_finding = release.verdict == Verdict::Fail
                 && selector.admits(label_name::SERVICE_NAME, &release.service)
@@ -251,7 +258,8 @@ impl Document {
     }
 
     pub(crate) fn count_open(&self, is_watched: impl Fn(&str) -> bool) -> OpenCounts {
-        let open = || self.findings.iter().map(|stored| &stored.finding).filter(|it| it.state == FindingState::Open);
+        let open =
+            || self.findings.iter().map(|stored| &stored.finding).filter(|finding| finding.state == FindingState::Open);
         FindingKind::ALL
             .map(|kind| open().filter(|finding| finding.kind == kind && is_watched(&finding.service)).count())
     }

@@ -1,4 +1,4 @@
-//! One pass over a tenant's services: check each, store the results, and tell what is new.
+//! One *round* over a tenant's services: check each of them, store the results, and send new findings to the webhook.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -17,8 +17,8 @@ use crate::service::Findings;
 
 /// The watch stays this far behind the present, because the newest profiles are still on their way.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
-/// A profile bears the time at which it began, and can arrive much later: it may be long, or wait in an agent or a collector. So the
-/// watch also looks for new profiles this far before its last round. This is the default of `validation.reject-older-than`.
+/// A profile is stamped with the time at which it began, and can arrive much later: it may be long, or wait in an agent or a collector. So
+/// the watch also looks for new profiles this far before its last round. This is the default of `validation.reject-older-than`.
 pub(crate) const LATE_MS: i64 = HOUR_MS;
 const REFRESH_DAYS_MAX: i64 = 31;
 /// Results are stored this often, so that a long pass loses little when its process is killed.
@@ -39,16 +39,19 @@ impl Findings {
         let reader = self.reader(tenant, Urgency::Background);
         let known = self.store.load(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
-        let (from_ms, occasion) = known.watched_ms.map_or((until_ms, Occasion::FirstRound), |it| (it, Occasion::Round));
+        let (from_ms, occasion) =
+            known.watched_ms.map_or((until_ms, Occasion::FirstRound), |watched_ms| (watched_ms, Occasion::Round));
         let span = Span::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
         let recent = Span::new(span.from_ms - LATE_MS, until_ms);
         let mut services = reader.list_services(&Selector::all(), recent).await?;
         let census = count_services(&reader, &services, until_ms);
+        // A release that waits for its verdict is checked even if its service has no new profiles.
         for stored in known.releases.iter().filter(|stored| stored.release.verdict == Verdict::Pending) {
             services.entry(stored.release.service.clone()).or_default();
         }
         let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
         let finish = |document: &mut Document| {
+            // Never move back behind a concurrent round, but do not keep a time from a clock that was ahead either.
             document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
             if let Some((census, with_memory)) = &census {
                 document.set_census(*census, with_memory);
@@ -143,6 +146,7 @@ impl Findings {
     ) -> Result<Document, StatusError> {
         let oldest_ms = oldest_ms(self.now_ms(), self.deps.limits.for_tenant(tenant).retention_period);
         let change = |document: &mut Document| {
+            // A delete ran since `known` was read. Storing the changes could bring back names from the deleted profiles.
             if document.erased.last() != known.erased.last() {
                 return Err(StatusError::unavailable(
                     "profiles were deleted while they were checked for findings: try again",
@@ -153,6 +157,7 @@ impl Findings {
             Ok(document.trim(oldest_ms))
         };
         let (document, has_expired) = self.store.change(tenant, change).await?;
+        // Older versions of the document still contain the expired entries.
         if has_expired {
             self.store.delete_states(tenant, 1).await?;
         }
@@ -161,19 +166,21 @@ impl Findings {
     }
 }
 
-/// Also returns the keys of the services that can show leaks. Returns `None` if no watched service has profiles.
+/// Counts the watched services. Also returns the keys of those that can show leaks. Returns `None` if no watched service has profiles.
 fn count_services(
     reader: &Reader,
     services: &BTreeMap<String, Inventory>,
     until_ms: i64,
 ) -> Option<(Census, BTreeSet<String>)> {
-    let watched = || services.iter().filter(|(name, it)| is_watched(&reader.limits, name) && !it.types.is_empty());
-    let with_memory =
-        BTreeSet::from_iter(watched().filter(|(_, it)| it.can_show_leaks()).map(|(name, _)| service_key(name)));
+    let watched =
+        || services.iter().filter(|(name, inventory)| is_watched(&reader.limits, name) && !inventory.types.is_empty());
+    let with_memory = BTreeSet::from_iter(
+        watched().filter(|(_, inventory)| inventory.can_show_leaks()).map(|(name, _)| service_key(name)),
+    );
     let census = Census {
         until_ms,
         services: watched().count(),
-        with_versions: watched().filter(|(_, it)| !it.rollouts.is_empty()).count(),
+        with_versions: watched().filter(|(_, inventory)| !inventory.rollouts.is_empty()).count(),
         with_memory: with_memory.len(),
     };
     (census.services > 0).then_some((census, with_memory))

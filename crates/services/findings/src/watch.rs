@@ -17,7 +17,7 @@ use crate::reader::{is_watched, oldest_ms};
 use crate::round::{DELAY_MS, LATE_MS};
 use crate::service::Findings;
 
-/// A tenant that has been silent for an hour is asked about only this often.
+/// A tenant that has sent no profiles for an hour is checked for new ones only this often.
 const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
 /// An idle tenant's document is read this often, because a request to another querier may have changed it.
 const RELOAD_EVERY_MS: i64 = 24 * HOUR_MS;
@@ -27,14 +27,14 @@ const RELOAD_OPEN_EVERY_MS: i64 = HOUR_MS;
 #[derive(Debug, Default)]
 pub(crate) struct Agenda {
     tenants: BTreeMap<TenantId, Notes>,
-    /// The tenants that may have stored names, and when they were listed.
+    /// The tenants that may have stored findings or releases, to which the retention must be applied. `marked_ms` is when they were listed.
     marked: BTreeSet<TenantId>,
     marked_ms: Option<i64>,
 }
 
 #[derive(Debug, Default)]
 struct Notes {
-    /// The number of the tenant's life that they are about.
+    /// The life of the tenant that these notes are about. They are dropped if the tenant is removed and its name is used again.
     life: u64,
     /// No round has covered the time after this.
     unwatched_ms: i64,
@@ -75,8 +75,10 @@ impl Findings {
     pub(crate) async fn visit_all(&self, agenda: &mut Agenda) -> Result<(), StatusError> {
         let limits = &self.deps.limits;
         let now_ms = self.now_ms();
+        // The absolute difference also triggers a new listing if the clock has jumped back.
         if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
-            (agenda.marked, agenda.marked_ms) = (self.store.list_marked().await?.into_iter().collect(), Some(now_ms));
+            agenda.marked = self.store.list_marked().await?.into_iter().collect();
+            agenda.marked_ms = Some(now_ms);
         }
         let mut tenants =
             if limits.default_limits().findings_enabled { self.store.list_tenants().await? } else { limits.named() };
@@ -139,6 +141,7 @@ impl Findings {
             releases.any(|release| release.verdict == Verdict::Pending && is_watched(&limits, &release.service));
         notes.has_work = has_pending || self.has_post(tenant, document);
         notes.has_open = document.count_open(|_| true) != OpenCounts::default();
-        (notes.loaded_ms, notes.oldest_ms) = (Some(self.now_ms()), document.oldest_ms());
+        notes.loaded_ms = Some(self.now_ms());
+        notes.oldest_ms = document.oldest_ms();
     }
 }

@@ -34,7 +34,8 @@ const WINDOWS_AT_ONCE: usize = 8;
 const EVALUATE_WITHIN_MIN: Duration = Duration::from_secs(10);
 const PAUSE_MIN: Duration = Duration::from_secs(1);
 const PAUSE_MAX: Duration = Duration::from_secs(30);
-/// The list of all tenants is long, so this many searches for tenants with rules reuse it if it has not changed.
+/// Listing all tenants is expensive. If a listing is the same as the one before, the next searches for tenants with rules reuse it this
+/// many times.
 const LISTING_REUSES: u32 = 3;
 
 /// The last listing of all tenants that have data.
@@ -190,6 +191,7 @@ impl Ruler {
         let mut progress = Progress::default();
         let lives = self.limits.lives();
         let life = lives.number(&tenant);
+        // If the tenant is removed, its progress must not carry over to a new tenant of the same name. So the task ends.
         while self.ownership.owns(&tenant) && lives.number(&tenant) == life {
             let pause = match self.step(&tenant, &mut progress).await {
                 Ok(pause) => {
@@ -264,6 +266,7 @@ impl Ruler {
         }
         // From here on, this or another process may have stored the window. After an error, reload the newest one from the bucket.
         progress.delivered = None;
+        // Only one process can store the next window, and it is stored before it is sent. So every delivery of it has the same values.
         let Some(place) = self.store.windows.put_after(&delivered.place, tenant, &window).await? else {
             info!(%tenant, "another process was first with a window of recording rules");
             return Ok(Duration::ZERO);

@@ -2,7 +2,7 @@
 //! resolves names last.
 //!
 //! The engine does no I/O of its own and has no wire types. Its answers are the exact partial results of `model::query`, so they do not
-//! depend on how rows are spread over sources (promise P8). The work is proportional to the rows in range plus the function nodes of the
+//! depend on how rows are spread over sources. The work is proportional to the rows in range plus the function nodes of the
 //! touched partitions, never to samples times stack depth. Label queries never read rows
 //! (docs/design/queries.md#queries-that-read-no-samples).
 

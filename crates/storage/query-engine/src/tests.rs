@@ -1,4 +1,4 @@
-//! Tests the engine on in-memory sources, with single examples and the property that answers do not depend on the layout (promise P8).
+//! Tests the engine on in-memory sources, with single examples and the property that answers do not depend on the layout.
 
 mod double;
 mod exports;

@@ -2,7 +2,7 @@
 //!
 //! Rates and averages are computed from this (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them all to
 //! the querier, so they are summarised. Two pushes of a process are in one push summary if they are in the same cell of time and no
-//! silence of more than [`SILENCE_MAX_MS`] separates them. That depends only on the pushes, not on where they are stored (promise P8).
+//! silence of more than [`SILENCE_MAX_MS`] separates them. That depends only on the pushes, not on where they are stored.
 
 use crate::process::SampleLabels;
 use crate::selection::Selection;

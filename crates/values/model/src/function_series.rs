@@ -1,7 +1,7 @@
 //! The values of functions over time: the query, its partial results, and how they are merged.
 //!
 //! A cell (group, function, bucket) holds two wrapping sums of the positive sample values. A cell whose sums are both 0 is omitted from
-//! partial and final results alike, so the final result depends only on the sums (promise P8).
+//! partial and final results alike, so the final result depends only on the sums.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;

@@ -1,7 +1,7 @@
 //! Heatmaps as lists of dots: the query, its partial results, and how they are merged.
 //!
 //! The rows of a heatmap span the range from its smallest to its largest dot, which no single part knows. Partial results therefore carry
-//! raw dots, and only the querier bins them into cells (promise P8). If several parts contribute to a dot, their values are summed.
+//! raw dots, and only the querier bins them into cells. If several parts contribute to a dot, their values are summed.
 
 use std::collections::BTreeMap;
 

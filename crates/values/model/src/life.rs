@@ -1,6 +1,7 @@
 //! Tells apart the tenants that have had the same name (docs/design/admin.md#lives).
 //!
-//! State that can outlast the removal of a tenant must be keyed by [`TenantLife`], or check [`Lives`]. Its name is not enough.
+//! A tenant can be removed and created again under the same name. Each such use of the name is a *life*. State that can outlast a removal
+//! must be keyed by [`TenantLife`] or check [`Lives`], because the name alone is not enough.
 
 use std::collections::HashMap;
 use std::fmt;
@@ -34,7 +35,8 @@ impl fmt::Display for TenantLife {
     }
 }
 
-/// The life that each name is in, as far as this process knows. A removed name is already in its next one. Clones share their state.
+/// The current life of each tenant name, as far as this process knows. Removing a tenant starts the next life of its name at once. Clones
+/// share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Lives(Arc<RwLock<Known>>);
 
@@ -62,8 +64,8 @@ impl Lives {
         self.find(tenant).number
     }
 
-    /// How often this process has seen a life of the name end. Unlike the number, it stays the same when the lives are first read, so it
-    /// suits state that is built during the start.
+    /// How often this process has seen a life of the name end. Unlike the number of the life, it does not jump when the lives are first
+    /// loaded, so it suits state that is built during startup.
     pub fn count_endings(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }

@@ -1,7 +1,7 @@
 //! The queries that a querier sends to ingesters and store-gateways, and the partial results that they return.
 //!
 //! A partial result is exact for the rows it covers, and a local top-k states a bound for what it leaves out. Nothing is rounded or
-//! rendered until the querier has merged all parts (promise P8). Until that last step, all sums are wrapping `i64`.
+//! rendered until the querier has merged all parts. Until that last step, all sums are wrapping `i64`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

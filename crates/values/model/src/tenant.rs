@@ -1,4 +1,4 @@
-//! The validated tenant id, which is part of every path, key and request type (promise P4).
+//! The validated tenant id, which is part of every path, key and request type.
 
 use std::fmt;
 use std::sync::Arc;

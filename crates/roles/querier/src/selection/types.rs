@@ -64,7 +64,7 @@ impl StoredTypes {
 }
 
 impl Querier {
-    /// Resolves a type ID or a name for people among the types that a selection has. The selection's own type is ignored.
+    /// Resolves a type ID, or a short name such as `cpu`, among the types that a selection has. The selection's own type is ignored.
     pub(crate) async fn resolve_types(
         &self,
         caller: &Caller,
@@ -75,7 +75,8 @@ impl Querier {
         let typed = |profile_type| Selection { profile_type: Some(profile_type), ..selection.clone() };
         // Parsing drops the sixth part that an ID can have.
         let name = ProfileType::parse(name).map_or_else(|_| name.to_owned(), |id| id.to_string());
-        // A type whose profiles are all empty is in no list of types. A heap that is all freed must not fall back to allocations.
+        // A type whose profiles are all empty is not listed, so check for its pushes directly. Otherwise a heap that was freed completely
+        // would be answered with allocations.
         if let Some(id) = missing_type(&name, &stored.ids()).filter(|_| !stored.services.is_empty()) {
             let selections = vec![typed(presumed_type(id)?)];
             if self.read_coverage_of(caller, selections[0].clone()).await?.total().profiles > 0 {

@@ -17,7 +17,8 @@ const RUNS_MIN: usize = 2;
 const RESERVE: f64 = 0.15;
 /// The fraction of the significance level that is divided among the functions by their cost. The rest is divided evenly.
 const BY_COST: f64 = 0.85;
-/// No function counts with more than this share there. Otherwise one hot function would take what the others need.
+/// In that division by cost, the share of a function is capped at this. Otherwise one hot function would take most of the significance
+/// level.
 const COST_CAP: f64 = 0.05;
 /// The fraction of the significance level that is spent on growth, because a missed regression costs more than a missed improvement.
 const FOR_GROWTH: f64 = 0.7;
@@ -56,8 +57,8 @@ pub(super) struct FunctionTests {
 impl FunctionTests {
     /// Lists the functions that changed at this significance level. If none could be tested, it lists all.
     pub(super) fn list_changed(&self, level: f64) -> impl Iterator<Item = Estimate> {
-        let tested = self.tested.iter().filter(move |it| it.p_adjusted < level).map(|it| it.estimate);
-        tested.chain(self.untested.iter().filter(|_| self.tested.is_empty()).map(|it| it.0))
+        let tested = self.tested.iter().filter(move |test| test.p_adjusted < level).map(|test| test.estimate);
+        tested.chain(self.untested.iter().filter(|_| self.tested.is_empty()).map(|untested| untested.0))
     }
 }
 
@@ -70,7 +71,8 @@ pub(super) struct Noise<'a> {
     /// See [`Observations::process_weight`]. It is the sum of both sides.
     pub(super) process_weight: f64,
     scatter: Variance,
-    /// What sampling causes, times the function's cost. Jitter alone misses it in a function that most profiles lack.
+    /// The relative variance that sampling causes, multiplied by the cost of the function. Jitter alone would miss it in a function that
+    /// most profiles lack.
     sampling: f64,
     /// Under the same load, the variance of the difference of the totals.
     of_total: Option<Variance>,
@@ -91,6 +93,7 @@ impl<'a> Noise<'a> {
         let mut noise = Self { sides, work, is_state, process_weight, scatter, sampling: 0.0, of_total, are_runs };
         let mut residuals = Vec::new();
         let mut samplings = Vec::new();
+        // Controls are presumed unchanged, so whatever they differ by is noise. Only those in most slices of both sides are used.
         for &function in &work.controls {
             let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
             if !work.table.functions[function].1[OWN].rows.as_ref().is_some_and(is_common) {
@@ -104,7 +107,8 @@ impl<'a> Noise<'a> {
             residuals.push((estimate.change() / size, time.value.max(of_sampling)));
             samplings.push(time.value * size);
         }
-        (noise.scatter, noise.sampling) = (Variance::of_scatter(&residuals), quantile(samplings, 0.5));
+        noise.scatter = Variance::of_scatter(&residuals);
+        noise.sampling = quantile(samplings, 0.5);
         noise
     }
 
@@ -138,7 +142,8 @@ impl<'a> Noise<'a> {
         tests
     }
 
-    /// A few processes say little about one function, so their spread counts as far as it clearly exceeds the other noise.
+    /// Adds up the sources of noise of a function. A few processes give a poor estimate of their spread, so it counts only as far as it
+    /// clearly exceeds the other noise.
     fn combine(&self, [time, drift, processes]: [Variance; 3], size: f64) -> Variance {
         let floored = Variance { value: time.value.max(self.sampling / size), ..time };
         let Some(of_total) = self.of_total.filter(|_| self.work.source == WorkSource::SameLoad) else {
@@ -184,7 +189,7 @@ impl<'a> Noise<'a> {
         [0, 1].map(|side| (slices(side).filter(|at| rows[*at] > 0.0).count(), slices(side).count()))
     }
 
-    /// Under the same load, even a job that ran once counts.
+    /// Returns the reason if a function occurs in too few slices to be tested. Under the same load, even a job that ran once is tested.
     fn explain_rare(&self, rows: &[f64]) -> Option<String> {
         let [(before, of_before), (after, of_after)] = self.count_seen(rows);
         (self.of_total.is_none() && before.max(after) < PROFILES_MIN).then(|| {
@@ -196,7 +201,7 @@ impl<'a> Noise<'a> {
 /// The noise of the totals under the same load: the jitter of each process, and the spread between processes.
 pub(super) fn measure_total(sides: [&Observations; 2], table: &Table) -> Variance {
     let mut total = Variance::default();
-    let levels = |it: &ProcessCost| Rows::of_levels(it.levels.iter().copied());
+    let levels = |process: &ProcessCost| Rows::of_levels(process.levels.iter().copied());
     for side in sides {
         let whole: f64 = side.processes.iter().map(|process| process.cost).sum();
         for (cost, own) in side.processes.iter().map(|it| (it.cost, levels(it))).filter(|it| it.0 * it.1.mean() > 0.0) {
@@ -207,7 +212,8 @@ pub(super) fn measure_total(sides: [&Observations; 2], table: &Table) -> Varianc
     let logarithms = [0, 1].map(|side| {
         let own = sides[side].own_processes(sides[1 - side]).into_iter();
         Rows::of_levels(
-            own.map(|it| if are_runs { it.sum } else { levels(it).mean() }.ln()).filter(|it| it.is_finite()),
+            own.map(|process| if are_runs { process.sum } else { levels(process).mean() }.ln())
+                .filter(|logarithm| logarithm.is_finite()),
         )
     });
     let total =
@@ -227,7 +233,7 @@ fn weigh_processes(sides: [&Observations; 2]) -> f64 {
 /// The largest variance between processes that counts as noise under the same load.
 fn limit_spread(sides: [&Observations; 2]) -> f64 {
     let shares_load =
-        |side: &&Observations| !side.has_runs() && side.reading.as_ref().is_some_and(|it| it.processes > 1.5);
+        |side: &&Observations| !side.has_runs() && side.reading.as_ref().is_some_and(|reading| reading.processes > 1.5);
     if sides.iter().any(shares_load) { SHARED_SPREAD_MAX.powi(2) } else { f64::INFINITY }
 }
 

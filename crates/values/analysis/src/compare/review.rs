@@ -27,7 +27,7 @@ use crate::judge::objection::Objection;
 use crate::judge::subject::Subject;
 use crate::reading::Measure;
 
-/// A release is judged if each side has this many seconds, and the baseline twice as many with its history.
+/// A release is judged if each side has this many seconds of profiles, and the baseline together with its history has twice as many.
 const RELEASE_SECONDS: f64 = 1800.0;
 /// The result lists at most this many regressions, and this many functions with an objection.
 const LISTED_MAX: usize = 100;
@@ -41,7 +41,7 @@ pub(super) fn is_release(found: &Comparison, setup: &ComparisonSetup) -> bool {
         && setup.history_seconds.is_some_and(|history| history + before >= 2.0 * RELEASE_SECONDS)
 }
 
-/// Without `has_history`, the mix of work is taken to be steady in the baseline.
+/// Builds the contrast of the two sides. If `has_history` is false, the mix of work is assumed to be steady in the baseline.
 pub(super) fn prepare_contrast<'a>(
     table: &'a Table,
     found: &Comparison,
@@ -75,7 +75,7 @@ pub(super) struct Review<'a, 'b> {
     pub(super) is_release: bool,
     /// The smallest growth that counts, as a fraction of the baseline's total.
     pub(super) change_min: f64,
-    /// The amount that a fraction of 1 stands for.
+    /// The baseline's total in the unit that is shown. It converts fractions to amounts.
     pub(super) whole: f64,
 }
 
@@ -89,7 +89,9 @@ impl<'a> Review<'a, '_> {
         found.suspicion = self.find_suspicion(lead.as_ref(), found);
 
         let pass = ReleaseJudgement { verdict: Verdict::Pass, ..ReleaseJudgement::default() };
-        if let Some(stated_by_row) = regression.take_if(|it| !self.is_release && is_first_row(it, found)) {
+        if let Some(stated_by_row) =
+            regression.take_if(|regression| !self.is_release && is_first_row(regression, found))
+        {
             regressions[0].explanation = Some(stated_by_row.explanation);
         }
         found.regressions = Some(regressions);
@@ -108,7 +110,7 @@ impl<'a> Review<'a, '_> {
         let mut blamed = [Vec::new(), Vec::new()];
         for by in [OWN, TOTAL].into_iter().filter(|by| *by == shown || tests_both) {
             let changed = self.tests[by].list_changed(1.0 - found.confidence);
-            for estimate in changed.filter(|it| it.change() > 0.0 && it.change() >= self.change_min) {
+            for estimate in changed.filter(|estimate| estimate.change() > 0.0 && estimate.change() >= self.change_min) {
                 match objection_to_all.or_else(|| self.object(estimate, found.same_load)) {
                     None => blamed[by].push(estimate),
                     Some(objection) if by == shown && found.excused.len() < LISTED_MAX => {
@@ -122,9 +124,9 @@ impl<'a> Review<'a, '_> {
     }
 
     fn list_regressions(&self, lead: Option<&ReleaseJudgement>, blamed: [Vec<Estimate>; 2]) -> Vec<Grown> {
-        let mut listed = Vec::from_iter(lead.map(|it| Grown {
-            function: it.function.clone(),
-            growth: it.growth,
+        let mut listed = Vec::from_iter(lead.map(|lead| Grown {
+            function: lead.function.clone(),
+            growth: lead.growth,
             explanation: None,
         }));
         // Callers grow with their callees, so they come after all own costs.
@@ -132,7 +134,7 @@ impl<'a> Review<'a, '_> {
             estimates.sort_by(order);
             for estimate in estimates.into_iter().take(LISTED_MAX / 2) {
                 let grown = Grown { function: self.work.name(estimate), growth: estimate.change(), explanation: None };
-                if !listed.iter().any(|it| it.function == grown.function && it.growth >= grown.growth) {
+                if !listed.iter().any(|known| known.function == grown.function && known.growth >= grown.growth) {
                     listed.push(grown);
                 }
             }
@@ -170,13 +172,17 @@ impl<'a> Review<'a, '_> {
     fn to_estimate(&self, function: &Function) -> Option<Estimate> {
         let table = self.work.table;
         let is_namesake = |estimate: &Estimate| {
-            table.call_paths.find(&table.functions[estimate.function].0).is_some_and(|it| it.name == function.name)
+            table
+                .call_paths
+                .find(&table.functions[estimate.function].0)
+                .is_some_and(|found| found.name == function.name)
         };
         let tests = &self.tests[TOTAL];
-        let all = tests.tested.iter().map(|test| test.estimate).chain(tests.untested.iter().map(|it| it.0));
+        let all = tests.tested.iter().map(|test| test.estimate).chain(tests.untested.iter().map(|untested| untested.0));
         all.filter(is_namesake).max_by(|left, right| left.change().total_cmp(&right.change()))
     }
 
+    /// Returns the first reason for which the growth of a function is not a regression, if there is one.
     fn object(&self, estimate: Estimate, same_load: bool) -> Option<Objection> {
         let (contrast, _) = self.contrast?;
         let suspect = self.to_suspect(estimate)?;
@@ -211,16 +217,16 @@ impl<'a> Review<'a, '_> {
     /// Chooses the function to name for the growth of some total costs.
     fn choose_lead(&self, grown: &[Estimate]) -> Option<Lead<'a>> {
         let (contrast, subject) = self.contrast?;
-        let matters = |it: &&Estimate| it.change() >= subject.share_min().max(WORK_NOTED * it.before);
-        let suspects = Vec::from_iter(grown.iter().filter(matters).filter_map(|it| self.to_suspect(*it)));
+        let matters = |estimate: &&Estimate| estimate.change() >= subject.share_min().max(WORK_NOTED * estimate.before);
+        let suspects = Vec::from_iter(grown.iter().filter(matters).filter_map(|estimate| self.to_suspect(*estimate)));
         // A main loop has all additional cost, but does not say where to look.
         let is_too_wide = |outer: &Suspect<'_>| {
-            let explains = |it: &Suspect<'_>| {
-                it.function.depth > outer.function.depth && it.growth.excess() >= SHOWN * outer.growth.excess()
+            let explains = |inner: &Suspect<'_>| {
+                inner.function.depth > outer.function.depth && inner.growth.excess() >= SHOWN * outer.growth.excess()
             };
             contrast.handlers.dispatches(&outer.function.paths) && suspects.iter().any(explains)
         };
-        let narrow = suspects.iter().filter(|it| !is_too_wide(it)).copied().collect();
+        let narrow = suspects.iter().filter(|suspect| !is_too_wide(suspect)).copied().collect();
         contrast.choose_leads(narrow).into_iter().next()
     }
 
@@ -268,14 +274,16 @@ impl<'a> Review<'a, '_> {
         };
         let is_reportable = |estimate: &Estimate| {
             let suspect = self.to_suspect(*estimate);
-            suspect.is_some_and(|own| reportable.iter().any(|it| it.function.name == own.function.name))
+            suspect.is_some_and(|own| reportable.iter().any(|other| other.function.name == own.function.name))
         };
-        let untested = tests.untested.iter().map(|it| it.0);
+        let untested = tests.untested.iter().map(|untested| untested.0);
         let has_objection_to_all = self.object_to_all(found).is_some();
         let is_unproven = |test: &&FunctionTest| has_objection_to_all || test.p_adjusted >= 1.0 - found.confidence;
         let mut unproven =
-            Vec::from_iter(tests.tested.iter().filter(is_unproven).map(|it| it.estimate).chain(untested));
-        unproven.retain(|it| it.change() > self.change_min && (has_much_of_it(it) || is_reportable(it)));
+            Vec::from_iter(tests.tested.iter().filter(is_unproven).map(|test| test.estimate).chain(untested));
+        unproven.retain(|estimate| {
+            estimate.change() > self.change_min && (has_much_of_it(estimate) || is_reportable(estimate))
+        });
         unproven.sort_by(order);
         unproven.truncate(LISTED_MAX);
         unproven.retain(|estimate| self.object(*estimate, found.same_load).is_none());
@@ -287,7 +295,7 @@ impl<'a> Review<'a, '_> {
         found.total_change?;
         let (contrast, _) = self.contrast?;
         let lead = self.choose_lead(&self.list_unproven(found))?;
-        // If all grew alike, `main` has all of the growth, which says nothing.
+        // If all code grew evenly, `main` has all of the growth, and naming it would not help.
         if self.object_to_all(found) == Some(Objection::AllAlike) && !contrast.is_inner_own_code(lead.function) {
             return None;
         }
@@ -338,7 +346,7 @@ impl<'a> Review<'a, '_> {
 /// Whether the first row of growth says all that there is to say about a regression. The summary then names that row.
 fn is_first_row(regression: &ReleaseJudgement, found: &Comparison) -> bool {
     let mut rows =
-        found.changed.iter().filter(|it| found.by == FunctionValue::Own || it.function == regression.function);
+        found.changed.iter().filter(|row| found.by == FunctionValue::Own || row.function == regression.function);
     let Some(first) = rows.find(|row| row.same_work.change > 0.0) else { return false };
     first.function == regression.function
         && first.same_work.change >= (1.0 - WORK_NOTED) * regression.growth

@@ -12,7 +12,7 @@ use crate::judge::growth::Growth;
 use crate::judge::kinds::WorkKind;
 use crate::judge::noise::{ENOUGH, Rows, TRIM, Variance};
 
-/// The controls show all work only if they have this fraction of the baseline's cost. The other paths no longer exist.
+/// The work is estimated only if the call paths that both sides have make up this fraction of the baseline's cost.
 const COMMON_MIN: f64 = 0.25;
 /// A kind that was learnt from the history needs this many controls, so that one changed function cannot pass for its work.
 const KIND_CONTROLS_MIN: usize = 3;
@@ -73,7 +73,8 @@ pub(super) struct WorkEvidence<'a> {
     pub(super) regression: Option<&'a [Range<usize>]>,
     /// The ratio of the samples if nothing had changed.
     pub(super) unchanged: f64,
-    /// Under the same load, the logarithm of the factor by which the speed of the machine can differ.
+    /// Set if the user has said that the load is the same. It is the logarithm of the largest factor by which the speed of the machine can
+    /// differ.
     pub(super) machine_reach: Option<f64>,
 }
 
@@ -82,7 +83,7 @@ pub(super) struct Work<'a> {
     pub(super) table: &'a Table,
     pub(super) source: WorkSource,
     pub(super) unchanged: f64,
-    /// The first is all work together. It is used for kinds without controls.
+    /// The growth of each kind of work. The first entry is for all work together, and also applies to kinds without controls.
     pub(super) kinds: Vec<KindGrowth>,
     /// Whether the first slice of each side is left out of tested functions, because its processes are new.
     pub(super) skips_warm_up: bool,
@@ -135,7 +136,8 @@ impl ControlReader<'_> {
         let distance_from_unchanged = (all.growth / self.evidence.unchanged).ln().abs();
         let is_supported = match self.evidence.machine_reach {
             Some(reach) => all.controls >= ENOUGH && distance_from_unchanged < reach,
-            // A single control says nothing, because it may have changed itself. But it can confirm that the load is as it was.
+            // A single control cannot show a change of the work, because its own code may have changed. But it can confirm that the load is
+            // unchanged.
             None => all.controls > 1 || distance_from_unchanged < TOLERANCE,
         };
         if self.evidence.regression.is_none() && all.controls >= ENOUGH {
@@ -174,7 +176,7 @@ impl ControlReader<'_> {
         KindGrowth { growth: self.evidence.unchanged, sampling: 0.0, variance, rows, controls: 0 }
     }
 
-    /// Lists the paths that have an estimate of their own. A later entry takes its paths from the earlier ones.
+    /// Lists the paths that have an estimate of their own. If several entries have the same path, the last one applies.
     fn measure_kinds(&self) -> Vec<(&[Range<usize>], KindGrowth)> {
         let mut measured = Vec::new();
         for kind in self.evidence.kinds {
@@ -183,7 +185,7 @@ impl ControlReader<'_> {
             let Some(whole) = self.measure(&kind.paths, least) else { continue };
             let growth_of_whole = whole.growth;
             measured.push((&kind.paths[..], whole));
-            // Two kinds of request can move together for a while by chance. If they part between the sides, each has its own work.
+            // Two kinds of request can move together for a while by chance. If they diverge between the sides, each gets its own estimate.
             for piece in kind.paths.chunks(1).filter(|piece| piece[0].len() >= ENOUGH) {
                 let Some(own) = self.measure(piece, ENOUGH) else { continue };
                 let variance = own.variance + 2.0 / self.table.columns[0].of_all(piece);
@@ -283,7 +285,8 @@ impl<'a> Work<'a> {
 
     pub(super) fn estimate(&self, function: usize, by: usize) -> Estimate {
         let growth: f64 = self.split(function, by).iter().map(|(kind, share)| kind.growth * share).sum();
-        let mut costs = self.table.functions[function].1[by].samples.map(|it| it / self.table.totals[0].max(1e-9));
+        let mut costs =
+            self.table.functions[function].1[by].samples.map(|samples| samples / self.table.totals[0].max(1e-9));
         if self.skips_warm_up
             && let [Some(all), Some(warm)] = [0, 1].map(|skipped| self.rows(function, by, Row::Slice, skipped))
         {

@@ -42,7 +42,8 @@ impl Growth {
         self.excess() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
 
-    /// Whether it had no cost. A few samples can have the wrong version.
+    /// Whether the function had practically no cost before. The test is not for 0, because a few samples can be labelled with the wrong
+    /// version.
     pub(crate) fn is_new(self) -> bool {
         self.expected * 1000.0 <= self.actual
     }

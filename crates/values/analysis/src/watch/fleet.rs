@@ -12,11 +12,11 @@ use crate::judge::growth::Usage;
 use crate::judge::own_code::OwnCode;
 use crate::reading::{ActivePeriod, Readings};
 
-/// A process has one point per cell of this length.
+/// Time is divided into *cells* of this length. A process has at most one [`Point`] per cell.
 pub const CELL_MS: i64 = 10 * MINUTE_MS;
 /// New code is not judged for this long, because caches are cold and compilers are busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
-/// A shorter time without profiles does not end a run.
+/// A *run* is a time in which a version had profiles continuously. A gap of up to this length does not end it.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
 /// A time range in Unix milliseconds. The end is exclusive.
@@ -212,7 +212,11 @@ impl Fleet {
 
     /// The labels that all processes have with the same value.
     pub fn shared_labels(&self) -> Labels {
-        self.processes.iter().map(|it| it.labels.clone()).reduce(|all, own| all.intersection(&own)).unwrap_or_default()
+        self.processes
+            .iter()
+            .map(|process| process.labels.clone())
+            .reduce(|all, own| all.intersection(&own))
+            .unwrap_or_default()
     }
 
     /// The processes of one version.
@@ -254,7 +258,7 @@ impl Fleet {
     pub fn mean_in(&self, span: Span) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
-        // A single pause is an outage.
+        // With two or more pauses, the service is taken to be a periodic job. A single pause is an outage, and does not lower the mean.
         let duty = match runs[..] {
             [first, _, .., last] => running_ms as f64 / (last.until_ms - first.until_ms) as f64,
             _ => 1.0,

@@ -1,4 +1,4 @@
-//! Size limits of a query result (promise P5, `docs/operations/memory.md`). Partial and final results have the same bounds.
+//! Size limits of a query result (`docs/operations/memory.md`). Partial and final results have the same bounds.
 //!
 //! An error names the bound and what to change. It never reveals which of several counts overflowed first, because that depends on the
 //! layout of the data.
