@@ -249,6 +249,11 @@ async fn a_removed_tenant_leaves_the_caches() {
     assert_eq!(held(&world), [0, 0]);
 }
 
+/// Whether each count of the second measurement is at most two and a half times that of the first.
+fn grows_slowly(pair: &[[usize; 2]]) -> bool {
+    (0..2).all(|kind| 2 * pair[1][kind] <= 5 * pair[0][kind])
+}
+
 /// The sequences cross the size at which whole trees no longer fit into an answer. The sums always fit into the cache.
 #[tokio::test]
 async fn twice_the_fleet_or_half_the_memory_costs_at_most_two_and_a_half_times_the_work() {
@@ -266,7 +271,6 @@ async fn twice_the_fleet_or_half_the_memory_costs_at_most_two_and_a_half_times_t
             let sums = world.refresh("{}", 15).await + world.refresh("{}", 16).await;
             work.push([sums * fleet.stacks, world.bytes_sent]);
         }
-        let grows_slowly = |pair: &[[usize; 2]]| (0..2).all(|kind| 2 * pair[1][kind] <= 5 * pair[0][kind]);
         assert!(work.windows(2).all(grows_slowly), "stacks summed and bytes sent: {work:?}, from {:?}", change(small));
     }
 }
@@ -288,6 +292,25 @@ async fn a_cache_that_is_too_small_costs_only_the_sums_that_do_not_fit() {
         }
         assert!(world.metric("result_cache_bytes") <= world.fleet.cache_bytes / 8 * 5);
     }
+}
+
+/// The cache and the querier's offer shrink together, from a size that just holds all sums.
+#[tokio::test]
+async fn half_the_memory_costs_at_most_two_and_a_half_times_the_work_also_beyond_the_cache() {
+    let mut fleet = Fleet { services: 8, offer_bytes: 3 << 20, ..SMALL };
+    let mut large = World::new(fleet).await;
+    large.refresh("{}", 15).await;
+    // Results get five eighths of the cache.
+    fleet.cache_bytes = large.metric("result_cache_bytes") / 5 * 9;
+    let mut work = Vec::new();
+    for _ in 0..4 {
+        let mut world = World::new(fleet).await;
+        let sums = world.refresh("{}", 15).await + world.refresh("{}", 16).await;
+        work.push([sums * fleet.stacks, world.bytes_sent]);
+        fleet.cache_bytes /= 2;
+        fleet.offer_bytes /= 2;
+    }
+    assert!(work.windows(2).all(grows_slowly), "stacks summed and bytes sent: {work:?}");
 }
 
 fn random_filter(random: &mut impl Rng) -> SampleFilter {
