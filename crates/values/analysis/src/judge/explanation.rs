@@ -19,7 +19,9 @@ pub struct Explanation {
     pub in_place_of: String,
     /// The library or runtime function that it calls, and that has most of the additional cost. It can be empty.
     pub spent_in: String,
-    /// The line that calls that function. Without such a callee, it is the line at which the function begins.
+    /// The own code above it, if the function is a small part deep within a library call. It can be empty.
+    pub called_by: String,
+    /// The line that calls `calls` or `spent_in`. Without such a callee, it is the line at which the function begins.
     pub place: Option<Place>,
 }
 
@@ -63,6 +65,8 @@ impl Explanation {
         }
         let reason = if let Some(cause) = self.cause {
             format!("; the cause is {}", cause.name())
+        } else if !self.called_by.is_empty() {
+            format!("; it is a small part of a library call in {}", quote(&self.called_by))
         } else if !self.in_place_of.is_empty() {
             format!("; it now calls {} in place of {}", quote(&self.calls), quote(&self.in_place_of))
         } else if !self.calls.is_empty() {

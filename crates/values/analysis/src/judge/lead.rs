@@ -5,7 +5,8 @@
 //!
 //! 1. The *source* is the tested function that has most of the additional cost and little else. It is often a library function.
 //! 2. The lead is the deepest function of own code that has the source's additional cost below it, because a person can change that.
-//!    It need not have passed a test itself, so the name does not depend on thresholds.
+//!    It need not have passed a test itself, so the name does not depend on thresholds. If only a small part deep within a library
+//!    call has grown, the library has changed and not its use. The source then leads, and the own caller explains it.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -24,8 +25,7 @@ const ALIKE: f64 = 0.9;
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
-/// If names do not show whose code a new function is, its caller is named instead. A caller is too general for that if its expected cost
-/// exceeds its additional cost by this factor.
+/// A caller is *large* if its expected cost exceeds its additional cost by this factor. Its name then says little about the change.
 const CALLER_SIZE_MAX: f64 = 3.0;
 /// Own code that adds this fraction of what the runtime adds is named first. Allocating more also makes the runtime busier.
 pub(crate) const OWN_CODE_FIRST: f64 = 1.0 / 3.0;
@@ -138,18 +138,62 @@ impl<'a> LeadFinder<'a, '_> {
     /// Finds the function of own code that is responsible for the growth of `source`.
     fn trace(&self, source: Suspect<'a>, suspects: &[Suspect<'a>]) -> Lead<'a> {
         let excess = self.spread_excess(&source);
+        let mut distant_caller = None;
         let responsible = if source.function.name == COLLECTOR {
             None
         } else if self.own_code.is_unknown(source.function) && !self.is_leaf(source.function) {
             find_caller_of_new(&source, suspects, &excess)
+        } else if let Some(inner) = self.find_own_code_within(&source, &excess) {
+            Some(inner)
         } else {
-            self.find_own_code_within(&source, &excess).or_else(|| self.find_own_caller(&excess))
+            let mut caller = self.find_own_caller(&excess);
+            distant_caller = caller.take_if(|caller| self.is_change_within_library(&source, caller));
+            caller
         };
         let function = responsible.unwrap_or(source.function);
         let tested = suspects.iter().find(|suspect| suspect.function.name == function.name);
         let measured = tested.copied().unwrap_or(source);
-        let explanation = self.explain(function, &measured, &excess);
+        let mut explanation = self.explain(function, &measured, &excess);
+        explanation.called_by = distant_caller.map(|caller| caller.name.clone()).unwrap_or_default();
         Lead { function, measured, source, explanation, is_own: self.own_code.contains(function) }
+    }
+
+    /// Whether the library itself seems to have changed, and not its use by `caller`.
+    ///
+    /// More or larger calls make a whole library call grow. If only a small inner part of that call grew, and the caller as a whole hardly
+    /// did, the caller's name would send a person to a large function that has not changed.
+    fn is_change_within_library(&self, source: &Suspect<'_>, caller: &Function) -> bool {
+        let [before, after] = self.sides;
+        // Own code can cause new work, or work of the runtime, anywhere below it.
+        if source.growth.is_new() || self.find_cause(source).is_some() {
+            return false;
+        }
+        let excess = source.growth.excess();
+        let is_caller_large = after.of_all(&caller.paths) - excess > CALLER_SIZE_MAX * excess;
+
+        let mut cost_of_calls = 0.0;
+        let mut cost_of_source = 0.0;
+        for node in 1..self.call_paths.count_nodes() {
+            if self.call_paths.name(self.call_paths.parent(node)) != caller.name || self.is_own_call(node) {
+                continue;
+            }
+            let call = [self.call_paths.below(node)];
+            let source_in_call = before.of_all(&intersect(&call, &source.function.paths));
+            if source_in_call > 0.0 {
+                cost_of_calls += before.of_all(&call);
+                cost_of_source += source_in_call;
+            }
+        }
+        is_caller_large && cost_of_source < MOST * cost_of_calls
+    }
+
+    /// Returns the work of the runtime that has most of a suspect's additional cost.
+    fn find_cause(&self, suspect: &Suspect<'_>) -> Option<RuntimeWork> {
+        let has_most = |work: &RuntimeWork| {
+            let paths_of_work = intersect(&suspect.function.paths, &self.call_paths.paths_of(*work));
+            suspect.is_mostly_in(&paths_of_work, self.sides)
+        };
+        RuntimeWork::ALL.into_iter().find(has_most)
     }
 
     /// Routines in C or assembly, such as `memcpy`, have bare names too, but nearly all their cost is their own.
@@ -229,10 +273,7 @@ impl<'a> LeadFinder<'a, '_> {
 
     fn explain(&self, function: &Function, measured: &Suspect<'_>, excess: &Column) -> Explanation {
         let call_paths = self.call_paths;
-        let has_most = |work: &RuntimeWork| {
-            measured.is_mostly_in(&intersect(&measured.function.paths, &call_paths.paths_of(*work)), self.sides)
-        };
-        let cause = RuntimeWork::ALL.into_iter().find(has_most);
+        let cause = self.find_cause(measured);
 
         let cost = |node: usize| self.sides[1].of(&call_paths.below(node));
         // A callee that was only renamed is new too, but it adds nothing.
@@ -264,6 +305,7 @@ impl<'a> LeadFinder<'a, '_> {
             calls: name_of(new_callee.map(|(new, _)| *new)),
             in_place_of: name_of(new_callee.and_then(|(_, old)| *old)),
             spent_in: library.map(|callee| callee.name.clone()).unwrap_or_default(),
+            called_by: String::new(),
             place: None,
         }
     }

@@ -325,3 +325,35 @@ fn a_renamed_function_is_neither_new_nor_a_saving() {
     let found = compare_fleets([&fleet(1, "main.encode"), &fleet(2, "main.write")], &OPTIONS);
     assert!(found.summary.ends_with("no function changed beyond the noise."), "{}", found.summary);
 }
+
+#[test]
+fn a_large_caller_leads_if_its_whole_library_call_grew_and_not_if_an_inner_part_did() {
+    const SUM: &str = "main.order;crypto/sha1.Sum";
+    let build = |version: u64, [block, others]: [f64; 2]| {
+        // The library call has three parts of equal cost, and is a tenth of its caller.
+        let cost = |_, _, stack: usize| match stack {
+            0 => block,
+            1 | 2 => others,
+            _ => 1.0,
+        };
+        let mut fleet = Fleet::flat(version, &[""; 60], [3, 40], cost);
+        for (at, stack) in fleet.stacks.iter_mut().enumerate() {
+            let path = match at {
+                0..3 => format!("{SUM};crypto/sha1.part{at}"),
+                3..30 => format!("main.order;strings.f{at}"),
+                _ => format!("main.browse;strings.f{at}"),
+            };
+            *stack = path.split(';').map(str::to_owned).collect();
+        }
+        fleet
+    };
+    let compare_with = |costs| compare_fleets([&build(1, [1.0, 1.0]), &build(2, costs)], &SAME_LOAD);
+
+    let whole = compare_with([2.0, 2.0]);
+    assert_eq!(blame(whole.find_regression(BOUND)), "main.order", "{}", whole.summary);
+    assert!(whole.summary.contains("most of that is in crypto/sha1.Sum"), "{}", whole.summary);
+
+    let inner = compare_with([4.0, 1.0]);
+    assert_eq!(blame(inner.find_regression(BOUND)), "crypto/sha1.part0", "{}", inner.summary);
+    assert!(inner.summary.contains("a small part of a library call in main.order"), "{}", inner.summary);
+}
