@@ -14,8 +14,8 @@ function varint(value) {
   bytes.push(Number(rest));
   return bytes;
 }
-const int = (field, value) => (value ? [...varint(field << 3), ...varint(value)] : []);
-const bytes = (field, value) => [...varint((field << 3) | 2), ...varint(value.length), ...value];
+export const int = (field, value) => (value ? [...varint(field << 3), ...varint(value)] : []);
+export const bytes = (field, value) => [...varint((field << 3) | 2), ...varint(value.length), ...value];
 const packed = (field, values) => bytes(field, values.flatMap((value) => varint(value)));
 
 /** A pprof message. Stacks are root first; values one a sample type. With `binary` it has addresses of that program in place of names. */
