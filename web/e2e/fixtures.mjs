@@ -13,8 +13,8 @@ export { expect };
 
 /** Options of a fixture that starts a server once for all tests of a worker. After a failure, Playwright starts a new worker and so a new server. */
 export const PER_WORKER = { scope: 'worker', timeout: 3 * STEP_TIMEOUT_MS };
-/** Seeding exceeds the default rate limit. */
-const FAST_PUSHES = ['--distributor.ingestion-rate-limit-mb=1000', '--distributor.ingestion-burst-size-mb=2000'];
+/** Seeding exceeds the default rate limit. On a slow machine, its oldest profiles also become too old while it runs. */
+const FAST_PUSHES = ['--distributor.ingestion-rate-limit-mb=1000', '--distributor.ingestion-burst-size-mb=2000', '--validation.reject-older-than=0'];
 
 /** The address of a server's web UI. With DIST=1, the UI comes from `web/dist` instead of the binary. */
 export const uiOf = (url) => (process.env.DIST ? front(url) : url);

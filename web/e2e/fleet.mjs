@@ -45,5 +45,5 @@ export async function seedFleet(url, now) {
 }
 
 export const test = base.extend({
-  server: [({}, use) => provideServer(seedFleet, use, ['--validation.reject-older-than=0']), PER_WORKER],
+  server: [({}, use) => provideServer(seedFleet, use), PER_WORKER],
 });

@@ -8,7 +8,7 @@ export const LARGE = `view=files&nodes=${NODES}&pane=flame`;
 
 /** Uploads the profile in a page that shows `LARGE`, and waits until all of it is there. */
 export async function uploadLarge(page) {
-  await page.getByRole('button', { name: 'Upload files' }).click();
+  await page.keyboard.press('u');
   await page.locator('input[type=file]').setInputFiles({ name: 'large.pb', mimeType: 'application/octet-stream', buffer: Buffer.from(largeProfile(NODES)) });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await page.waitForURL(/file=/);

@@ -9,6 +9,8 @@ export const CPU = 'process_cpu:cpu:nanoseconds:cpu:nanoseconds';
 export const MEMORY = 'memory:alloc_space:bytes:space:bytes';
 /** The query string for the CPU profiles of the seeded shop. */
 export const SHOP = `service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(CPU)}`;
+/** The Compare view with all its controls. Sides that the address does not name are the halves of the range. */
+export const FULL_COMPARE = 'view=compare&controls=all&sides=halves';
 /** Makes `toHaveText` match the text as it is rendered, with line breaks between cells. */
 export const RENDERED = { useInnerText: true };
 
@@ -51,6 +53,12 @@ export async function moveGraph(page, step) {
   await step();
   await page.waitForURL((url) => url.searchParams.get('part') !== before);
   await nextFrame(page);
+}
+
+/** Opens the upload dialog from the menu. */
+export async function openUpload(page) {
+  await page.getByRole('button', { name: 'More views' }).click();
+  await page.getByRole('button', { name: 'Upload files' }).click();
 }
 
 /** Chooses a file in the upload dialog, and waits until the page has read it. */

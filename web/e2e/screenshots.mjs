@@ -6,8 +6,9 @@ import { mkdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { launch } from './browser.mjs';
 import { front } from './dist.mjs';
+import { play, readRecording } from './incidents/recording.mjs';
 import { seed } from './seed.mjs';
-import { startDemo } from './server.mjs';
+import { startDemo, startServer } from './server.mjs';
 
 const args = process.argv.slice(2).filter((arg) => !arg.startsWith('--'));
 const server = args[0] ?? 'http://127.0.0.1:4040';
@@ -19,6 +20,9 @@ const versions = 'left.filter=version%3D%222.3.1%22&right.filter=version%3D%222.
 export const SHOTS = [
   { name: 'findings-light', scheme: 'light', query: 'from=now-6h', height: 610, hasFindings: true },
   { name: 'leak-dark', scheme: 'dark', query: '', height: 720, hasFindings: true, before: async (page) => { await page.getByRole('link', { name: /^sessions/ }).click(); await page.locator('.flame-scroll canvas').first().waitFor(); } },
+  { name: 'overview-light', scheme: 'light', query: 'service=checkout&view=overview&from=now-13m', height: 720, hasIncidents: true },
+  { name: 'trace-dark', scheme: 'dark', query: `find=${readRecording().requests.computing.trace}`, height: 390, hasIncidents: true },
+  { name: 'call-graph-light', scheme: 'light', query: 'service=catalog&pane=calls', height: 720, hasIncidents: true },
   { name: 'labels-dark', scheme: 'dark', query: base, before: async (page) => { await page.keyboard.press('v'); await page.getByRole('region', { name: 'region' }).getByRole('listitem').nth(1).waitFor(); } },
   { name: 'explore-light', scheme: 'light', query: base },
   { name: 'explore-dark', scheme: 'dark', query: `${base}&group=version` },
@@ -33,6 +37,12 @@ export const SHOTS = [
   { name: 'phone-light', scheme: 'light', query: base, width: 360, height: 780 },
 ];
 
+async function startIncidents() {
+  const started = await startServer();
+  await play(started.url, Date.now());
+  return started;
+}
+
 if (process.argv.includes('--seed')) await seed(server);
 const browser = await launch();
 if (browser) {
@@ -40,10 +50,13 @@ if (browser) {
   const only = process.env.ONLY;
   // Findings take days of profiles, which would change all other pictures.
   let fleet;
-  for (const { name, scheme, query, width = 1280, height = 800, before, hasFindings } of SHOTS) {
+  let incidents;
+  for (const { name, scheme, query, width = 1280, height = 800, before, hasFindings, hasIncidents } of SHOTS) {
     if (only && !name.includes(only)) continue;
     if (hasFindings) fleet ??= await startDemo();
-    const at = !hasFindings ? url : url === server ? fleet.url : await front(fleet.url);
+    if (hasIncidents) incidents ??= await startIncidents();
+    const own = hasFindings ? fleet : hasIncidents && incidents;
+    const at = !own ? url : url === server ? own.url : await front(own.url);
     const page = await browser.newPage({ viewport: { width, height }, colorScheme: scheme, deviceScaleFactor: width < 500 ? 2 : 1 });
     page.on('console', (message) => message.type() === 'error' && console.log(name, message.text()));
     page.on('pageerror', (error) => console.log(name, error.message));
@@ -60,4 +73,5 @@ if (browser) {
   }
   await browser.close();
   await fleet?.stop();
+  await incidents?.stop();
 }

@@ -6,6 +6,8 @@ import { gzipSync } from 'node:zlib';
 
 /** The first view's scripts may weigh this much, zipped. */
 const BUDGET = 175 * 1024;
+/** The same for all other scripts together, which are loaded when they are needed. */
+const LATER_BUDGET = 75 * 1024;
 
 function files(folder) {
   return readdirSync(folder).flatMap((name) => {
@@ -15,15 +17,16 @@ function files(folder) {
 }
 
 const page = readFileSync('dist/index.html', 'utf8');
-let scripts = 0;
+let [scripts, later] = [0, 0];
 for (const path of files('dist')) {
   if (path.endsWith('.gz')) continue;
   const zipped = gzipSync(readFileSync(path), { level: 9 });
   writeFileSync(`${path}.gz`, zipped);
   if (path.endsWith('.js') && page.includes(basename(path))) scripts += zipped.length;
+  else if (path.endsWith('.js')) later += zipped.length;
 }
-console.log(`scripts: ${scripts} bytes of ${BUDGET}`);
-if (scripts > BUDGET) {
-  console.error('the scripts are too large for the first view');
+console.log(`scripts: ${scripts} bytes of ${BUDGET} at first, ${later} of ${LATER_BUDGET} on demand`);
+if (scripts > BUDGET || later > LATER_BUDGET) {
+  console.error('the scripts are too large');
   process.exit(1);
 }

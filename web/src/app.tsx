@@ -8,6 +8,7 @@ import { useFindingsOf } from './data/findings';
 import { kindsOf, NO_KINDS } from './data/kinds';
 import { findObstacle } from './data/link';
 import { hourOf, newestOf } from './data/newest';
+import { requestIn, TRACE_URL_SETTING, TraceUrlContext } from './data/requests';
 import { ALL, selector, serviceLabel } from './data/selector';
 import { setSetting, useSetting } from './data/settings';
 import { copy } from './data/share';
@@ -25,38 +26,42 @@ import { IgnoredNotice, ObstacleNotice } from './ui/link-notice';
 import { Notice } from './ui/notice';
 import { Picker } from './ui/picker';
 import { Popover } from './ui/popover';
-import { Progress } from './ui/progress';
+import { Loading, Progress } from './ui/progress';
 import { RefusalsContext, RefusalsDialog, RefusalsMark, RefusedHint, useRefusals } from './ui/refusals';
 import { useTheme } from './ui/theme';
 import { TimePicker } from './ui/time-picker';
 import { useShortcuts } from './ui/shortcuts';
-import { Compare } from './views/compare';
+import { WhyEmpty } from './ui/why-empty';
 import { FindingBanner, FindingView } from './views/evidence';
 import { Explore, lastDay } from './views/explore';
-import { Files } from './views/files';
 import { Findings } from './views/findings';
 import { Functions, FunctionSearch } from './views/functions';
-import { Heatmap } from './views/heatmap';
 import { Help } from './views/help';
+import { Overview } from './views/overview';
 import { Services, ServiceSearch } from './views/services';
-import { Spans } from './views/spans';
 import { Upload } from './views/upload';
 
-// Few visits open these views, so the first view does not load them.
+// Few visits begin with these views, so the first view does not load them.
+const Compare = lazy(async () => ({ default: (await import('./views/compare')).Compare }));
+const Files = lazy(async () => ({ default: (await import('./views/files')).Files }));
+const Heatmap = lazy(async () => ({ default: (await import('./views/heatmap')).Heatmap }));
+const Spans = lazy(async () => ({ default: (await import('./views/spans')).Spans }));
+const Trace = lazy(async () => ({ default: (await import('./views/trace')).Trace }));
 const Cardinality = lazy(async () => ({ default: (await import('./views/cardinality')).Cardinality }));
 const Welcome = lazy(async () => ({ default: (await import('./views/welcome')).Welcome }));
 const Usage = lazy(() => import('./views/usage'));
 
-export const VIEWS: { value: View; text: string }[] = [
-  { value: 'services', text: 'Services' },
-  { value: 'explore', text: 'Explore' },
-  { value: 'compare', text: 'Compare' },
-  { value: 'heatmap', text: 'Heatmap' },
-  { value: 'spans', text: 'Spans' },
-  { value: 'functions', text: 'Functions' },
-  { value: 'files', text: 'Files' },
-  { value: 'cardinality', text: 'Label counts' },
-  { value: 'usage', text: 'Usage' },
+export const VIEWS: { value: View; text: string; key: string }[] = [
+  { value: 'services', text: 'Services', key: '0' },
+  { value: 'overview', text: 'Overview', key: 'o' },
+  { value: 'explore', text: 'Explore', key: '1' },
+  { value: 'compare', text: 'Compare', key: '2' },
+  { value: 'heatmap', text: 'Heatmap', key: '3' },
+  { value: 'spans', text: 'Spans', key: '4' },
+  { value: 'functions', text: 'Functions', key: '5' },
+  { value: 'files', text: 'Files', key: '6' },
+  { value: 'cardinality', text: 'Label counts', key: '7' },
+  { value: 'usage', text: 'Usage', key: '8' },
 ];
 /** These are in a menu, unless one is open, or the service has spans. */
 const RARE_VIEWS: View[] = ['heatmap', 'spans', 'cardinality', 'usage'];
@@ -115,9 +120,13 @@ export function App() {
   const obstacle = findObstacle(state, now);
   const isUnread = obstacle !== null;
   // An address without a service lists them all, and the chosen one opens in the view of the address.
-  const isList = state.view === 'services' || (!state.service && state.view !== 'functions' && !isStandalone);
+  const isOneService = state.service !== '' && state.service !== ALL;
+  const isList = state.view === 'services' || (state.view === 'overview' && !isOneService) || (!state.service && state.view !== 'functions' && !isStandalone);
   const known = useQuery('services', isStandalone || isUnread ? null : `services|${span}`, (signal, progress) => services(range, { tenant: state.tenant, signal, progress }));
   const serviceOptions = useMemo(() => (known.data && known.data.length > 1 ? [ALL, ...known.data] : (known.data ?? NO_NAMES)), [known.data]);
+  // A service or a function may have an id as a part of its name.
+  const pasted = (isList || state.view === 'functions') && !known.data?.some((name) => name.includes(state.find.trim())) && !/[.:_]\w/.test(state.find.replace(/(trace|span)_id/gi, '')) ? requestIn(state.find) : '';
+  const request = pasted || (state.service ? '' : requestIn(state.span || state.trace));
   const isFleet = isList || state.view === 'functions';
   const kindsSelector = selector(isFleet ? ALL : state.service, '');
   const types = useQuery('profile types', isStandalone || isUnread ? null : `kinds|${span}|${kindsSelector}`, async (signal) => {
@@ -139,8 +148,8 @@ export function App() {
 
   // Of one service there is nothing to choose, unless it has findings.
   useEffect(() => {
-    if (!state.service && state.view === 'explore' && known.data?.length === 1 && !known.stale && isQuiet) update({ service: known.data[0] }, 'replace');
-  }, [known.data, known.stale, isQuiet, state.service, state.view, update]);
+    if (!state.service && !pasted && state.view === 'explore' && known.data?.length === 1 && !known.stale && isQuiet) update({ service: known.data[0] }, 'replace');
+  }, [known.data, known.stale, isQuiet, pasted, state.service, state.view, update]);
   useEffect(() => {
     if (isFleet || !ids?.length || ids.includes(state.type)) return;
     // A link may name the type as another profiler does, or by the name of its kind.
@@ -153,6 +162,7 @@ export function App() {
     void copy(link).then(() => notify(isStandalone || isUnread ? 'Link copied' : `Link copied. It always shows ${dateTime(range.start).slice(0, 16)} to ${localTime(range.end, 1e12)} ${zoneName(range.end)}`));
   }, [notify, state, now, range, isStandalone, isUnread]);
   const show = (view: View, byHand = false) => {
+    if (view === 'overview' && !isOneService) return notify('Choose a service to see its overview');
     const names = known.data ?? NO_NAMES;
     const lacksService = SERVICE_VIEWS.includes(view) && !state.service;
     if (lacksService && known.data?.length === 0) notify('There are no profiles in this range to show');
@@ -175,7 +185,7 @@ export function App() {
   const page = useMemo<Page>(() => ({ state, update, now, kinds, refresh, notify }), [state, update, now, kinds, refresh, notify]);
   const empty = known.data?.length === 0 && !known.loading && !state.service;
   // Without a type there is nothing that a view could ask.
-  const lacks = !isFleet && state.view !== 'compare' && state.type !== '' && ids !== undefined && ids.length > 0 && !ids.includes(state.type);
+  const lacks = !isFleet && state.view !== 'compare' && state.view !== 'overview' && state.type !== '' && ids !== undefined && ids.length > 0 && !ids.includes(state.type);
   const bare = !isFleet && state.service !== '' && state.type === '' && ids?.length === 0;
   const newest = useQuery('the newest profile', bare && longest.data !== undefined ? `newest|${span}|${state.service}` : null, (signal) => newestOf(state.service, now, longest.data ?? NO_LIMIT, { tenant: state.tenant, signal }));
   const goTo = (time: number | undefined) => (time ? { text: 'Show the newest', run: () => update(hourOf(time, now)) } : undefined);
@@ -186,10 +196,19 @@ export function App() {
     return slots.some(({ counts }) => counts.some(Boolean));
   });
   const isOnTop = (view: View) => view === current || !RARE_VIEWS.includes(view) || (view === 'spans' && !isFleet && spans.data === true);
-  const banner = useQuery('', state.tenant.includes('|') ? null : `banner|${state.tenant}`, async (signal) => {
-    const { settings } = await rpc<{ settings?: { name: string; value?: string }[] }>('settings.v1.SettingsService/Get', {}, { tenant: state.tenant, signal });
-    return settings?.find(({ name }) => name === 'banner')?.value ?? '';
+  const views = VIEWS.filter(({ value }) => value !== 'overview' || isOneService);
+  const settings = useQuery('', state.tenant.includes('|') ? null : `settings|${state.tenant}`, async (signal) => {
+    const { settings: all = [] } = await rpc<{ settings?: { name: string; value?: string }[] }>('settings.v1.SettingsService/Get', {}, { tenant: state.tenant, signal });
+    return new Map(all.map(({ name, value = '' }) => [name, value]));
   });
+  const [banner, template] = ['banner', TRACE_URL_SETTING].map((name) => (!settings.stale && settings.data?.get(name)) || '');
+  const traceUrl = useMemo(() => ({ template, reload: settings.retry }), [template, settings.retry]);
+  const actions = [
+    { text: 'Upload files', key: 'u', run: () => setDialog('upload') },
+    { text: theme === 'dark' ? 'Light theme' : 'Dark theme', key: 'd', run: toggleTheme },
+    { text: 'Keys', key: '?', run: () => setDialog('help') },
+  ];
+  const isCompact = state.view === 'compare' && state.controls === 'few' && !isList;
   const content = (
     <>
       <a className="skip" href="#content">Skip to the profile</a>
@@ -199,26 +218,23 @@ export function App() {
           <span>Flamelake</span>
         </a>
         <nav aria-label="Views">
-          {VIEWS.map((view, i) => isOnTop(view.value) && (
-            <button type="button" key={view.value} aria-current={current === view.value ? 'page' : undefined} aria-keyshortcuts={String(i)} onClick={(event) => show(view.value, event.detail > 0)}>
+          {views.map((view) => isOnTop(view.value) && (
+            <button type="button" key={view.value} aria-current={current === view.value ? 'page' : undefined} aria-keyshortcuts={view.key} onClick={(event) => show(view.value, event.detail > 0)}>
               {view.text}
             </button>
           ))}
-          <ViewMenu view={current} views={VIEWS.filter(({ value }) => !isOnTop(value))} show={show} />
+          <ViewMenu view={current} views={views.filter(({ value }) => !isOnTop(value))} show={show} actions={actions} />
         </nav>
-        <ViewMenu view={current} views={VIEWS} show={show} />
+        <ViewMenu view={current} views={views} show={show} actions={actions} />
         <span className="spacer" />
         <RefusalsMark />
         <Access isAsked={Boolean(refused || barred(longest.code, ''))} />
-        <button type="button" className="button quiet" aria-label="Upload files" aria-keyshortcuts="u" title="Upload files (u)" onClick={() => setDialog('upload')}><Icon name="upload" /></button>
         <button type="button" className="button quiet" aria-label="Copy a link to what is shown" aria-keyshortcuts="y" title="Copy link (y)" onClick={share}><Icon name="link" /></button>
-        <button type="button" className="button quiet" aria-label={theme === 'dark' ? 'Light theme' : 'Dark theme'} aria-keyshortcuts="d" title="Dark or light (d)" onClick={toggleTheme}><Icon name={theme === 'dark' ? 'sun' : 'moon'} /></button>
-        <button type="button" className="button quiet" aria-label="Keys" aria-keyshortcuts="?" title="Keys (?)" onClick={() => setDialog('help')}><Icon name="help" /></button>
       </header>
-      {banner.data && !banner.stale && <p className="banner" role="note">{banner.data}</p>}
+      {banner && <p className="banner" role="note">{banner}</p>}
       <IgnoredNotice />
       {isFiles ? (
-        <Files theme={theme} upload={() => setDialog('upload')} barred={barred} />
+        <Suspense fallback={<Loading />}><Files theme={theme} upload={() => setDialog('upload')} barred={barred} /></Suspense>
       ) : state.view === 'finding' ? (
         <main id="content" className="evidence" aria-busy={busy} tabIndex={-1}>
           <FindingView theme={theme} />
@@ -245,23 +261,25 @@ export function App() {
               <FunctionSearch />
             ) : (
               <>
-                <Picker id="service" label="Service" shortcut="p" placeholder="choose" value={state.service} options={serviceOptions} text={serviceLabel} note={() => ''} loading={known.loading} choose={(service) => update({ ...OF_SERVICE, service, ...(service === ALL ? { group: 'service_name' } : {}) })} />
-                <KindPicker label="Type" kinds={kinds ?? NO_KINDS} value={state.type} loading={types.loading} choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })} />
-                {!isUnread && <LabelValues />}
-                <LabelFilter id="filter" value={state.filter} service={state.service} tenant={state.tenant} range={range} apply={(filter) => update({ filter, focus: '' })} />
+                <Picker id="service" label="Service" shortcut="p" placeholder="choose" value={state.service} options={serviceOptions} text={serviceLabel} note={() => ''} loading={known.loading} choose={(service) => update({ ...OF_SERVICE, service, ...(service === ALL ? { group: 'service_name', view: state.view === 'overview' ? 'explore' : state.view } : {}) })} />
+                {state.view !== 'overview' && <KindPicker label="Type" kinds={kinds ?? NO_KINDS} value={state.type} loading={types.loading} choose={(type) => update({ type, focus: '', profile: '', span: '', trace: '' })} />}
+                {!isUnread && !isCompact && state.view !== 'overview' && <LabelValues />}
+                {isCompact && !state.filter ? <span className="spacer" /> : <LabelFilter id="filter" value={state.filter} service={state.service} tenant={state.tenant} range={range} apply={(filter) => update({ filter, focus: '' })} />}
               </>
             )}
             <TimePicker id="time" value={state} now={now} longest={longest.data ?? NO_LIMIT} apply={(next) => update({ ...next })} />
-            <Refresh now={now} refresh={refresh} isLive={state.until === 'now'} />
+            <Refresh now={now} refresh={refresh} isLive={state.until === 'now'} isCompact={isCompact} />
           </div>
           <main id="content" className={current} aria-busy={busy} tabIndex={-1}>
-            {!obstacle && !refused && (isList ? (known.data?.length || findings.data?.total ? <Findings answer={findings} /> : null) : <FindingBanner />)}
+            {!obstacle && !refused && !request && (isList ? (known.data?.length || findings.data?.total ? <Findings answer={findings} /> : null) : <FindingBanner />)}
             {obstacle ? (
               <ObstacleNotice obstacle={obstacle} />
             ) : refused ? (
               refused
             ) : known.error && (known.data === undefined || known.code === 'invalid_argument') ? (
               <Notice tone="error" title={known.code ? 'The server refused the request' : 'The server did not answer'} action={known.code === 'invalid_argument' ? { text: 'Last hour', run: () => update({ from: 'now-1h', until: 'now' }) } : { text: 'Try again', run: known.retry }}>{known.error}</Notice>
+            ) : request ? (
+              <Suspense fallback={<Loading />}><Trace id={request} /></Suspense>
             ) : empty && ever.data?.ingested ? (
               <Notice title="No profiles in this range" action={goTo(ever.data.newest)}>There are profiles at other times, the newest from {dateTime(ever.data.newest)}.<RefusedHint /></Notice>
             ) : types.error && (state.type === '' || isFleet) ? (
@@ -273,6 +291,7 @@ export function App() {
               </Notice>
             ) : lacks ? (
               <Notice title={`${state.service === ALL ? 'No service has' : `${state.service} has no`} ${typeLabel(state.type)} profiles in this range`}>
+                <WhyEmpty query={{ ...range, type: state.type, selector: kindsSelector }} offersTypes />
                 <span className="offers">
                   <span>Show instead:</span>
                   {kinds?.map(({ id, label }) => (
@@ -287,12 +306,14 @@ export function App() {
               <Suspense><Welcome upload={() => setDialog('upload')} /></Suspense>
             ) : isList ? (
               <Services />
+            ) : state.view === 'overview' ? (
+              <Overview />
             ) : state.view === 'compare' ? (
-              <Compare theme={theme} services={known.data ?? NO_NAMES} />
+              <Suspense fallback={<Loading />}><Compare theme={theme} services={known.data ?? NO_NAMES} /></Suspense>
             ) : state.view === 'heatmap' ? (
-              <Heatmap theme={theme} />
+              <Suspense fallback={<Loading />}><Heatmap theme={theme} /></Suspense>
             ) : state.view === 'spans' ? (
-              <Spans theme={theme} />
+              <Suspense fallback={<Loading />}><Spans theme={theme} /></Suspense>
             ) : state.view === 'functions' ? (
               <Functions range={range} />
             ) : (
@@ -311,13 +332,15 @@ export function App() {
   );
   return (
     <PageContext value={page}>
-      <RefusalsContext value={refusals}>{content}</RefusalsContext>
+      <RefusalsContext value={refusals}>
+        <TraceUrlContext value={traceUrl}>{content}</TraceUrlContext>
+      </RefusalsContext>
     </PageContext>
   );
 }
 
 /** When what is shown was asked for, and how often it is asked again. */
-function Refresh({ now, refresh, isLive }: { now: number; refresh: () => void; isLive: boolean }) {
+function Refresh({ now, refresh, isLive, isCompact = false }: { now: number; refresh: () => void; isLive: boolean; isCompact?: boolean }) {
   const every = useSetting('refresh');
   useEffect(() => {
     if (!every || !isLive) return;
@@ -326,11 +349,15 @@ function Refresh({ now, refresh, isLive }: { now: number; refresh: () => void; i
     return () => clearInterval(timer);
   }, [every, isLive, refresh]);
   const words = (seconds: string) => (!seconds ? 'off' : Number(seconds) < 60 ? `${seconds} s` : `${Number(seconds) / 60} min`);
+  const button = (
+    <button type="button" className="button" aria-label={`Refresh, as of ${localTime(now, 1e12)}`} aria-keyshortcuts="." title={`Refresh (.). Last loaded ${dateTime(now)} ${zoneName(now)}`} onClick={refresh}>
+      <Icon name="refresh" /> <span className="as-of">{localTime(now, 1e12)}</span>
+    </button>
+  );
+  if (isCompact && !every) return button;
   return (
     <span className="refresh">
-      <button type="button" className="button" aria-label={`Refresh, as of ${localTime(now, 1e12)}`} aria-keyshortcuts="." title={`Refresh (.). Last loaded ${dateTime(now)} ${zoneName(now)}`} onClick={refresh}>
-        <Icon name="refresh" /> <span className="as-of">{localTime(now, 1e12)}</span>
-      </button>
+      {button}
       <Popover label={`Automatic refresh: ${words(every)}`} align="right" className="button" button={every && isLive ? <span>{words(every)}</span> : <Icon name="chevron" />}>
         {(close) => (
           <div className="choices">
@@ -347,8 +374,15 @@ function Refresh({ now, refresh, isLive }: { now: number; refresh: () => void; i
   );
 }
 
-/** The views where there is no room for them side by side. */
-function ViewMenu({ view, views, show }: { view: View; views: typeof VIEWS; show: (view: View) => void }) {
+interface ViewMenuProps {
+  view: View;
+  views: typeof VIEWS;
+  show: (view: View) => void;
+  actions: { text: string; key: string; run: () => void }[];
+}
+
+/** The views where there is no room for them side by side, and what else is seldom needed. */
+function ViewMenu({ view, views, show, actions }: ViewMenuProps) {
   const current = views.find((each) => each.value === view)?.text;
   return (
     <Popover
@@ -375,6 +409,13 @@ function ViewMenu({ view, views, show }: { view: View; views: typeof VIEWS; show
               }}
             >
               {each.text}
+            </button>
+          ))}
+          <hr />
+          {actions.map(({ text, key, run }) => (
+            <button type="button" key={key} className="option" aria-keyshortcuts={key} onClick={() => { close(); run(); }}>
+              <span className="option-text">{text}</span>
+              <kbd aria-hidden="true">{key}</kbd>
             </button>
           ))}
         </div>

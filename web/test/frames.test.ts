@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { isNameless, parseProfile, scaledProfile, treeOf as treeOfProfile } from '../src/data/pprof';
 import { sourceLink } from '../src/data/sources';
-import { nameBuckets, packageHues, packages } from '../src/flame/color';
+import { nameBuckets, packages } from '../src/flame/color';
 import { leftHeavy } from '../src/flame/build';
 import { folded } from '../src/flame/folded';
 import { formatTerms, granularityOf, NO_RUNTIME, parseTerms, toggled } from '../src/data/stacks';
@@ -52,15 +52,9 @@ describe('siblings', () => {
 
 describe('packages', () => {
   it('stand by what they cost', () => expect(packages(tree)).toEqual([{ name: 'shop/cart', cost: 4 }, { name: 'runtime', cost: 5 }, { name: 'main', cost: 1 }].sort((a, b) => b.cost - a.cost)));
-  it('that matter share no colour', () => {
-    const names = Array.from({ length: 12 }, (_, i) => `package${i}`);
-    const hues = packageHues(names);
-    expect(new Set(hues.values()).size).toBe(12);
-    const [first, second] = names.map((name) => hues.get(name)!);
-    expect(Math.min(Math.abs(first - second), 18 - Math.abs(first - second))).toBeGreaterThan(2);
-    // The order of costs changes; colours do not.
-    const later = packageHues(['new', ...names.toReversed().slice(1)], hues);
-    for (const name of names.slice(0, 11)) expect(later.get(name)).toBe(hues.get(name));
+  it('keep their colour, whatever else a graph has', () => {
+    const [alone, among] = [['total', 'shop/cart.Add'], ['total', 'runtime.gc', 'main.run', 'shop/cart.Sum']].map((names) => nameBuckets(names, 'package').at(-1));
+    expect(alone).toBe(among);
   });
 });
 
@@ -162,8 +156,8 @@ describe('packages of functions whose file is apart from their name', () => {
 
   it('come from the file, for colours and search', () => {
     const tree = treeOf('main.run;decode 4\nSession.get 3\n_find_and_load 2\nmain.run 1');
-    expect(packages(tree, 'self', files).map(({ name }) => name)).toEqual(['json', 'requests', 'importlib', 'main']);
-    expect([undefined, files].map((known) => nameBuckets(['total', 'decode'], 'package', undefined, known)[1] >= 0)).toEqual([false, true]);
+    expect(packages(tree, files).map(({ name }) => name)).toEqual(['json', 'requests', 'importlib', 'main']);
+    expect([undefined, files].map((known) => nameBuckets(['total', 'decode'], 'package', known)[1] >= 0)).toEqual([false, true]);
     expect(matcher('package:requests', files)?.('Session.get')).toBe(true);
   });
 });

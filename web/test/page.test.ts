@@ -15,7 +15,8 @@ import type { Comparison } from '../src/data/comparison';
 import { rangesOf, sideRange, swapped, titleOf, withRanges } from '../src/data/sides';
 import { nameOf } from '../src/views/files';
 import { bySize } from '../src/views/function-item';
-import { distinct, idsIn } from '../src/views/spans';
+import { idsIn } from '../src/data/requests';
+import { distinct } from '../src/views/spans';
 import { lastDay } from '../src/views/explore';
 import { linesOf } from '../src/views/trend';
 import { commands } from '../src/views/welcome';
@@ -85,6 +86,7 @@ describe('a heatmap', () => {
   it('of nothing has no cell', () => expect(nextCell([], null, 'ArrowUp')).toBeNull());
   it('is opened by ids from anywhere', () => {
     expect(idsIn('trace=0AF7651916CD43DD8448EB211C80319C span b7ad6b7169203331, b7ad6b7169203331')).toEqual({ spans: ['b7ad6b7169203331'], traces: ['0af7651916cd43dd8448eb211c80319c'] });
+    expect(idsIn('00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01')).toEqual({ spans: [], traces: ['0af7651916cd43dd8448eb211c80319c'] });
     expect(idsIn('deadbeef')).toEqual({ spans: [], traces: [] });
   });
 });

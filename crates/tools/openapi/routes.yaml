@@ -168,6 +168,32 @@ tags:
       ```sh
       curl "$FLAMELAKE/api/v1/readings/types"
       ```
+  - name: Overviews and traces
+    routes:
+      GET /api/v1/overview: {id: get_overview, summary: Returns the overview of a service, query: ReadingsParameters, only: [from, until], returns: Overview,
+        parameters: {query: "A selector with `service_name=\"NAME\"`"}}
+      GET /api/v1/traces: {id: find_trace, summary: Finds the samples of a request, query: ReadingsParameters, only: [from, until], returns: TraceReport,
+        parameters: {id: "A trace id, a span id or a `traceparent`", query: A selector. All services by default}}
+      GET /api/v1/readings/why-empty: {id: explain_empty, summary: Explains an empty result, query: ReadingsParameters, only: [query, from, until], returns: EmptyReason}
+    description: |
+      `/api/v1/overview` says what stands out in one service, in all kinds of measurement at once. Each part has a field `to`, which selects the profiles that show it.
+      A matcher on a label that a kind lacks is left out for that kind, with a note.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/overview" --get --data-urlencode 'query={service_name="shop"}'
+      ```
+
+      `/api/v1/traces` looks for a request in all services. It also lists what these services waited for, because a request that waits has no CPU samples.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/traces?id=4bf92f3577b34da6a3ce929d0e0e4736"
+      ```
+
+      `/api/v1/readings/why-empty` takes a query that found nothing. It returns the reason, and what to ask for instead.
+
+      ```sh
+      curl "$FLAMELAKE/api/v1/readings/why-empty" --get --data-urlencode 'query=cpu{service_name="shop",colour="red"}'
+      ```
   - name: Functions by name
     routes:
       GET /api/v1/functions: {id: find_functions, summary: Finds functions, query: FunctionSearchParameters, returns: FunctionList}

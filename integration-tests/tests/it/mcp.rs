@@ -14,8 +14,10 @@ use serde_json::{Value, json};
 
 use super::auth::generate_token;
 
-const TOOLS: [&str; 9] = [
+const TOOLS: [&str; 11] = [
     "list_services",
+    "service_overview",
+    "find_trace",
     "find_hotspots",
     "explore_flame_graph",
     "callers_and_callees",

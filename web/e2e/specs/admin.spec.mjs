@@ -47,7 +47,7 @@ for (const colorScheme of ['light', 'dark']) {
       if (!isFirefox(page)) await page.screenshot({ path: info.outputPath(`${name}.png`) });
     };
     await page.goto(`${server.ui}/admin`);
-    for (const [said, token] of [['a token is needed', server.token], ['lacks the right admin', server.root]]) {
+    for (const [said, token] of [['These pages are for operators', server.token], ['lacks the right admin', server.root]]) {
       await page.getByText(said).waitFor();
       await page.getByLabel('Token').fill(token);
       await page.keyboard.press('Enter');

@@ -2,7 +2,7 @@
 
 import { expect, test } from '../fixtures.mjs';
 import { isFirefox } from '../firefox.mjs';
-import { drawn, expectAccessible, graph, RENDERED, settled, SHOP } from '../page.mjs';
+import { drawn, expectAccessible, FULL_COMPARE, graph, RENDERED, settled, SHOP } from '../page.mjs';
 
 test('says which functions changed beyond the noise', async ({ open }) => {
   const versions = `left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`;
@@ -37,14 +37,14 @@ test('says which functions changed beyond the noise', async ({ open }) => {
   await settled(page);
   expect(await rows.count()).toBeLessThan(all);
   // Two halves of the same program; so sure that chance does not fail this.
-  await page.goto(`/?${SHOP}&view=compare&pane=changes&sure=99.9&least=1`);
+  await page.goto(`/?${SHOP}&${FULL_COMPARE}&pane=changes&sure=99.9&least=1`);
   await page.getByText('No function changed by 1 percentage point or more beyond the noise').first().waitFor();
-  await page.goto(`/?${SHOP}&view=compare&pane=changes&from=now-30m&until=${encodeURIComponent('now-29m40s')}&${versions.replaceAll('version', 'pod').replace('2.3.1', 'checkout-7d9f-a').replace('2.4.0', 'checkout-84c2-a')}`);
+  await page.goto(`/?${SHOP}&${FULL_COMPARE}&pane=changes&from=now-30m&until=${encodeURIComponent('now-29m40s')}&${versions.replaceAll('version', 'pod').replace('2.3.1', 'checkout-7d9f-a').replace('2.4.0', 'checkout-84c2-a')}`);
   await page.getByText('Too few profiles for a result').first().waitFor();
   await page.getByText(/The baseline has \d profiles/).first().waitFor();
   // A long test can be stopped.
   await page.route('**/api/v1/compare', () => {});
-  await page.goto(`/?${SHOP}&view=compare&pane=changes&sure=99`);
+  await page.goto(`/?${SHOP}&${FULL_COMPARE}&pane=changes&sure=99`);
   // Escape cancels every query, so wait until this is the only one.
   await graph(page).waitFor();
   await page.getByText('Asking for the functions that changed', { exact: true }).waitFor();

@@ -1,10 +1,10 @@
 // The Compare view.
 
 import { expect, test } from '../fixtures.mjs';
-import { download, drawn, MEMORY, RENDERED, SHOP, state } from '../page.mjs';
+import { download, drawn, FULL_COMPARE, MEMORY, RENDERED, SHOP, state } from '../page.mjs';
 
 test('compares two versions', async ({ open }) => {
-  const page = await open(`${SHOP}&view=compare&left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`);
+  const page = await open(`${SHOP}&${FULL_COMPARE}&left.filter=${encodeURIComponent('version="2.3.1"')}&right.filter=${encodeURIComponent('version="2.4.0"')}`);
   await drawn(page);
   await expect(page.locator('.headline')).toHaveText(/Total \+1\d %.*This is a regression: \S*pricing\.matchRule costs/, RENDERED);
   await expect(page.locator('.table-row').filter({ hasText: 'pricing.matchRule' })).toHaveText(/\+0\.\d+\s+\+\d+ %/, RENDERED);
@@ -16,7 +16,7 @@ test('compares two versions', async ({ open }) => {
   await expect(first).toHaveText(/\+\d/, RENDERED);
   // The same against other times: relative in the address, and the chart of the baseline shows where it lies.
   const ranges = page.getByLabel('Ranges');
-  await page.goto(`/?${SHOP}&view=compare&from=now-20m`);
+  await page.goto(`/?${SHOP}&${FULL_COMPARE}&from=now-20m`);
   await drawn(page);
   await expect(ranges).toHaveValue('');
   await ranges.selectOption({ label: 'With the time before' });
@@ -37,7 +37,7 @@ test('compares two versions', async ({ open }) => {
 
 test('compares two services, and types of one unit', async ({ open, server }) => {
   // Fixed, so that somebody else sees the same a minute later.
-  const page = await open(`${SHOP}&view=compare&from=${server.seededAt - 3.6e6}&until=${server.seededAt}`);
+  const page = await open(`${SHOP}&${FULL_COMPARE}&from=${server.seededAt - 3.6e6}&until=${server.seededAt}`);
   await drawn(page);
   const side = page.getByRole('region', { name: 'Comparison' });
   await side.getByRole('button', { name: /^Service/ }).click();
@@ -68,7 +68,7 @@ test('compares two services, and types of one unit', async ({ open, server }) =>
   // Its file is called by both.
   expect((await download(page, /^PNG/)).name).toBe('shop-catalog-cpu-shop-checkout-cpu.png');
   // Types: those of the other side's unit are offered, and those of another one have no diff.
-  await page.goto(`/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&view=compare`);
+  await page.goto(`/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&${FULL_COMPARE}`);
   await drawn(page);
   await side.getByRole('button', { name: /^Type/ }).click();
   await expect(page.getByRole('listbox').getByRole('option').locator('.option-text')).toHaveText(['Memory allocated', 'Memory in use']);
@@ -77,10 +77,10 @@ test('compares two services, and types of one unit', async ({ open, server }) =>
   await drawn(page);
   await page.getByRole('radio', { name: 'Changes' }).click();
   await page.getByText('The sides have different types').first().waitFor();
-  await page.goto(`/?${SHOP}&view=compare&right.type=${encodeURIComponent(MEMORY)}`);
+  await page.goto(`/?${SHOP}&${FULL_COMPARE}&right.type=${encodeURIComponent(MEMORY)}`);
   await page.getByText('CPU is measured in nanoseconds, Memory allocated in bytes').first().waitFor();
   // A service without the common type says so.
-  await page.goto(`/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&view=compare&left.service=${encodeURIComponent('edge/auth')}`);
+  await page.goto(`/?service=${encodeURIComponent('shop/checkout')}&type=${encodeURIComponent(MEMORY)}&${FULL_COMPARE}&left.service=${encodeURIComponent('edge/auth')}`);
   await page.getByText('edge/auth has no Memory allocated profiles here').first().waitFor();
   // What is only on one side is no change.
   await page.getByText('The baseline has no profiles').first().waitFor();

@@ -3,7 +3,7 @@
 import { existsSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { expect, skipWithoutSharedData, test } from '../fixtures.mjs';
-import { chooseFile, drawn, functionNames, graph, RENDERED, SHOP, state } from '../page.mjs';
+import { chooseFile, drawn, functionNames, graph, openUpload, RENDERED, SHOP, state } from '../page.mjs';
 
 const FOLDED = 'main;load;parse 30\nmain;load;read 12\nmain;report 8\n';
 
@@ -38,6 +38,11 @@ test('looks at files that are dropped, shares and compares them', async ({ open 
   await page.waitForURL(/view=files.*against=/);
   await drawn(page);
   await expect(page.locator('.table-row').first()).toHaveText(/parse[\s\S]*\+\d/, RENDERED);
+  // By shares, the functions that did not change would seem to have shrunk.
+  await expect(page.locator('.table-row').filter({ hasText: 'report' })).toHaveText(/^report\s+(\S+)\s+\1\s+0\s*$/, RENDERED);
+  await page.getByRole('button', { name: 'Swap' }).click();
+  await expect(page.locator('.table-row').first()).toHaveText(/−\d/, RENDERED);
+  await page.goBack();
   // Its address shows the same to somebody else.
   const other = await open(page.url().split('?')[1]);
   await other.getByRole('heading', { name: 'before.folded → after.folded' }).waitFor();
@@ -49,6 +54,19 @@ test('looks at files that are dropped, shares and compares them', async ({ open 
   await expect.poll(() => functionNames(page)).toEqual(['load', 'main', 'parse', 'read', 'report']);
 });
 
+test('anonymous functions of a file are told apart, and have lines', async ({ open }) => {
+  const frame = (id, lineNumber, children = []) => ({ id, children, callFrame: { functionName: id === 1 ? '(root)' : '', url: id === 1 ? '' : 'file:///app/server.js', lineNumber, columnNumber: 0, scriptId: '1' } });
+  const file = { nodes: [frame(1, -1, [2, 3]), frame(2, 9), frame(3, 19)], startTime: 0, endTime: 4000, samples: [2, 2, 2, 3], timeDeltas: [0, 1000, 1000, 1000] };
+  const page = await open('view=files');
+  await openUpload(page);
+  await chooseFile(page, { name: 'run.cpuprofile', mimeType: 'application/json', buffer: Buffer.from(JSON.stringify(file)) });
+  await page.getByRole('button', { name: 'Upload', exact: true }).click();
+  await drawn(page);
+  await expect.poll(() => functionNames(page)).toEqual(['(anonymous) server.js:10', '(anonymous) server.js:20']);
+  await page.getByRole('radio', { name: 'Lines' }).click();
+  await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['10']);
+});
+
 test('shows a file of speedscope in order of time, a thread each', async ({ open }) => {
   const page = await open('view=files');
   const file = {
@@ -56,7 +74,7 @@ test('shows a file of speedscope in order of time, a thread each', async ({ open
     profiles: ['first', 'second'].map((name) => ({ type: 'sampled', name, unit: 'milliseconds', startValue: 0, endValue: 9, samples: [[0, 1], [0, 2], [0, 1]], weights: [3, 4, 2] })),
     $schema: 'https://www.speedscope.app/file-format-schema.json',
   };
-  await page.getByRole('button', { name: 'Upload files' }).click();
+  await openUpload(page);
   await page.locator('input[type=file]').setInputFiles({ name: 'run.speedscope.json', mimeType: 'application/json', buffer: Buffer.from(JSON.stringify(file)) });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await page.waitForURL(/file=/);
@@ -83,7 +101,7 @@ test('shows real profiles: uploads the corpus', async ({ open }) => {
   const page = await open(SHOP, { realTime: true });
   await drawn(page);
   for (const file of files) {
-    await page.getByRole('button', { name: 'Upload files' }).click();
+    await openUpload(page);
     await chooseFile(page, `${corpus}/${file}`);
     const service = `corpus/${file.split(/[/.]/)[1]}`;
     await page.getByRole('radio', { name: 'Store in a service' }).click();
@@ -105,7 +123,7 @@ test('shows real profiles: uploads the corpus', async ({ open }) => {
   await page.keyboard.type('runtime');
   await expect(page.locator('.search-share')).toHaveText(/ %/, RENDERED);
   for (const file of ['pprof/go-heap-large.pb.gz', 'jfr/kafka-cpu-lock-alloc.jfr.gz', 'speedscope/two-sampled.speedscope.json']) {
-    await page.getByRole('button', { name: 'Upload files' }).click();
+    await openUpload(page);
     await chooseFile(page, `${corpus}/${file}`);
     await page.getByRole('button', { name: 'Upload', exact: true }).click();
     await page.getByRole('heading', { name: file.split('/')[1] }).waitFor();

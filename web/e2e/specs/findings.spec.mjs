@@ -11,9 +11,9 @@ const test = base.extend({ server: [({}, use) => provideServer(seedFindings, use
 const row = (page, kind) => page.locator('.finding-list .finding').filter({ has: page.locator(`.badge.${kind}`) });
 const marked = (page) => page.locator('.table-row.marked [data-name]');
 
-test('the start page leads with findings by cost, and one click opens each kind of evidence', async ({ open }) => {
+test('the start page leads with findings by urgency, and one click opens each kind of evidence', async ({ open }) => {
   const page = await open('');
-  await expect(page.locator('.finding .badge')).toHaveText(['Outlier', 'Regression', 'Advice', 'Leak']);
+  await expect(page.locator('.finding .badge')).toHaveText(['Leak', 'Regression', 'Outlier', 'Advice']);
   await expect(page.getByRole('region', { name: 'Findings' })).toContainText('$0.0425 per core-hour');
   await expect(page.locator('.service-row').first()).toHaveText(/^checkout[\s\S]*cores[\s\S]*\$[\d,]+00\n/, RENDERED);
   await expectAccessible(page, 'findings');

@@ -8,19 +8,24 @@ import { binary, startDemo, startServer } from '../server.mjs';
 
 const EXAMPLE = fileURLToPath(new URL('../../../docs/examples/shop.pb.gz', import.meta.url));
 
-test('the demo leads to the line of its regression in two clicks, and leaves nothing', async ({ open }, { outputDir }) => {
+test('the demo leads to the line of its regression in two clicks, has a lock and a slow trace, and leaves nothing', async ({ open }, { outputDir }) => {
   test.slow();
   mkdirSync(outputDir, { recursive: true });
   const demo = await startDemo(outputDir);
   try {
     const page = await open('from=now-6h', { at: demo.url, realTime: true });
     await expect(page.getByRole('note')).toContainText('generated example data');
-    await expect(page.locator('.finding .badge')).toHaveText(['Regression', 'Outlier', 'Advice', 'Leak']);
+    await expect(page.locator('.finding .badge')).toHaveText(['Leak', 'Regression', 'Outlier', 'Advice']);
     await page.getByRole('link', { name: /^checkout.*ApplyDiscounts/ }).click();
     await page.getByRole('radio', { name: 'Lines' }).click();
     await expect(page.getByRole('region', { name: 'Lines' }).locator('td:first-child')).toHaveText(['71', '71', '87']);
-    await expect(page.getByRole('navigation', { name: 'Views' }).getByRole('button')).toHaveText(['Services', 'Explore', 'Compare', 'Functions', 'Files', 'More']);
+    await expect(page.getByRole('navigation', { name: 'Views' }).getByRole('button')).toHaveText(['Services', 'Overview', 'Explore', 'Compare', 'Functions', 'Files', 'More']);
     await expect(page.locator('#tenant')).toHaveCount(0);
+    const [trace] = (await page.getByRole('note').innerText()).match(/[0-9a-f]{32}/);
+    await page.keyboard.press('o');
+    await expect(page.getByRole('region', { name: 'What stands out' })).toContainText(/for a lock in stock\.Reserve/);
+    await page.goto(`${demo.url}/?trace=${trace}`);
+    await expect(page.getByRole('region', { name: 'CPU in checkout' })).toContainText(/4\.20 s.*BestCoupons/);
     await page.close();
   } finally {
     await demo.stop();

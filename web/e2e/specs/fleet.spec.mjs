@@ -147,6 +147,7 @@ test('a profile without a duration shows its sum', async ({ open }) => {
   const page = await open(toQuery({ view: 'services', type: CPU, find: 'untimed' }));
   await expect(page.locator('.service-row .value')).toHaveText('30.0 s');
   await page.locator('.service-row').click();
+  await page.getByRole('link', { name: 'CPU', exact: true }).click();
   await drawn(page);
   await expect(page.locator('.series .card-head .muted')).toHaveText('sum 30.0 s');
   await expect(row(page, 'work')).toHaveText(/30\.0 s\s+100 %/, RENDERED);

@@ -36,7 +36,7 @@ test('a time that cannot be read shows no other profiles in its place', async ({
 });
 
 test('the type of a side stays when the page finds the common type under another name', async ({ open }) => {
-  const page = await open(new URLSearchParams({ service: 'shop/checkout', type: MEMORY, view: 'compare', 'right.type': 'memory:inuse_space:bytes:space:bytes' }).toString());
+  const page = await open(new URLSearchParams({ service: 'shop/checkout', type: MEMORY, view: 'compare', controls: 'all', 'right.type': 'memory:inuse_space:bytes:space:bytes' }).toString());
   await drawn(page);
   expect(state(page).get('type')).not.toBe(MEMORY);
   await expect(page.getByRole('region', { name: 'Comparison' }).getByRole('button', { name: /^Type/ })).toContainText('Memory in use');

@@ -33,6 +33,7 @@ async function expectEverywhere({ open, server }, type, unit, wanted) {
   await expectLoad(page.locator('.legend.column li').filter({ hasText: 'main.serve' }), 'the trend');
   await page.getByRole('button', { name: 'Compare', exact: true }).click();
   await settled(page, '.headline');
+  await page.getByRole('button', { name: 'Sides and options' }).click();
   await page.getByRole('region', { name: 'Baseline' }).getByText(/mean/).first().waitFor();
   await expectLoad(page.getByRole('region', { name: 'Baseline' }), 'the baseline');
   await expectLoad(page.locator('.headline'), 'the comparison');

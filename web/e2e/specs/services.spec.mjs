@@ -3,7 +3,7 @@
 import { expect, test } from '../fixtures.mjs';
 import { drawn, expectAccessible, RENDERED, settled } from '../page.mjs';
 
-test('a plain address lists all services, and one opens its flame graph', async ({ open }) => {
+test('a plain address lists all services, and one opens its overview', async ({ open }) => {
   const page = await open('');
   // The costliest first, of many; only the visible ones are drawn.
   const rows = page.locator('.service-row');
@@ -18,8 +18,10 @@ test('a plain address lists all services, and one opens its flame graph', async 
   await expect(rows.first()).toHaveText(/^edge\/gateway/, RENDERED);
   await page.keyboard.press('Enter');
   await page.waitForURL(/service=edge%2Fgateway/);
+  await page.getByRole('link', { name: 'CPU', exact: true }).click();
   await drawn(page);
   await expect.poll(() => page.getByRole('row').count()).toBeGreaterThan(3);
+  await page.goBack();
   await page.goBack();
   await rows.first().waitFor();
 });

@@ -20,8 +20,8 @@ async function colours(page) {
 }
 
 test('a release with less work and a slower function says both', async ({ open }) => {
-  const page = await open(story('release', { view: 'compare' }));
-  await page.getByRole('button', { name: 'Last release: 1.41.0 → 1.42.0' }).click();
+  const page = await open(story('release', { view: 'compare', controls: 'all' }));
+  await expect(page.getByRole('button', { name: 'Last release: 1.41.0 → 1.42.0' })).toHaveAttribute('aria-pressed', 'true');
   await expect(page.locator('.headline b')).toHaveText(/^Total −15(\.\d)? %.*Work −20(\.\d)? % \(.*\)\. For the same work, 1\.42\.0 costs (6|6\.\d|5\.9) % more: (shop\.)?applyDiscounts \+30 %/);
   expect(await colours(page)).toEqual({ red: ['applyDiscounts'], blue: [] });
   await expect(row(page, 'applyDiscounts')).toHaveText(/\+30 %/, RENDERED);
@@ -43,7 +43,7 @@ test('a pod is compared with the average of its peers', async ({ open }) => {
 });
 
 test('one steady core equals its import of yesterday', async ({ open }) => {
-  const page = await open(story('steady', { view: 'compare' }));
+  const page = await open(story('steady', { view: 'compare', controls: 'all', sides: 'halves' }));
   await page.getByLabel('Ranges').selectOption({ label: 'With a day before' });
   await page.waitForURL(/left\.until=now-1d/);
   await drawn(page);
@@ -52,7 +52,7 @@ test('one steady core equals its import of yesterday', async ({ open }) => {
 });
 
 test('under the same load, twice the cost is a regression', async ({ open }) => {
-  const page = await open(story('bench', { view: 'compare', 'left.filter': 'version=1', 'right.filter': 'version=2' }));
+  const page = await open(story('bench', { view: 'compare', controls: 'all', 'left.filter': 'version=1', 'right.filter': 'version=2' }));
   await expect(page.locator('.headline')).toHaveText(/Work \+100 % \(.*\)\. For the same work, no function changed/);
   await page.getByRole('checkbox', { name: 'Same load' }).check();
   await page.waitForURL(/load=same/);
@@ -61,7 +61,7 @@ test('under the same load, twice the cost is a regression', async ({ open }) => 
 });
 
 test('a comparison shows the notes of the server', { tag: '@chromium' }, async ({ open }) => {
-  const page = await open(story('bench', { view: 'compare', from: 'now-6h', 'left.filter': 'version=1', 'right.filter': 'version=2' }));
+  const page = await open(story('bench', { view: 'compare', controls: 'all', from: 'now-6h', 'left.filter': 'version=1', 'right.filter': 'version=2' }));
   await page.route('**/api/v1/compare', async (route) => {
     const answer = await (await route.fetch()).json();
     await route.fulfill({ json: { ...answer, notes: [...answer.notes, { kind: 'range_cut', text: 'A <b>note</b>.' }] } });
@@ -82,7 +82,7 @@ test('charts show a week earlier, and mark releases', async ({ open }) => {
   await expect(page.locator('.chart-tip')).toHaveText(/a week earlier(5\.0\d|4\.9\d) cores\s*release 1\.42\.0/);
   await page.getByRole('radio', { name: 'Trend' }).click();
   await expect(legends).toHaveText([both, both]);
-  await page.goto(`/?${story('release', { view: 'compare' })}`);
+  await page.goto(`/?${story('release', { view: 'compare', controls: 'all', sides: 'halves' })}`);
   await expect(legends).toHaveText([both, both]);
   // The version that already ran is not a release, and an earlier total does not belong among groups.
   await page.goto(`/?${story('release', { from: 'now-10m' })}`);

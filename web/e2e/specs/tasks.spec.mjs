@@ -33,15 +33,13 @@ function task(name, { clicks, parameters }, steps) {
 task('the hottest function of a service', { clicks: 1, parameters: { find: 'tasks' } }, async ({ page, click }) => {
   await page.getByRole('button', { name: SERVICE, exact: true }).waitFor();
   await click(SERVICE);
-  await drawn(page);
-  await expect.poll(() => firstRow(page)).toBe('acme/parse.Run');
+  await expect(page.getByRole('region', { name: 'CPU' }).locator('[data-name]').first()).toHaveAttribute('data-name', 'acme/parse.Run');
 });
 
-task('what the last release changed', { clicks: 2 }, async ({ page, click }) => {
+task('what the last release changed', { clicks: 1 }, async ({ page, click }) => {
   await drawn(page);
   await click('Compare');
-  await click(page.getByRole('button', { name: /^Last release: 1\.9\.0 → 2\.0\.0/ }));
-  await page.waitForURL(/right\.filter=version/);
+  await expect(page.locator('.sides-line')).toHaveText(/1\.9\.0.*2\.0\.0/);
   await drawn(page);
   // 0.35 cores a pod and 0.6 after it, with the spike in the time before.
   await expect(page.locator('.headline')).toHaveText(/^Total \+(4|5)\d %/, RENDERED);

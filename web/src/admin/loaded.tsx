@@ -1,7 +1,7 @@
 // Reads a route of the admin API, and asks for a token if the server wants one.
 
 import type { ReactNode } from 'react';
-import { get, SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
+import { get, refusalOf, SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
 import { setToken, signIn } from '../data/auth';
 import { forget, useQuery } from '../data/use-query';
 import { Notice } from '../ui/notice';
@@ -12,7 +12,7 @@ export function Loaded<T>({ path, params = {}, children }: { path: string; param
   if (![TOKEN_NEEDED, SIGN_IN_NEEDED, 'permission_denied'].includes(code)) return <Notice tone="error" title="This could not be read" action={{ text: 'Try again', run: retry }}>{error}</Notice>;
   return (
     <Notice title="These pages are for operators" action={code === SIGN_IN_NEEDED ? { text: 'Sign in', run: signIn } : undefined}>
-      They require the right <code>admin</code> for all tenants. The server says: {error}
+      They require the right <code>admin</code> for all tenants. {refusalOf(error)}
       <form
         className="sorted-head"
         onSubmit={(event) => {

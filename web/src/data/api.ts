@@ -39,6 +39,9 @@ export const TOKEN_NEEDED = 'token_needed';
 /** The same of a server where people can sign in. */
 export const SIGN_IN_NEEDED = 'sign_in_needed';
 
+/** The server's words, unless they only tell a program which header to send. */
+export const refusalOf = (message: string): string => (message.includes('Bearer TOKEN') ? '' : `The server says: ${message}`);
+
 function headers(tenant: string, contentType?: string): HeadersInit {
   const base: Record<string, string> = { accept: '*/*;allow-utf8-labelnames=true', 'X-Requested-With': 'XMLHttpRequest' };
   if (contentType) base['content-type'] = contentType;

@@ -18,7 +18,7 @@ export function formatMatcher({ name, op, value }: Matcher): string {
   return `${PLAIN.test(name) ? name : quote(name)}${op}${quote(value)}`;
 }
 
-/** The matchers of `a="x", b!~"y"`, with or without braces; a value without quotes ends at a comma or a space. A text that is none gives the place where it goes wrong. */
+/** The matchers of `a="x", b!~"y"`, with or without braces; a value without quotes ends at a comma or before the next matcher. A text that is none gives the place where it goes wrong. */
 export function parseMatchers(text: string): { matchers: Matcher[] } | { error: string; at: number } {
   const inner = text.trim().replace(/^\{/, '').replace(/\}$/, '');
   const shift = text.indexOf(inner);
@@ -56,7 +56,7 @@ function readName(text: string, at: number): { text: string; end: number } | nul
 }
 
 function readBare(text: string, at: number): { text: string; end: number } | null {
-  const value = text.slice(at).match(/^[^\s,"'`{}]+/)?.[0];
+  const value = text.slice(at).match(/^[^\s,"'`](?:[^\s,"'`]|,(?=\d*\})| +(?![\w.]+\s*[=!])(?=[^\s,"'`]))*/)?.[0];
   return value ? { text: value, end: at + value.length } : null;
 }
 

@@ -9,14 +9,19 @@ export function save(name: string, content: BlobPart, type: string): void {
 }
 
 export async function copy(text: string): Promise<void> {
-  if (navigator.clipboard) return navigator.clipboard.writeText(text);
-  // Without TLS a browser has no clipboard but for this.
-  const area = document.createElement('textarea');
-  area.value = text;
-  document.body.append(area);
-  area.select();
-  document.execCommand('copy');
-  area.remove();
+  try {
+    await navigator.clipboard.writeText(text);
+  } catch {
+    // Without TLS, or without the permission, a browser has no clipboard but for this.
+    const focused = document.activeElement as HTMLElement | null;
+    const area = document.createElement('textarea');
+    area.value = text;
+    document.body.append(area);
+    area.select();
+    document.execCommand('copy');
+    area.remove();
+    focused?.focus();
+  }
 }
 
 /** `shop/checkout CPU` → `shop-checkout-cpu`, with the letters of all languages. */

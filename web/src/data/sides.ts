@@ -1,10 +1,12 @@
 // The two sides of a comparison: which profiles each one selects, and the ways to change that.
 
-import type { Query } from './api';
-import { serviceLabel } from './selector';
-import { earlier, fixedRange, resolve, type Instants, type Range } from './time';
+import type { Call, Query } from './api';
+import { readings } from './readings';
+import { lastReleases, versionsOf } from './releases';
+import { formatMatcher, serviceLabel } from './selector';
+import { describeRange, earlier, fixedRange, resolve, type Instants, type Range } from './time';
 import { typeLabel } from './types';
-import { sideRangeOf, type Side, type State } from './url';
+import { DEFAULTS, sideRangeOf, type Side, type State } from './url';
 
 export type Which = 'left' | 'right';
 
@@ -23,6 +25,32 @@ export function sideRange(state: Pick<State, Which>, which: Which, whole: Instan
   if (differ(state)) return whole;
   const middle = Math.floor((whole.start + whole.end) / 2);
   return which === 'left' ? { start: whole.start, end: middle } : { start: middle + 1, end: whole.end };
+}
+
+/** The halves of a range are worth comparing if profiles span this much of it. */
+const SPANNED_MIN = 0.75;
+
+/** The sides that a comparison opens on: those of the last release in the range, or else the halves of the time that has profiles. Null means the halves of the range. */
+export async function firstSides(query: Query, isOneService: boolean, call: Call): Promise<Pick<State, Which> | null> {
+  const all = { ...query, stacks: '' };
+  const [versions, { total }] = await Promise.all([isOneService ? versionsOf(all, call) : null, readings(all, {}, call)]);
+  const last = versions?.releases.length ? lastReleases(versions.found) : null;
+  const sides = (left: Partial<Side>, right: Partial<Side>) => ({ left: { ...DEFAULTS.left, ...left }, right: { ...DEFAULTS.right, ...right } });
+  if (versions && last) {
+    const [before, after] = last.map((value) => ({ filter: formatMatcher({ name: versions.label, op: '=', value }) }));
+    return sides(before, after);
+  }
+  const { first_ms: first, last_ms: end } = total;
+  if (!(end > first) || end - first >= SPANNED_MIN * (query.end - query.start)) return null;
+  const middle = Math.floor((first + end) / 2);
+  return sides(fixedRange({ start: first - 1, end: middle }), fixedRange({ start: middle + 1, end: end + 1 }));
+}
+
+/** What sets a side apart from the common selection: `version="1.4.0"`, `cart, 10:00 – 10:30`. */
+export function describeSide(state: State, which: Which, query: SideQuery, now: number): string {
+  const side = state[which];
+  const hasOwnTime = sideRangeOf(side, state) !== null || !differ(state);
+  return [side.service, side.type && typeLabel(side.type), side.filter, hasOwnTime && describeRange(fixedRange(query), now)].filter(Boolean).join(', ') || 'all of the selection';
 }
 
 /** The sides the other way round. Where they are the halves of the range, each keeps its half by name. */

@@ -4,7 +4,7 @@ import { createContext, useCallback, useContext, useEffect, useState } from 'rea
 import type { Kind } from './kinds';
 import { fixedRange, rangeProblem, resolve, type Range } from './time';
 import { closestType } from './types';
-import { format, parse, sideRangeOf, type Side, type State } from './url';
+import { format, isBlank, parse, sideRangeOf, type Side, type State } from './url';
 
 export type Update = (patch: Partial<State>, how?: 'push' | 'replace') => void;
 
@@ -26,6 +26,7 @@ export interface Page {
 export function impliedBy(patch: Partial<State>, before: State): Partial<State> {
   // The page replaces the name of a kind, or another profiler's id, with the stored id. That is no change of type.
   const otherType = patch.type !== undefined && before.type.includes(':') && !closestType([patch.type], before.type);
+  const emptiesSides = ('left' in patch || 'right' in patch) && isBlank(patch.left ?? before.left) && isBlank(patch.right ?? before.right);
   return {
     ...('from' in patch || 'until' in patch ? { zoomed: '' } : {}),
     ...('focus' in patch ? { part: '' } : {}),
@@ -34,6 +35,7 @@ export function impliedBy(patch: Partial<State>, before: State): Partial<State> 
     ...('profile' in patch ? { about: '' } : {}),
     ...('view' in patch || 'type' in patch || 'filter' in patch ? { cell: '' } : {}),
     ...(before.finding && ('view' in patch || 'service' in patch) ? { finding: '' } : {}),
+    ...(emptiesSides ? { sides: 'halves' as const } : {}),
     ...(otherType ? { left: { ...before.left, type: '' }, right: { ...before.right, type: '' } } : {}),
   };
 }

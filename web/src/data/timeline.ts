@@ -90,13 +90,14 @@ function speedscope({ shared, profiles = [] }: Speedscope): Timeline[] {
 }
 
 interface CpuProfile {
-  nodes: { id: number; callFrame?: { functionName?: string }; children?: number[] }[];
+  nodes: { id: number; callFrame?: { functionName?: string; url?: string; lineNumber?: number }; children?: number[] }[];
   samples?: number[];
   timeDeltas?: number[];
 }
 
 function cpuProfile({ nodes, samples = [], timeDeltas = [] }: CpuProfile): Timeline[] {
-  const names = nodes.map(({ callFrame }) => callFrame?.functionName || '(anonymous)');
+  // As in the server's graph of the file, a function without a name has its place.
+  const names = nodes.map(({ callFrame: { functionName, url, lineNumber = 0 } = {} }) => functionName || (url ? `(anonymous) ${url.split(/[/\\]/).pop()}:${lineNumber + 1}` : '(anonymous)'));
   const places = new Map(nodes.map(({ id }, i) => [id, i]));
   const parents = new Map(nodes.flatMap(({ children = [] }, i) => children.map((child) => [places.get(child) ?? -1, i])));
   const recorder = new Recorder(names);

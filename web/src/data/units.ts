@@ -11,8 +11,11 @@ const DECIMAL = ['', 'k', 'M', 'G', 'T', 'P'];
 /** A value as the server writes it, with a space before its unit: `1.24 s`, `3.10 MiB`, `0.250 cores`. Files have further names for units of time. */
 export function formatValue(value: number, unit: string): string {
   const text = Object.hasOwn(NANOSECONDS, unit) ? formatReading(value * NANOSECONDS[unit], 'nanoseconds') : formatReading(value, unit);
-  return text.replace(/^(-?[\d.]+)(?=[KMGT]iB|B|[mµn]?s$|h$)/, '$1 ');
+  return withSpace(text);
 }
+
+/** Puts a space between the number and the unit of a value that the server has written. */
+export const withSpace = (text: string): string => text.replace(/^(-?[\d.]+)(?=[KMGT]iB|B|[mµn]?s$|h$)/, '$1 ');
 
 /** Processes overlap at a restart, which does not make them several. */
 const SEVERAL = 1.5;

@@ -5,8 +5,8 @@ import type { Orientation } from '../flame/layout';
 import { formatTerms, termsOfOldLink, withGranularity } from './stacks';
 import type { Range } from './time';
 
-export type View = 'services' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'usage' | 'finding';
-export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'lines' | 'trend' | 'changes';
+export type View = 'services' | 'overview' | 'explore' | 'compare' | 'heatmap' | 'spans' | 'functions' | 'files' | 'cardinality' | 'usage' | 'finding';
+export type Pane = 'both' | 'flame' | 'table' | 'sandwich' | 'inverted' | 'calls' | 'lines' | 'trend' | 'changes';
 
 /** A side of a comparison; empty fields are those of the main query. */
 export interface Side {
@@ -34,6 +34,8 @@ export interface State {
   orientation: Orientation;
   color: 'package' | 'function';
   collapse: boolean;
+  /** Whether chains of frames that only pass their cost on are drawn as one. */
+  fold: boolean;
   /** Whether the heaviest of siblings stands on the left; else they stand by name, so that two graphs look alike. */
   heavy: boolean;
   /** The server's filter of stacks. */
@@ -88,6 +90,10 @@ export interface State {
   findings: 'open' | 'all' | 'releases';
   /** The id of the finding whose evidence is shown. */
   finding: string;
+  /** Whether a comparison shows all its controls. */
+  controls: 'few' | 'all';
+  /** What two empty sides mean: the last release if the range has one, or always the halves of the range. */
+  sides: 'release' | 'halves';
   left: Side;
   right: Side;
 }
@@ -110,6 +116,7 @@ export const DEFAULTS: State = {
   orientation: 'icicle',
   color: 'package',
   collapse: false,
+  fold: true,
   heavy: false,
   stacks: '',
   rows: 'own',
@@ -144,14 +151,16 @@ export const DEFAULTS: State = {
   rank: 'functions',
   findings: 'open',
   finding: '',
+  controls: 'few',
+  sides: 'release',
   left: SIDE,
   right: SIDE,
 };
 
 const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
-  view: ['services', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'usage', 'finding'],
+  view: ['services', 'overview', 'explore', 'compare', 'heatmap', 'spans', 'functions', 'files', 'cardinality', 'usage', 'finding'],
   findings: ['open', 'all', 'releases'],
-  pane: ['both', 'flame', 'table', 'sandwich', 'lines', 'trend', 'changes'],
+  pane: ['both', 'flame', 'table', 'sandwich', 'inverted', 'calls', 'lines', 'trend', 'changes'],
   orientation: ['icicle', 'flame'],
   color: ['package', 'function'],
   sort: ['name', 'self', 'total', 'left', 'right', 'change', 'p'],
@@ -163,6 +172,8 @@ const CHOICES: Partial<Record<keyof State, readonly string[]>> = {
   order: ['cost', 'change', 'name'],
   rank: ['functions', 'packages'],
   rows: ['own', 'all'],
+  controls: ['few', 'all'],
+  sides: ['release', 'halves'],
 };
 
 /** Nodes that may be asked for, functions over time, how sure a change must be and how large. */
@@ -173,7 +184,9 @@ export const LEAST = [0, 0.1, 0.5, 1, 5];
 const NUMBERS: Partial<Record<keyof State, readonly number[]>> = { nodes: NODES, top: TOPS, sure: SURE, least: LEAST };
 
 /** What is said about the data of one service: gone when another one is chosen. */
-export const OF_SERVICE: Partial<State> = { type: '', filter: '', group: '', focus: '', func: '', stacks: '', profile: '', span: '', trace: '', about: '', cell: '' };
+export const OF_SERVICE: Partial<State> = { type: '', filter: '', group: '', focus: '', func: '', stacks: '', profile: '', span: '', trace: '', about: '', cell: '', sides: 'release', left: SIDE, right: SIDE };
+
+export const isBlank = (side: Side): boolean => FIELDS.every((field) => !side[field]);
 
 /** The range of a side, or null if it has none of its own. A missing end is that of the common range. */
 export const sideRangeOf = (side: Range, whole: Range): Range | null => (side.from || side.until ? { from: side.from || whole.from, until: side.until || whole.until } : null);

@@ -513,6 +513,51 @@ export interface components {
              */
             undone_at_ms?: number | null;
         };
+        /** @description The profiles that show something. */
+        Destination: {
+            /** @description If not empty, the profiles are to be compared with those that have these matchers in place of `labels`. */
+            baseline: string;
+            /**
+             * Format: int64
+             * @description Start of the range.
+             */
+            from_ms: number;
+            /** @description The function to look at. It can be empty. */
+            function: string;
+            /** @description The name of the kind of measurement. */
+            kind: string;
+            /** @description Further matchers, without braces. */
+            labels: string;
+            /** @description The value of `service_name`. Empty for all services. */
+            service: string;
+            /** @description The filter of stacks. */
+            stacks: string;
+            /**
+             * Format: int64
+             * @description End of the range.
+             */
+            until_ms: number;
+        };
+        /** @description Steps in a row that differ from the usual level. */
+        Deviation: {
+            /**
+             * Format: int64
+             * @description The start of the first step.
+             */
+            from_ms: number;
+            /** @description Whether it is too short to count as another level. */
+            is_spike: boolean;
+            /**
+             * Format: int64
+             * @description The end of the last step.
+             */
+            until_ms: number;
+            /**
+             * Format: double
+             * @description The mean of the steps.
+             */
+            value: number;
+        };
         /** @description A kind of request that costs more, alike in all its code. That can be more requests or slower code. */
         Doubt: {
             /** @description Its handler. */
@@ -534,6 +579,15 @@ export interface components {
              * @description Since when the ingester refuses pushes, in Unix seconds, or 0.
              */
             timestamp: number;
+        };
+        /** @description The response of `/api/v1/readings/why-empty`. */
+        EmptyReason: {
+            /** @description `no_type`, `no_label`, `no_match` or `no_samples`. Empty if the service has no profiles in the range, or the selection has some. */
+            reason: string;
+            /** @description What to look at instead, the best first. */
+            steps: components["schemas"]["NextStep"][];
+            /** @description The reason in a few sentences of plain text. Backticks enclose code. */
+            text: string;
         };
         /** @description What the server says about a release in one environment. */
         EnvironmentVerdict: {
@@ -583,13 +637,15 @@ export interface components {
         };
         /** @description What is behind the growth of a function. */
         Explanation: {
+            /** @description The own code above it, if the function is a small part deep within a library call. It can be empty. */
+            called_by: string;
             /** @description A new callee that has much of the additional cost. It can be empty. */
             calls: string;
             /** @description The work of the runtime that has most of the additional cost. */
             cause: components["schemas"]["RuntimeWork"] | null;
             /** @description The callee that the new one has replaced. It can be empty. */
             in_place_of: string;
-            /** @description The line that calls that function. Without such a callee, it is the line at which the function begins. */
+            /** @description The line that calls `calls` or `spent_in`. Without such a callee, it is the line at which the function begins. */
             place: components["schemas"]["Place"] | null;
             /** @description The library or runtime function that it calls, and that has most of the additional cost. It can be empty. */
             spent_in: string;
@@ -686,7 +742,7 @@ export interface components {
         FindingList: {
             /** @description What the server has checked. */
             checked: components["schemas"]["Checked"];
-            /** @description Open findings come first. Within a state, the most expensive one comes first. */
+            /** @description Open findings come first. Within a state, the order is leaks, regressions, outliers and advice, each by cost. */
             findings: components["schemas"]["Finding"][];
             /** @description The prices behind `cost_per_year` as a sentence, because they are an assumption. */
             price_note: string;
@@ -977,12 +1033,53 @@ export interface components {
             /** @description Messages about stored profiles whose values or times are easily misread. */
             warnings?: string[];
         };
+        /** @description The cost of an endpoint or a pod in one kind of measurement. */
+        KindCost: {
+            /**
+             * Format: double
+             * @description Its part of the service's cost, from 0 to 1.
+             */
+            share: number;
+            /** @description The cost for people. */
+            text: string;
+            /** @description Its profiles. */
+            to: components["schemas"]["Destination"];
+        };
         /** @description The response of `/api/v1/readings/types`. */
         KindList: {
             /** @description The kinds of measurement that the selection has, the most common kinds first. */
             kinds: components["schemas"]["KindRow"][];
             /** @description What a person must know about the list. */
             notes: components["schemas"]["Note"][];
+        };
+        /** @description One kind of measurement of a service. */
+        KindOverview: {
+            /** @description Where it differs from that level, the largest difference first. */
+            deviations: components["schemas"]["Deviation"][];
+            /** @description The costliest own functions, each with the libraries that it calls. Without own code, any functions. */
+            functions: components["schemas"]["PlacedFunction"][];
+            /** @description The value in each step, or `null` for a step without profiles. */
+            series: (number | null)[];
+            /**
+             * Format: int64
+             * @description The length of a step.
+             */
+            step_ms: number;
+            /** @description The start of each step. */
+            timestamps: number[];
+            /** @description Its name for people. */
+            title: string;
+            /** @description All its profiles. */
+            to: components["schemas"]["Destination"];
+            /** @description What it is about. */
+            topic: components["schemas"]["Topic"];
+            /** @description Its reading over the whole range. */
+            total: components["schemas"]["Reading"];
+            /**
+             * Format: double
+             * @description The median of the same range a day earlier, or else of the first third of this range. `null` with too few profiles.
+             */
+            usual: number | null;
         };
         /** @description One kind of measurement, and the stored types that hold it. */
         KindRow: {
@@ -995,6 +1092,13 @@ export interface components {
             /** @description The unit of sums. */
             unit: string;
         };
+        /** @description An endpoint or a pod. */
+        LabelCosts: {
+            /** @description Its cost in each kind that has it, in the order of `kinds`. */
+            costs: components["schemas"]["KindCost"][];
+            /** @description The value of its label. */
+            value: string;
+        };
         /** @description The number of values of one label, with those that were refused or left out. */
         LabelCount: {
             /** @description Numbers above 10,000 are estimates, typically within 2 %. */
@@ -1002,6 +1106,17 @@ export interface components {
             name: string;
             /** Format: uint64 */
             values: number;
+        };
+        /** @description Something that stands out. */
+        Lead: {
+            /** @description `spike`, `rise`, `growth`, `waiting` or `release`. */
+            kind: string;
+            /** @description The costliest line of that function. */
+            place: components["schemas"]["Place"] | null;
+            /** @description One sentence of plain text, which contains the function of `to`. */
+            text: string;
+            /** @description The profiles that show it. */
+            to: components["schemas"]["Destination"];
         };
         Limit: {
             name: string;
@@ -1112,8 +1227,24 @@ export interface components {
             since_ms: number;
             tenant: string;
         };
+        /** @description Something that a service does not send. */
+        MissingKind: {
+            /** @description The value of `service_name`. */
+            service: string;
+            /** @description How to turn it on in the service's SDK. Backticks enclose code. */
+            text: string;
+            /** @description What is missing. */
+            topic: components["schemas"]["Topic"];
+        };
         /** @description A time such as `now-1h` or `2026-11-22T15:00:00Z`, or a Unix timestamp. */
         Moment: number | string;
+        /** @description A way out of an empty result. */
+        NextStep: {
+            /** @description What it shows, in the imperative. */
+            text: string;
+            /** @description Its profiles. */
+            to: components["schemas"]["Destination"];
+        };
         /** @description Something that a person must know to read an answer correctly. */
         Note: {
             /** @description For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others. */
@@ -1126,6 +1257,37 @@ export interface components {
          * @enum {string}
          */
         Objection: "too_small" | "replaced" | "constant_work" | "unclear_work" | "not_lasting" | "moved" | "outweighed" | "warm_up" | "noise" | "faster_neighbour" | "odd_process" | "all_alike" | "other";
+        /** @description The response of `/api/v1/overview`. */
+        Overview: {
+            /** @description The costliest endpoints. */
+            endpoints: components["schemas"]["LabelCosts"][];
+            /** @description The open findings of the service, whatever the range. */
+            findings: components["schemas"]["Finding"][];
+            /**
+             * Format: int64
+             * @description The start of the range that was read.
+             */
+            from_ms: number;
+            /** @description Each kind of measurement that the service sends. */
+            kinds: components["schemas"]["KindOverview"][];
+            /** @description What stands out in the range and is not a finding. Unlike findings, these are measured but not tested. */
+            leads: components["schemas"]["Lead"][];
+            /** @description How to turn on what the service does not send. */
+            missing: components["schemas"]["MissingKind"][];
+            /** @description What a person must know to read the numbers correctly. */
+            notes: components["schemas"]["Note"][];
+            /** @description The costliest pods, or else instances or hosts. */
+            pods: components["schemas"]["LabelCosts"][];
+            /** @description Its newest releases, with their verdicts. */
+            releases: components["schemas"]["Release"][];
+            /** @description The value of `service_name`. */
+            service: string;
+            /**
+             * Format: int64
+             * @description The end of that range.
+             */
+            until_ms: number;
+        };
         /** @description The cost of one package. */
         PackageRow: {
             /** @description The name of the package. */
@@ -1152,6 +1314,20 @@ export interface components {
              * @description 0 if the profile states none.
              */
             line: number;
+        };
+        /** @description A function with its own cost. */
+        PlacedFunction: {
+            /** @description Its name. */
+            function: string;
+            /** @description Its costliest line. */
+            place: components["schemas"]["Place"] | null;
+            /** @description `value` for people. */
+            text: string;
+            /**
+             * Format: double
+             * @description Its cost, in the unit of the reading.
+             */
+            value: number;
         };
         /** @description What a tenant assumes that its machines cost. */
         Prices: {
@@ -1828,6 +2004,50 @@ export interface components {
             sha256?: string | null;
             /** @description `*` stands for all. */
             tenants: string[];
+        };
+        /**
+         * @description What a kind of measurement is about, in the order of an overview. `cpu`: Time on a CPU. `waiting`: Any other time: locks, channels, input and output, or wall-clock time. `allocations`: Memory that was allocated. `memory`: Memory in use. `goroutines`: The number of goroutines. `other`: Anything else.
+         * @enum {string}
+         */
+        Topic: "cpu" | "waiting" | "allocations" | "memory" | "goroutines" | "other";
+        /** @description The samples of a request in one service and one kind of measurement. */
+        TracePart: {
+            /** @description The endpoint of most of the samples. It can be empty. */
+            endpoint: string;
+            /**
+             * Format: int64
+             * @description When the first profile with such samples began.
+             */
+            first_ms: number;
+            /** @description The costliest own functions. */
+            functions: components["schemas"]["PlacedFunction"][];
+            /** @description Their pod. It can be empty. */
+            pod: string;
+            /** @description Their span. It can be empty. */
+            span_id: string;
+            /** @description The sum of the samples for people. */
+            text: string;
+            /** @description The name of the kind for people. */
+            title: string;
+            /** @description The samples. */
+            to: components["schemas"]["Destination"];
+        };
+        /** @description The response of `/api/v1/traces`. */
+        TraceReport: {
+            /** @description Those of these services that do not record waiting. */
+            missing: components["schemas"]["MissingKind"][];
+            /** @description What a person must know to read the result correctly. */
+            notes: components["schemas"]["Note"][];
+            /** @description Its samples, by service and kind of measurement. CPU time comes first, and within it the largest. */
+            parts: components["schemas"]["TracePart"][];
+            /** @description The span that was asked for. Empty for a trace. */
+            span_id: string;
+            /** @description What was found, or why nothing was. */
+            summary: string;
+            /** @description The trace that was asked for, or that of the span. Empty if it is unknown. */
+            trace_id: string;
+            /** @description What its pods waited for at that moment. Without samples, what services waited for in the whole range. */
+            waits: components["schemas"]["Lead"][];
         };
         /** @description A function that could not be tested because there are too few profiles. */
         UntestedFunction: {
@@ -2584,8 +2804,11 @@ export type DeleteBody = components['schemas']['DeleteBody'];
 export type DeleteList = components['schemas']['DeleteList'];
 export type DeleteState = components['schemas']['DeleteState'];
 export type DeleteStatus = components['schemas']['DeleteStatus'];
+export type Destination = components['schemas']['Destination'];
+export type Deviation = components['schemas']['Deviation'];
 export type Doubt = components['schemas']['Doubt'];
 export type DownscaleStatus = components['schemas']['DownscaleStatus'];
+export type EmptyReason = components['schemas']['EmptyReason'];
 export type EnvironmentVerdict = components['schemas']['EnvironmentVerdict'];
 export type Evidence = components['schemas']['Evidence'];
 export type ExcludedBlock = components['schemas']['ExcludedBlock'];
@@ -2612,9 +2835,13 @@ export type Health = components['schemas']['Health'];
 export type IndexedFunction = components['schemas']['IndexedFunction'];
 export type IndexedService = components['schemas']['IndexedService'];
 export type IngestResponse = components['schemas']['IngestResponse'];
+export type KindCost = components['schemas']['KindCost'];
 export type KindList = components['schemas']['KindList'];
+export type KindOverview = components['schemas']['KindOverview'];
 export type KindRow = components['schemas']['KindRow'];
+export type LabelCosts = components['schemas']['LabelCosts'];
 export type LabelCount = components['schemas']['LabelCount'];
+export type Lead = components['schemas']['Lead'];
 export type Limit = components['schemas']['Limit'];
 export type LimitValues = components['schemas']['LimitValues'];
 export type LineRow = components['schemas']['LineRow'];
@@ -2622,12 +2849,16 @@ export type ListedToken = components['schemas']['ListedToken'];
 export type Measure = components['schemas']['Measure'];
 export type MemberReport = components['schemas']['MemberReport'];
 export type MergeStatus = components['schemas']['MergeStatus'];
+export type MissingKind = components['schemas']['MissingKind'];
 export type Moment = components['schemas']['Moment'];
+export type NextStep = components['schemas']['NextStep'];
 export type Note = components['schemas']['Note'];
 export type Objection = components['schemas']['Objection'];
+export type Overview = components['schemas']['Overview'];
 export type PackageRow = components['schemas']['PackageRow'];
 export type Part = components['schemas']['Part'];
 export type Place = components['schemas']['Place'];
+export type PlacedFunction = components['schemas']['PlacedFunction'];
 export type Prices = components['schemas']['Prices'];
 export type PushOutcome = components['schemas']['PushOutcome'];
 export type PutParameters = components['schemas']['PutParameters'];
@@ -2670,6 +2901,9 @@ export type TimeRange = components['schemas']['TimeRange'];
 export type Token = components['schemas']['Token'];
 export type TokenList = components['schemas']['TokenList'];
 export type TokenRequest = components['schemas']['TokenRequest'];
+export type Topic = components['schemas']['Topic'];
+export type TracePart = components['schemas']['TracePart'];
+export type TraceReport = components['schemas']['TraceReport'];
 export type UntestedFunction = components['schemas']['UntestedFunction'];
 export type UsageReport = components['schemas']['UsageReport'];
 export type UsageRow = components['schemas']['UsageRow'];

@@ -2,6 +2,7 @@
 //
 // Hues come from the package of a function; in a diff, from the change of its share.
 
+import { isFold } from './fold';
 import { packageOf, type Files } from './package';
 import { hashText, wholes, type FlameTree } from './tree';
 
@@ -12,7 +13,7 @@ export type ColorBy = 'package' | 'function' | 'diff';
 export const withoutAddress = (name: string): string => name.replace(/(?:\$\d+)?[/.+]0x[0-9a-f]{8,}(?=\.)/, '…');
 
 /** Buckets of hues; bars of a bucket are drawn in one go. */
-export const HUES = 18;
+export const HUES = 36;
 
 export interface Palette {
   /** By bucket: fill and the same faded towards the background. */
@@ -91,45 +92,22 @@ export function changeBucket(left: number, leftTicks: number, right: number, rig
   return 6 + Math.sign(doublings) * steps;
 }
 
-/** So far apart, in buckets, are the hues of the costliest packages, as long as there is room. */
-const APART = 3;
+/** The bucket of a package or a function. It depends only on the name, so it is the same in every graph. */
+export const hueOf = (name: string): number => hashText(name) % HUES;
 
-/** The hue of each package of `own`, the costliest first: none has that of another. A package keeps the one of `before`. */
-export function packageHues(own: readonly string[], before: ReadonlyMap<string, number> = new Map()): Map<string, number> {
-  const hues = new Map<string, number>();
-  for (const name of own) {
-    const bucket = before.get(name);
-    if (bucket !== undefined && ![...hues.values()].includes(bucket)) hues.set(name, bucket);
-  }
-  for (const name of own) {
-    if (hues.has(name)) continue;
-    const taken = [...hues.values()];
-    const room = (bucket: number) => Math.min(HUES, ...taken.map((each) => Math.min(Math.abs(each - bucket), HUES - Math.abs(each - bucket))));
-    const usual = hashText(name) % HUES;
-    // Its own hue of everywhere, if that is far enough from the others.
-    const all = Array.from({ length: HUES }, (_, i) => (usual + i) % HUES);
-    hues.set(name, room(usual) >= APART ? usual : all.reduce((best, each) => (room(each) > room(best) ? each : best)));
-  }
-  return hues;
-}
-
-const NO_HUES: ReadonlyMap<string, number> = new Map();
-
-/** The bucket of each name, -1 for those without a package. `hues` are those of packages that have one of their own. */
-export function nameBuckets(names: string[], by: ColorBy, hues: ReadonlyMap<string, number> = NO_HUES, files?: Files): Int8Array {
-  const taken = new Set(hues.values());
-  const free = Array.from({ length: HUES }, (_, i) => i).filter((each) => by !== 'package' || !taken.has(each));
+/** The bucket of each name, -1 for those without a package. */
+export function nameBuckets(names: string[], by: ColorBy, files?: Files): Int8Array {
   return Int8Array.from(names, (name, i) => {
-    if (i === 0 || name === 'other' || name === 'total') return -1;
+    if (i === 0 || name === 'other' || name === 'total' || isFold(name)) return -1;
     const key = by === 'function' ? name : packageOf(name, files);
-    return key === '' ? -1 : ((by === 'package' ? hues.get(key) : undefined) ?? free[hashText(key) % free.length]);
+    return key === '' ? -1 : hueOf(key);
   });
 }
 
-/** What packages cost by themselves, or how much of the picture is theirs, the largest first. */
-export function packages(tree: FlameTree, by: 'self' | 'total' = 'self', files?: Files): { name: string; cost: number }[] {
+/** What packages cost by themselves, the largest first. */
+export function packages(tree: FlameTree, files?: Files): { name: string; cost: number }[] {
   const byName = new Float64Array(tree.names.length);
-  for (let node = 1; node < tree.x.length; node++) byName[tree.name[node]] += tree[by][node];
+  for (let node = 1; node < tree.x.length; node++) byName[tree.name[node]] += tree.self[node];
   return packagesOfRows(tree.names.map((label, i) => ({ label, self: i === 0 ? 0 : byName[i] })), files);
 }
 
@@ -143,16 +121,8 @@ export function packagesOfRows(rows: readonly { label: string; self: number }[],
   return [...costs].map(([name, cost]) => ({ name, cost })).sort((a, b) => b.cost - a.cost || (a.name < b.name ? -1 : 1));
 }
 
-/** So many packages have hues of their own. */
-const OWN_HUES = 15;
 /** Packages in the legend. */
 export const LEGEND_MAX = 8;
-
-/** The packages of a tree that have hues of their own: the costliest, which the legend names, and those that are seen most. */
-export function ownPackages(tree: FlameTree, files?: Files): string[] {
-  const first = packages(tree, 'self', files).slice(0, LEGEND_MAX);
-  return [...new Set([...first, ...packages(tree, 'total', files)].map(({ name }) => name))].slice(0, OWN_HUES);
-}
 
 /** A confirmed change is not noise, so it has a colour from this part of a node's cost on. */
 const CONFIRMED_MIN = 0.01;

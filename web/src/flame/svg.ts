@@ -17,7 +17,6 @@ export interface SvgOptions {
   theme: Theme;
   colorBy: ColorBy;
   /** Of packages that have one of their own. */
-  hues?: ReadonlyMap<string, number>;
   files?: Files;
   found: Uint8Array | null;
   describe: (node: number) => string;
@@ -32,7 +31,7 @@ export function svg(tree: FlameTree, options: SvgOptions): string {
   const colors = palette(options.theme);
   const look: Look = {
     palette: colors,
-    buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, options.colorBy, options.hues, options.files),
+    buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, options.colorBy, options.files),
     diff: tree.sides ? diffPalette(options.theme) : null,
     found: options.found,
     marked: -1,

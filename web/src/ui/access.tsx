@@ -1,7 +1,7 @@
 // Who asks: the tenant, which stands in the address, and the request token, which does not.
 
 import { useState, type ReactNode } from 'react';
-import { SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
+import { refusalOf, SIGN_IN_NEEDED, TOKEN_NEEDED } from '../data/api';
 import { isKept, person, recentTenants, rememberTenant, setToken, signIn, signOut, tenantProblem, useToken } from '../data/auth';
 import { usePage } from '../data/state';
 import { OF_SERVICE } from '../data/url';
@@ -131,7 +131,7 @@ export function barred(code: string, message: string): ReactNode {
     case TOKEN_NEEDED:
       return (
         <Notice title="This server requires a token" action={action}>
-          Ask the operator for a token with the right <code>query</code>. {message}
+          Ask the operator for a token with the right <code>query</code>, and enter it here. {refusalOf(message)}
         </Notice>
       );
     case SIGN_IN_NEEDED:

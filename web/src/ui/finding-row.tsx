@@ -14,7 +14,7 @@ const KINDS = { regression: 'Regression', leak: 'Leak', outlier: 'Outlier', advi
 export const momentText = (time: number, now: number): string => `${localDate(time) === localDate(now) ? '' : `${localDate(time)} `}${localTime(time, 1e12)}`;
 
 /** A real link, so that it can be copied or opened in a new tab. */
-export function StateLink({ to, children }: { to: State; children: ReactNode }) {
+export function StateLink({ to, className = 'finding-link', label, children }: { to: State; className?: string; label?: string; children?: ReactNode }) {
   const { update } = usePage();
   const follow = (event: MouseEvent) => {
     if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
@@ -22,7 +22,7 @@ export function StateLink({ to, children }: { to: State; children: ReactNode }) 
     update(to);
   };
   return (
-    <a className="finding-link" href={format(to)} onClick={follow}>
+    <a className={className} aria-label={label} title={label} href={format(to)} onClick={follow}>
       {children}
     </a>
   );

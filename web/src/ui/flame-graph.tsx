@@ -4,6 +4,7 @@
 import { useCallback, useEffect, useId, useImperativeHandle, useLayoutEffect, useMemo, useRef, useState, type PointerEvent, type Ref } from 'react';
 import { diffBuckets, diffPalette, nameBuckets, palette, type ColorBy, type Theme } from '../flame/color';
 import { draw, drawOver, type Look } from '../flame/draw';
+import { isFold } from '../flame/fold';
 import { fullHeight, layout, levelTop, nodeAt, placeOf, rectangles, rows, type Orientation, type Viewport } from '../flame/layout';
 import { move, type Direction } from '../flame/move';
 import type { Found } from '../flame/search';
@@ -44,8 +45,6 @@ interface Props {
   /** Where functions stand in source code, and how one is opened there. */
   places?: ReadonlyMap<string, Place>;
   onSource?: (name: string) => void;
-  /** Of packages that have one of their own. */
-  hues?: ReadonlyMap<string, number>;
   ref?: Ref<FlameHandle>;
 }
 
@@ -72,7 +71,7 @@ interface Menu {
 const still = () => matchMedia('(prefers-reduced-motion: reduce)').matches;
 
 export function FlameGraph(props: Props) {
-  const { tree, unit, label, theme, orientation, colorBy, found, zoom, setZoom, part = '', setPart, marked, onSandwich, onSearch, onCallSite, onElsewhere, actionsOf, places, onSource, hues, ref } = props;
+  const { tree, unit, label, theme, orientation, colorBy, found, zoom, setZoom, part = '', setPart, marked, onSandwich, onSearch, onCallSite, onElsewhere, actionsOf, places, onSource, ref } = props;
   const scroller = useRef<HTMLDivElement>(null);
   const canvas = useRef<HTMLCanvasElement>(null);
   const over = useRef<HTMLCanvasElement>(null);
@@ -88,11 +87,11 @@ export function FlameGraph(props: Props) {
   const look = useMemo<Omit<Look, 'found' | 'marked'>>(
     () => ({
       palette: palette(theme),
-      buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, colorBy, hues, places),
+      buckets: tree.sides ? diffBuckets(tree) : nameBuckets(tree.names, colorBy, places),
       diff: tree.sides ? diffPalette(theme) : null,
       rowHeight: ROW_HEIGHT,
     }),
-    [tree, theme, colorBy, hues, places],
+    [tree, theme, colorBy, places],
   );
   const whole = useMemo(() => spanOf(tree, 0), [tree]);
   /** What is shown now, and of which tree; on the way to `wanted` while it is animated. */
@@ -351,7 +350,7 @@ export function FlameGraph(props: Props) {
           else if (event.key === 'Escape' && menu) setMenu(null);
           else if (event.key === 'Escape' && !isWhole()) focus(0);
           else if (event.key === 'Backspace') focus(Math.max(0, tree.parent[zoom]));
-          else if (event.key === 's' && current > 0 && onSandwich) onSandwich(name(current));
+          else if (event.key === 's' && current > 0 && !isFold(name(current)) && onSandwich) onSandwich(name(current));
           else if (event.key === 'ContextMenu' || (event.key === 'F10' && event.shiftKey)) openMenu(current);
           else return;
           event.preventDefault();
@@ -399,6 +398,7 @@ export function FlameGraph(props: Props) {
 
   function itemsOf(node: number): { text: string; run: () => void }[] {
     const what = name(node);
+    if (isFold(what)) return [{ text: 'Unfold', run: () => focus(node) }];
     return [
       { text: 'Focus block', run: () => focus(node) },
       ...(onSandwich ? [{ text: 'Callers and callees', run: () => onSandwich(what) }] : []),

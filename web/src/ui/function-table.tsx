@@ -80,7 +80,7 @@ export function FunctionTable({ tree, root, all, heading, stale, unit, isReading
   };
   return (
     <div
-      className={`table${sides ? (sides.byShare ? ' double' : ' double values') : ''}${stale ? ' stale' : ''}`}
+      className={`table${sides ? (sides.byShare ? ' double' : ' double values') : ''}${unit === 'bytes/s' ? ' long-values' : ''}${stale ? ' stale' : ''}`}
       ref={scroller}
       tabIndex={0}
       role="table"

@@ -1,7 +1,7 @@
 // What is under way: a thin bar at once; after a while what it is, how long, how much has come, and a way to stop it.
 
-import { useEffect, useState } from 'react';
-import { cancelAll, useActivities } from '../data/activity';
+import { useEffect, useLayoutEffect, useState } from 'react';
+import { begin, cancelAll, useActivities } from '../data/activity';
 import { formatValue } from '../data/units';
 
 const PATIENCE_MS = 800;
@@ -37,4 +37,10 @@ export function Progress() {
       )}
     </>
   );
+}
+
+/** Stands for a part of the page while its script loads, which counts as a query under way. */
+export function Loading() {
+  useLayoutEffect(() => begin('the view', () => {}).end, []);
+  return null;
 }

@@ -29,6 +29,7 @@ export function useShortcuts(actions: Actions): void {
       r: () => click('time'),
       g: () => focus('.flame-scroll'),
       '0': () => latest.current.show('services'),
+      o: () => latest.current.show('overview'),
       '1': () => latest.current.show('explore'),
       '2': () => latest.current.show('compare'),
       '3': () => latest.current.show('heatmap'),

@@ -20,7 +20,9 @@ interface Props {
 
 export function TimePicker({ value, now, id, label = 'Time', align = 'right', longest = Number.POSITIVE_INFINITY, apply }: Props) {
   useSetting('zone');
-  const text = describeRange(value, now);
+  // Whoever opens a shared link may live in another zone than its sender.
+  const described = describeRange(value, now);
+  const text = described.includes(' – ') ? `${described} ${zoneName(parseTime(value.until, now))}` : described;
   const presets = PRESETS.filter(({ from }) => now - parseTime(from, now) <= longest);
   return (
     <Popover

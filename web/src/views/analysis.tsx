@@ -1,6 +1,6 @@
 // A flame graph with its tools: search, panes, table, sandwich, export. Used by every view that has a tree.
 
-import { useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
+import { lazy, Suspense, useCallback, useDeferredValue, useMemo, useRef, useState, type CSSProperties, type ReactNode } from 'react';
 import type { Query } from '../data/api';
 import type { Graph } from '../data/graph';
 import type { Place } from '../data/readings';
@@ -15,7 +15,8 @@ import { formatCount, formatShare, formatValue, isPerProcess } from '../data/uni
 import { NODES, type Pane, type State } from '../data/url';
 import { useRows } from '../data/use-rows';
 import { collapseRecursion, hasRecursion, leftHeavy } from '../flame/build';
-import { LEGEND_MAX, ownPackages, packageHues, packages, packagesOfRows, palette, type Theme } from '../flame/color';
+import { hueOf, LEGEND_MAX, packages, packagesOfRows, palette, type Theme } from '../flame/color';
+import { fold, isFold } from '../flame/fold';
 import { folded } from '../flame/folded';
 import { heaviestNode, sortRows, type FunctionRow } from '../flame/functions';
 import { packageOf } from '../flame/package';
@@ -28,12 +29,15 @@ import { FlameGraph, type FlameHandle } from '../ui/flame-graph';
 import { FunctionTable } from '../ui/function-table';
 import { Icon } from '../ui/icons';
 import { Popover } from '../ui/popover';
+import { Loading } from '../ui/progress';
 import { Segmented } from '../ui/segmented';
 import { SourceDialog } from '../ui/source-dialog';
 import { HEADINGS, StackTools } from '../ui/stack-filter';
 import { describeNode } from '../ui/tooltip';
 import { Lines } from './lines';
 import { Sandwich } from './sandwich';
+
+const WholeGraph = lazy(async () => ({ default: (await import('./whole-graphs')).WholeGraph }));
 
 /** A graph of stored profiles, or any other tree with the unit of its values. */
 type Shown = { graph: Graph; tree?: never; unit?: never } | { graph?: never; tree: FlameTree; unit: string };
@@ -63,6 +67,12 @@ interface Props {
   trend?: (open: (name: string) => void) => ReactNode;
   /** The functions that changed, beside the graph; `open` as for `trend`. */
   changes?: (open: (name: string) => void) => ReactNode;
+  /** The lines of a function, if the tree is not of stored profiles. */
+  lines?: (name: string) => ReactNode;
+  /** Whether only the main tools are shown. */
+  isCompact?: boolean;
+  /** What an exported page says below its title. */
+  remarks?: string[];
 }
 
 const PANES: { value: Pane; text: string; title: string }[] = [
@@ -72,12 +82,15 @@ const PANES: { value: Pane; text: string; title: string }[] = [
   { value: 'sandwich', text: 'Callers', title: 'Callers and callees of one function' },
 ];
 
+const INVERTED = { value: 'inverted' as Pane, text: 'Inverted', title: 'The functions with own cost on top, and their callers below' };
+const CALLS = { value: 'calls' as Pane, text: 'Call graph', title: 'Functions as boxes and calls as arrows, as in go tool pprof' };
+const COMPACT_PANES: Pane[] = ['both', 'lines', 'changes'];
 const LINES = { value: 'lines' as Pane, text: 'Lines', title: 'The cost of each line of one function' };
 const TREND = { value: 'trend' as Pane, text: 'Trend', title: 'Top functions over time' };
 const CHANGES = { value: 'changes' as Pane, text: 'Changes', title: 'Which functions changed beyond the noise' };
 
 export function Analysis(props: Props & Shown) {
-  const { graph, sides, larger, theme, title, name, stale, second = false, isOrdered = false, places, ownPlaces, pprof, onCallSite, trend, changes } = props;
+  const { graph, sides, larger, theme, title, name, stale, second = false, isOrdered = false, places, ownPlaces, pprof, onCallSite, trend, changes, lines, isCompact = false, remarks = [] } = props;
   const { tree: original, unit } = props.graph ?? props;
   const { state, update, notify } = usePage();
   const [told, setTold] = useState<string | null>(null);
@@ -97,7 +110,7 @@ export function Analysis(props: Props & Shown) {
   const marked = useMemo(() => (state.func ? tree.names.indexOf(state.func) : -1), [tree, state.func]);
   const flame = useRef<FlameHandle>(null);
   const stored = granularity === 'function' ? (graph?.source ?? (sides && { queries: sides, narrowed: {} })) : undefined;
-  const panes = [...PANES, ...(stored ? [LINES] : []), ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
+  const panes = [...PANES, ...(isOrdered ? [] : tree.sides ? [INVERTED] : [INVERTED, CALLS]), ...(stored || lines ? [LINES] : []), ...(trend ? [TREND] : []), ...(changes ? [CHANGES] : [])];
   const pane = panes.some((each) => each.value === state.pane) ? state.pane : 'both';
 
   const wasCut = useMemo(() => !isOrdered && isCut(original, state.nodes), [isOrdered, original, state.nodes]);
@@ -105,7 +118,8 @@ export function Analysis(props: Props & Shown) {
   const largerTree = useMemo(() => larger && arrange(larger.tree), [larger, arrange]);
   const listed = largerTree ?? tree;
   const isOfOne = pane === 'sandwich' || pane === 'lines';
-  const isFocused = !isOfOne && zoom > 0;
+  const isOfAll = pane === 'inverted' || pane === 'calls';
+  const isFocused = !isOfOne && !isOfAll && zoom > 0;
   const root = useMemo(() => (isFocused ? Math.max(0, findKey(listed, state.focus)) : 0), [isFocused, listed, state.focus]);
   const { rows, missing, stale: rowsStale } = useRows({ tree: listed, root, isCut: larger ? isCut(larger.tree, larger.maxNodes) : wasCut, source, table: graph?.table ?? null, search: query });
   // A search, and the table below a block, must find every function.
@@ -114,6 +128,13 @@ export function Analysis(props: Props & Shown) {
   const heaviest = useMemo(() => (isOfOne ? (sortRows(ownRows ?? rows, 'self', true)[0]?.label ?? '') : ''), [isOfOne, ownRows, rows]);
   const halves = [useRef<FlameHandle>(null), useRef<FlameHandle>(null)];
   const setZoom = useCallback((node: number) => update(isOrdered ? { focus: '', part: node > 0 ? formatSpan(spanOf(tree, node), spanOf(tree, 0)) : '' } : { focus: node > 0 ? nodeKey(tree, node) : '' }), [tree, update, isOrdered]);
+  const ownNames = useMemo(() => graph?.ownTable && new Set(graph.ownTable.rows.map(({ label }) => label)), [graph?.ownTable]);
+  const withFolds = useMemo(() => (state.fold && !isOrdered ? fold(tree, ownNames) : null), [state.fold, isOrdered, tree, ownNames]);
+  // A fold must not hide what the user has asked for.
+  const hidesWanted = useMemo(() => withFolds?.placed.some((at, node) => at < 0 && (node === zoom || tree.name[node] === marked || found?.names[tree.name[node]])), [withFolds, tree, zoom, marked, found]);
+  const folds = hidesWanted ? null : withFolds;
+  const drawn = folds?.tree ?? tree;
+  const originOf = (node: number) => folds?.origin[node] ?? node;
   const sandwich = useCallback((name: string) => update({ pane: 'sandwich', func: name }), [update]);
   const setPart = useCallback((part: string) => update({ part }, 'replace'), [update]);
   const focusOn = (label: string): Partial<State> => {
@@ -126,7 +147,7 @@ export function Analysis(props: Props & Shown) {
     const filter = (text: string, word: string, value = `${granularity === 'function' ? 'name' : granularity}:${label}`) => ({ text, run: () => update({ stacks: toggled(state.stacks, { word, value }), focus: '' }) });
     const itsPackage = granularity === 'function' && packageOf(label, places);
     return [
-      ...(stored ? [{ text: 'Show its lines', run: () => update({ pane: 'lines', func: label }) }] : []),
+      ...(stored || lines ? [{ text: 'Show its lines', run: () => update({ pane: 'lines', func: label }) }] : []),
       filter('Show only its stacks', 'focus'),
       filter('Exclude its stacks', 'ignore'),
       filter(`Hide ${granularity}`, 'hide'),
@@ -139,9 +160,6 @@ export function Analysis(props: Props & Shown) {
     if (link) window.open(link, '_blank', 'noopener');
     else setTold(label);
   };
-  // A package keeps its colour from one answer to the next.
-  const before = useRef<Map<string, number>>(new Map());
-  const hues = useMemo(() => (before.current = tree.sides ? new Map() : packageHues(ownPackages(tree, places), before.current)), [tree, places]);
   // A block that is a package has its own name's colour.
   const colorBy = granularity === 'function' ? state.color : 'function';
   const problem = query.length > 2 && query.startsWith('/') && query.endsWith('/') ? regexProblem(query.slice(1, -1)) : null;
@@ -149,12 +167,13 @@ export function Analysis(props: Props & Shown) {
   const types = graph?.types ?? [];
 
   const exports: ExportItem[] = [
+    { text: 'HTML', note: 'graph and table', run: async () => save(`${name}.html`, (await import('../export/html')).toHtml(tree, unit, title, [...remarks, ...(state.stacks ? [`Filter of stacks: ${state.stacks}`] : [])]), 'text/html') },
     { text: 'PNG', note: 'what is shown', run: () => savePng([flame, ...halves].flatMap((each) => each.current?.canvas() ?? []), `${name}.png`) },
     {
       text: 'SVG',
       note: 'all levels',
       run: () =>
-        save(`${name}.svg`, svg(tree, { title, width: 1200, focus: zoom, span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined, orientation: state.orientation, theme, colorBy, hues, files: places, found: found?.names ?? null, describe: (node) => describeNode(tree, node, unit) }), 'image/svg+xml'),
+        save(`${name}.svg`, svg(tree, { title, width: 1200, focus: zoom, span: parseSpan(state.part, spanOf(tree, 0)) ?? undefined, orientation: state.orientation, theme, colorBy, files: places, found: found?.names ?? null, describe: (node) => describeNode(tree, node, unit) }), 'image/svg+xml'),
     },
     { text: 'Folded stacks', note: 'text', run: () => save(`${name}.folded`, folded(tree, graph && foldedCount(graph)), 'text/plain') },
     // A pprof file holds one stored type.
@@ -163,7 +182,7 @@ export function Analysis(props: Props & Shown) {
   ];
 
   if (isEmpty(original)) return null;
-  const common = { tree, unit, theme, orientation: state.orientation, colorBy, onSandwich: sandwich, places, hues } as const;
+  const common = { tree, unit, theme, orientation: state.orientation, colorBy, onSandwich: sandwich, places } as const;
   const table = (
     <FunctionTable
       tree={listed}
@@ -188,7 +207,7 @@ export function Analysis(props: Props & Shown) {
   return (
     <section className={stale ? 'analysis stale' : 'analysis'} aria-label="Flame graph and table">
       <div className="tools">
-        <Segmented label="Pane" value={pane} options={panes} choose={(value) => update({ pane: value })} />
+        <Segmented label="Pane" value={pane} options={panes.filter(({ value }) => !isCompact || value === pane || COMPACT_PANES.includes(value))} choose={(value) => update({ pane: value })} />
         <div className="search">
           <Icon name="search" />
           <input
@@ -221,8 +240,8 @@ export function Analysis(props: Props & Shown) {
           )}
         </div>
         <span className="spacer" />
-        {!second && <StackTools />}
-        {pane !== 'trend' && (
+        {!second && !isCompact && <StackTools />}
+        {pane !== 'trend' && !isCompact && (
           <>
             <Options recursive={recursive} diff={tree.sides !== null} nodes={nodeCount(tree)} />
             <ExportMenu items={exports} fail={notify} />
@@ -233,10 +252,10 @@ export function Analysis(props: Props & Shown) {
         trend?.((label) => update({ ...focusOn(label), pane: 'both', search: '' }))
       ) : (
         <>
-          <Crumbs tree={tree} node={zoom} isPart={state.part !== ''} unit={unit} graph={graph} setZoom={setZoom} />
-          <div className={`panes show-${isOfOne ? 'sandwich' : pane}`} style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}>
+          <Crumbs tree={tree} node={isOfAll ? 0 : zoom} isCompact={isCompact} isPart={state.part !== ''} unit={unit} graph={graph} setZoom={setZoom} />
+          <div className={`panes show-${isOfOne ? 'sandwich' : pane === 'calls' ? 'flame' : isOfAll ? 'both' : pane}`} style={split ? ({ '--split': `${split}%` } as CSSProperties) : undefined}>
             {pane === 'changes' && <div className="pane">{changes?.((label) => update(focusOn(label)))}</div>}
-            {pane !== 'flame' && pane !== 'changes' && (
+            {pane !== 'flame' && pane !== 'calls' && pane !== 'changes' && (
               <div className="pane listing">
                 {ownTable && <RowsChoice own={ownRows} whole={listed.total[0]} />}
                 <div className="pane-table">{table}</div>
@@ -245,20 +264,27 @@ export function Analysis(props: Props & Shown) {
             )}
             {pane === 'lines' && stored ? (
               <Lines func={state.func || heaviest} source={ownRows?.some(({ label }) => label === (state.func || heaviest)) ? { ...stored, queries: stored.queries.map((each) => ({ ...each, stacks: 'own' })) } : stored} />
+            ) : pane === 'lines' ? (
+              lines?.(state.func || heaviest)
+            ) : isOfAll ? (
+              <Suspense fallback={<Loading />}>
+                <WholeGraph {...common} tree={listed} ref={flame} pane={pane} query={query} wasCut={larger ? isCut(larger.tree, larger.maxNodes) : wasCut} source={graph?.source} arrange={arrange} />
+              </Suspense>
             ) : pane === 'sandwich' ? (
               <Sandwich {...common} tree={listed} search={query} func={state.func || heaviest} source={source} arrange={arrange} handles={halves} />
             ) : (
               pane !== 'table' && (
                 <div className="pane graph">
-                  {pane === 'both' && <Edge />}
-                  {!tree.sides && colorBy === 'package' && <Packages tree={listed} exact={source && wasCut ? graph?.table?.rows : undefined} hues={hues} places={places} theme={theme} />}
+                  {pane === 'both' && !isCompact && <Edge />}
+                  {!tree.sides && colorBy === 'package' && <Packages tree={listed} exact={source && wasCut ? graph?.table?.rows : undefined} places={places} theme={theme} />}
                   <FlameGraph
                     {...common}
+                    tree={drawn}
                     found={found}
                     ref={flame}
                     label={title}
-                    zoom={zoom}
-                    setZoom={setZoom}
+                    zoom={folds?.placed[zoom] ?? zoom}
+                    setZoom={(node) => (folds && isFold(drawn.names[drawn.name[node]]) ? update({ fold: false }) : setZoom(originOf(node)))}
                     part={state.part}
                     setPart={setPart}
                     marked={marked}
@@ -266,7 +292,7 @@ export function Analysis(props: Props & Shown) {
                     onSource={places && onSource}
                     onSearch={(text) => update({ search: text }, 'replace')}
                     onElsewhere={(text) => update({ view: 'functions', find: text })}
-                    onCallSite={onCallSite && ((node) => onCallSite(callSite(tree, node)))}
+                    onCallSite={onCallSite && ((node) => onCallSite(callSite(tree, originOf(node))))}
                   />
                 </div>
               )
@@ -308,9 +334,9 @@ function RowsChoice({ own, whole }: { own: FunctionRow[] | undefined; whole: num
 }
 
 /** Which colour is which package; one is searched for by a click. */
-function Packages({ tree, exact, hues, places, theme }: { tree: FlameTree; exact?: FunctionRow[]; hues: ReadonlyMap<string, number>; places?: ReadonlyMap<string, Place>; theme: Theme }) {
+function Packages({ tree, exact, places, theme }: { tree: FlameTree; exact?: FunctionRow[]; places?: ReadonlyMap<string, Place>; theme: Theme }) {
   const { state, update } = usePage();
-  const rows = useMemo(() => (exact ? packagesOfRows(exact, places) : packages(tree, 'self', places)).slice(0, LEGEND_MAX), [tree, exact, places]);
+  const rows = useMemo(() => (exact ? packagesOfRows(exact, places) : packages(tree, places)).slice(0, LEGEND_MAX), [tree, exact, places]);
   const { fill } = palette(theme);
   return (
     <ul className="packages" aria-label="Packages">
@@ -319,7 +345,7 @@ function Packages({ tree, exact, hues, places, theme }: { tree: FlameTree; exact
         return (
           <li key={name}>
             <button type="button" aria-pressed={state.search === query} title={`${name}: ${formatShare(cost, tree.total[0])} by itself`} onClick={() => update({ search: state.search === query ? '' : query }, 'replace')}>
-              <i style={{ background: fill[hues.get(name) ?? 0] }} />
+              <i style={{ background: fill[hueOf(name)] }} />
               <span className="legend-text">{name.split('/').slice(-2).join('/')}</span>
               <span className="muted">{formatShare(cost, tree.total[0])}</span>
             </button>
@@ -418,6 +444,10 @@ function Options({ recursive, diff, nodes }: { recursive: boolean; diff: boolean
               <input type="checkbox" checked={state.heavy} onChange={(event) => update({ heavy: event.target.checked }, 'replace')} />
             </label>
             <label className="form-row">
+              <span>Fold chains that pass cost on</span>
+              <input type="checkbox" checked={state.fold} onChange={(event) => update({ fold: event.target.checked }, 'replace')} />
+            </label>
+            <label className="form-row">
               <span>Collapse recursion</span>
               <input type="checkbox" checked={state.collapse} onChange={(event) => update({ collapse: event.target.checked }, 'replace')} />
             </label>
@@ -462,15 +492,16 @@ interface CrumbsProps {
   tree: FlameTree;
   node: number;
   isPart: boolean;
+  isCompact: boolean;
   unit: string;
   graph?: Graph;
   setZoom: (node: number) => void;
 }
 
-function Crumbs({ tree, node, isPart, unit, graph, setZoom }: CrumbsProps) {
+function Crumbs({ tree, node, isPart, isCompact, unit, graph, setZoom }: CrumbsProps) {
   const beside = node > 0 ? formatShare(tree.total[node], tree.total[0]) : graph ? basisOf(graph) : '';
   const path = pathOf(tree, node);
-  const shown = path.length > 4 ? [path[0], ...path.slice(-3)] : path;
+  const shown = isCompact && node === 0 ? [] : path.length > 4 ? [path[0], ...path.slice(-3)] : path;
   return (
     <nav className="crumbs" aria-label="Focused block">
       {shown.map((each, i) => (

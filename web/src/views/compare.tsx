@@ -1,21 +1,21 @@
 // Two ranges, two sets of labels, or two services: side by side, or as a diff below the server's verdict.
 
-import { useCallback, useMemo, useState } from 'react';
+import { useCallback, useEffect, useMemo, useState } from 'react';
 import { useVersions } from '../data/backdrop';
 import { diffOf, perWhat, scaleDiff, type Comparison, type Diff, type ScaledDiff } from '../data/comparison';
 import { VERDICTS } from '../data/findings';
 import { graphOf } from '../data/graph';
 import { lastReleases } from '../data/releases';
-import { queryKey } from '../data/selection';
+import { queryKey, useSelection } from '../data/selection';
 import { ALL, formatMatcher, selector, serviceLabel, withoutLabel } from '../data/selector';
 import { fileName } from '../data/share';
-import { BEFORE, differ, rangesOf, swapped, titleOf, withRanges, type SideQuery, type Which } from '../data/sides';
+import { BEFORE, describeSide, differ, firstSides, rangesOf, swapped, titleOf, withRanges, type SideQuery, type Which } from '../data/sides';
 import { usePage } from '../data/state';
 import { resolve, type Instants } from '../data/time';
 import { parseType, typeLabel } from '../data/types';
 import { useQuery, type QueryState } from '../data/use-query';
 import { formatValue } from '../data/units';
-import type { Side } from '../data/url';
+import { isBlank, type Side } from '../data/url';
 import type { Theme } from '../flame/color';
 import { isEmpty } from '../flame/tree';
 import { formatRelative } from '../ui/change-table';
@@ -26,17 +26,31 @@ import { Notice } from '../ui/notice';
 import { RefusedHint } from '../ui/refusals';
 import { Segmented } from '../ui/segmented';
 import { StackTerms } from '../ui/stack-filter';
+import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { Changes, useComparison } from './changes';
 import { SidePanel, useSide } from './compare-side';
-import { savePprof } from './explore';
+import { describeSelection, savePprof } from './explore';
 
 interface Props {
   theme: Theme;
   services: readonly string[];
 }
 
-export function Compare({ theme, services }: Props) {
+/** Without sides in the address, it first looks for the two that are worth comparing. */
+export function Compare(props: Props) {
+  const { state, update } = usePage();
+  const { query, key } = useSelection();
+  const isOpen = state.sides === 'release' && isBlank(state.left) && isBlank(state.right);
+  const first = useQuery('the releases', isOpen && key ? `first sides|${key}` : null, (signal) => firstSides(query, state.service !== ALL, { tenant: state.tenant, signal }).catch(() => null));
+  const found = isOpen && !first.stale ? first.data : undefined;
+  useEffect(() => {
+    if (found) update(found, 'replace');
+  }, [found, update]);
+  return isOpen && first.data !== null && !first.cancelled ? <p className="headline-waiting">Comparing…</p> : <Sides {...props} />;
+}
+
+function Sides({ theme, services }: Props) {
   const { state, update, now } = usePage();
   // eslint-disable-next-line react-hooks/exhaustive-deps -- a range depends on these two of its fields
   const whole = useMemo(() => resolve(state, now), [state.from, state.until, now]);
@@ -60,46 +74,64 @@ export function Compare({ theme, services }: Props) {
   const sideBySide = { text: 'Side by side', run: () => update({ side: 'both' }) };
   const lacking = both.data?.totals.map(({ profiles }) => profiles === 0) ?? [];
   const showsChanges = state.side === 'diff' && state.pane === 'changes';
+  // Where there is no diff, the controls are the way out.
+  const needsControls = !alike || lacking.includes(true) || state.side === 'both';
+  const isUnfolded = state.controls === 'all' || needsControls;
   return (
     <>
       {key && !lacking.includes(true) && <Headline result={result} tellsProblems={!showsChanges} />}
       <Notes notes={found ? found.notes : result.loading ? [] : both.data?.notes} />
-      <div className="sides">
-        <SidePanel which="left" title="Baseline" side={sides[0]} other={right} {...panel} />
-        <SidePanel which="right" title="Comparison" side={sides[1]} other={left} {...panel} />
-      </div>
-      <div className="compare-bar">
-        <Segmented
-          label="Show"
-          value={state.side}
-          options={[
-            { value: 'diff', text: 'Diff' },
-            { value: 'both', text: 'Side by side' },
-          ]}
-          choose={(side) => update({ side, focus: '' })}
-        />
-        <button type="button" className="button quiet" title="Swap baseline and comparison" onClick={() => update({ ...swapped(state, whole, now), focus: '' })}>
-          <Icon name="swap" /> <span>Swap</span>
-        </button>
-        <Ranges />
-        <LastRelease whole={whole} />
-        <label className="same-load" title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike">
-          <input type="checkbox" checked={state.load === 'same'} onChange={(event) => update({ load: event.target.checked ? 'same' : 'any' }, 'replace')} /> Same load
-        </label>
+      <div className="sides-line">
+        <span><i className="dot left" />{describeSide(state, 'left', left, now)}</span>
+        <span aria-label="compared with" role="img">→</span>
+        <span><i className="dot right" />{describeSide(state, 'right', right, now)}</span>
         <span className="spacer" />
-        {state.side === 'diff' && (
-          <Segmented
-            label="Compare by"
-            value={scaled && !isPending(ofSelf) ? scaled.scale : state.scale}
-            options={[
-              { value: 'work', text: 'Same work', title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour' },
-              { value: 'value', text: 'Cost', title: 'Costs as they were measured, including more or less work' },
-              { value: 'share', text: 'Share', title: 'Percentage of each side’s total' },
-            ]}
-            choose={(scale) => update({ scale }, 'replace')}
-          />
+        {!needsControls && (
+          <button type="button" className="button" aria-expanded={isUnfolded} onClick={() => update({ controls: isUnfolded ? 'few' : 'all' }, 'replace')}>
+            <span>Sides and options</span> <Icon name="chevron" />
+          </button>
         )}
       </div>
+      {isUnfolded && (
+        <>
+          <div className="sides">
+            <SidePanel which="left" title="Baseline" side={sides[0]} other={right} {...panel} />
+            <SidePanel which="right" title="Comparison" side={sides[1]} other={left} {...panel} />
+          </div>
+          <div className="compare-bar">
+            <Segmented
+              label="Show"
+              value={state.side}
+              options={[
+                { value: 'diff', text: 'Diff' },
+                { value: 'both', text: 'Side by side' },
+              ]}
+              choose={(side) => update({ side, focus: '' })}
+            />
+            <button type="button" className="button quiet" title="Swap baseline and comparison" onClick={() => update({ ...swapped(state, whole, now), focus: '' })}>
+              <Icon name="swap" /> <span>Swap</span>
+            </button>
+            <Ranges />
+            <LastRelease whole={whole} />
+            <label className="same-load" title="Both sides did the same work, as in a benchmark. Every change of cost then counts, even if all functions change alike">
+              <input type="checkbox" checked={state.load === 'same'} onChange={(event) => update({ load: event.target.checked ? 'same' : 'any' }, 'replace')} /> Same load
+            </label>
+            <span className="spacer" />
+            {state.side === 'diff' && (
+              <Segmented
+                label="Compare by"
+                value={scaled && !isPending(ofSelf) ? scaled.scale : state.scale}
+                options={[
+                  { value: 'work', text: 'Same work', title: 'Costs at the baseline’s amount of work. Only changes beyond the noise have a colour' },
+                  { value: 'value', text: 'Cost', title: 'Costs as they were measured, including more or less work' },
+                  { value: 'share', text: 'Share', title: 'Percentage of each side’s total' },
+                ]}
+                choose={(scale) => update({ scale }, 'replace')}
+              />
+            )}
+          </div>
+        </>
+      )}
       <StackTerms />
       {state.side === 'both' ? (
         <div className="twins">
@@ -111,10 +143,11 @@ export function Compare({ theme, services }: Props) {
           {both.data &&
             scaled &&
             (lacking.every(Boolean) ? (
-              <Notice title="Nothing to compare">Neither side has profiles. Choose other ranges or labels above.<RefusedHint service={state.service} /></Notice>
+              <Notice title="Nothing to compare">Neither side has profiles. Choose other ranges or labels above.<WhyEmpty query={right} /><RefusedHint service={state.service} /></Notice>
             ) : lacking.includes(true) ? (
               <Notice title={`The ${lacking[0] ? 'baseline' : 'comparison'} has no profiles`} action={sideBySide}>
                 Choose another range, other labels or another type for it, or view the other side on its own.
+                <WhyEmpty query={lacking[0] ? left : right} />
                 <RefusedHint service={state.service} />
               </Notice>
             ) : isEmpty(scaled.tree) ? (
@@ -130,6 +163,8 @@ export function Compare({ theme, services }: Props) {
                   title={title}
                   name={fileName(title)}
                   stale={both.stale || isPending(ofSelf)}
+                  isCompact={!isUnfolded}
+                  remarks={[`Baseline: ${describeSelection(left)}`, `Comparison: ${describeSelection(right)}`, ...(found ? [found.summary] : [])]}
                   changes={(open) => <Changes left={left} right={right} result={result} open={open} />}
                 />
               </>

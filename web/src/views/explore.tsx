@@ -1,17 +1,18 @@
 // One service or all of them, and one kind of measurement: its series, its flame graph and table.
 
-import { useMemo, useState } from 'react';
+import { useEffect, useMemo, useState } from 'react';
 import { labelNames, type Query, type Stacks } from '../data/api';
 import { useBackdrop } from '../data/backdrop';
 import { averagePprof, graphOf, graphWithOwnCode } from '../data/graph';
 import { chartOf, type Chart } from '../data/lines';
+import { withoutIds } from '../data/overview';
 import { yearlyText } from '../data/readings';
 import { useSelection } from '../data/selection';
 import { ALL, selector, serviceLabel, withMatcher, withoutLabel } from '../data/selector';
 import { copy, fileName, save, zip } from '../data/share';
 import { usePlaces } from '../data/sources';
 import { usePage, zoomedIn, zoomedOut, type Update } from '../data/state';
-import { dateTime, describeRange, fixedRange, zoomRange } from '../data/time';
+import { dateTime, describeRange, fixedRange, resolve, zoneName, zoomRange } from '../data/time';
 import { useQuery, type QueryState } from '../data/use-query';
 import { formatCount, formatValue, partTimeText, processesText, readingText } from '../data/units';
 import type { Side, State } from '../data/url';
@@ -25,7 +26,9 @@ import { RefusedHint } from '../ui/refusals';
 import { Picker } from '../ui/picker';
 import { StackTerms } from '../ui/stack-filter';
 import { lineColor, TimeChart, type Line } from '../ui/time-chart';
+import { TraceLink } from '../ui/trace-link';
 import { UnnamedBinaries } from '../ui/unnamed-binaries';
+import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { Trend } from './trend';
 
@@ -38,10 +41,18 @@ export function Explore({ theme }: { theme: Theme }) {
   const { query, key, label } = useSelection();
   const narrowed = narrowedBy(state);
   const isNarrowed = Object.values(narrowed).some((ids) => ids.length > 0);
+  // A request has a duration. The rate and the price of its whole service would be taken for its own.
+  const isRequest = narrowed.spans.length + narrowed.traces.length > 0;
+  // The call graph needs all the height.
+  const hasChart = !isRequest && state.pane !== 'calls';
+  useEffect(() => {
+    const apart = withoutIds(state.filter);
+    if (apart.span || apart.trace) update(apart, 'replace');
+  }, [state.filter, update]);
   const graph = useQuery('the flame graph', key && `graph|${key}|${state.nodes}|${state.profile}|${state.span}|${state.trace}`, (signal, progress) =>
     (state.stacks || state.service === ALL ? graphOf : graphWithOwnCode)(query, { maxNodes: state.nodes, ...narrowed }, { tenant: state.tenant, signal, progress }),
   );
-  const series = useQuery('the time series', key && `series|${key}|${state.group}`, (signal, progress) =>
+  const series = useQuery('the time series', hasChart ? key && `series|${key}|${state.group}` : null, (signal, progress) =>
     chartOf(query, POINTS, { ...linesBy(state.group), limit: LINES_MAX }, now, { tenant: state.tenant, signal, progress }),
   );
   // The lines of all services are too many to read for their file names.
@@ -55,7 +66,7 @@ export function Explore({ theme }: { theme: Theme }) {
   const notes = [...(series.data?.notes ?? []), ...(graph.data?.notes ?? []).filter(({ kind }) => !isNarrowed || kind !== 'partial_coverage')];
   return (
     <>
-      <SeriesCard theme={theme} query={query} label={label} answer={series} />
+      {hasChart && <SeriesCard theme={theme} query={query} label={label} answer={series} />}
       <Notes notes={notes} />
       <Selection />
       <StackTerms />
@@ -71,6 +82,7 @@ export function Explore({ theme }: { theme: Theme }) {
               stale={graph.stale}
               places={places}
               ownPlaces={ownPlaces}
+              remarks={[describeSelection(query)]}
               pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)}
               onCallSite={(path) => update({ group: `stack:${JSON.stringify(path)}` })}
               trend={isNarrowed ? undefined : (open) => <Trend theme={theme} open={open} />}
@@ -84,12 +96,16 @@ export function Explore({ theme }: { theme: Theme }) {
       {graph.data && !graph.loading && isEmpty(graph.data.tree) && (graph.data.total.profiles === 0 || isNarrowed) && (
         <Notice title="No profiles here" action={state.filter || isNarrowed ? { text: 'Clear filters', run: () => update({ filter: '', profile: '', span: '', trace: '' }) } : lastDay(state, update)}>
           {state.service === ALL ? 'No service has' : `${state.service} has no`} {label} profiles in this range{state.filter ? ' with these labels' : ''}.
+          <WhyEmpty query={query} narrowed={narrowed} />
           <RefusedHint service={state.service} />
         </Notice>
       )}
     </>
   );
 }
+
+/** The selector and the times of a query, for people who do not have its link. */
+export const describeSelection = ({ selector: labels, start, end }: Query): string => `${labels}, ${dateTime(start)} to ${dateTime(end)} ${zoneName(end)}`;
 
 /** Offers a longer range, unless it is the one that is shown. */
 export function lastDay(state: State, update: Update): { text: string; run: () => void } | undefined {
@@ -119,7 +135,7 @@ export function about(time: number, labels: Record<string, string>): string {
 
 /** What the graph is narrowed to besides labels. */
 export function Selection() {
-  const { state, update, notify } = usePage();
+  const { state, update, notify, now } = usePage();
   const { profileIds, spans, traces } = narrowedBy(state);
   const ids = [...profileIds, ...spans, ...traces];
   if (!ids.length) return null;
@@ -142,6 +158,12 @@ export function Selection() {
       <button type="button" className="button quiet" onClick={() => { void copy(ids.join(',')).then(() => notify('Copied')); }}>
         <Icon name="copy" /> <span>Copy id</span>
       </button>
+      {ids.length === 1 && !profileIds.length && (
+        <button type="button" className="button quiet" onClick={() => update({ view: 'services', find: ids[0] })}>
+          <Icon name="search" /> <span>In all services</span>
+        </button>
+      )}
+      {traces.length === 1 && <TraceLink request={{ traceId: traces[0], time: resolve(state, now).end }} />}
     </p>
   );
 }

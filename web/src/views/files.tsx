@@ -3,6 +3,7 @@
 import { useEffect, useMemo, type ReactNode } from 'react';
 import { file, fileAsSent, fileDiff, files, type AdHocFile } from '../data/api';
 import { fileName } from '../data/share';
+import { granularityOf, withGranularity } from '../data/stacks';
 import { usePage } from '../data/state';
 import { dateTime } from '../data/time';
 import { timelines } from '../data/timeline';
@@ -10,7 +11,8 @@ import { NODES } from '../data/url';
 import { useQuery } from '../data/use-query';
 import { formatChange, formatCount, formatValue } from '../data/units';
 import type { Theme } from '../flame/color';
-import { isCut, isEmpty } from '../flame/tree';
+import { functions } from '../flame/functions';
+import { isCut, isEmpty, scaledSides } from '../flame/tree';
 import { GraphState } from '../ui/graph-state';
 import { Icon } from '../ui/icons';
 import { Notes } from '../ui/notes';
@@ -18,9 +20,16 @@ import { Notice } from '../ui/notice';
 import { Picker } from '../ui/picker';
 import { StackTerms } from '../ui/stack-filter';
 import { Analysis, DiffLegend } from './analysis';
+import { LineTables } from './lines';
 
 const NONE: string[] = [];
 const NODES_MAX = Math.max(...NODES);
+
+/** Files are compared by their measured cost. By shares, a function would seem to change whenever another one does. */
+const costDiff: typeof fileDiff = async (...parameters) => {
+  const diff = await fileDiff(...parameters);
+  return { ...diff, tree: scaledSides(diff.tree, 1, 1, false) };
+};
 
 interface Props {
   theme: Theme;
@@ -37,14 +46,14 @@ export function Files({ theme, upload, barred }: Props) {
   const ids = useMemo<string[]>(() => [...known.keys()], [known]);
   const one = useQuery('the file', state.file && !state.against ? `file|${state.tenant}|${state.file}|${state.kind}|${state.stacks}|${state.nodes}` : null, (signal, progress) => file(state.file, state.kind, state.stacks, state.nodes, { ...call, signal, progress }));
   const both = useQuery('the comparison', state.file && state.against ? `files|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}|${state.nodes}` : null, (signal, progress) =>
-    fileDiff(state.file, state.against, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
+    costDiff(state.file, state.against, state.kind, state.stacks, state.nodes, { ...call, signal, progress }),
   );
   const shown = state.against ? both : one;
   const data = shown.data;
   // The table must not depend on the number of nodes that the graph shows.
   const needsLarger = data !== undefined && !shown.stale && state.nodes < NODES_MAX && isCut(data.tree, state.nodes);
   const larger = useQuery('the table of functions', needsLarger ? `larger|${state.tenant}|${state.file}|${state.against}|${state.kind}|${state.stacks}` : null, async (signal, progress) => {
-    const { tree } = await (state.against ? fileDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }) : file(state.file, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }));
+    const { tree } = await (state.against ? costDiff(state.file, state.against, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }) : file(state.file, state.kind, state.stacks, NODES_MAX, { ...call, signal, progress }));
     return { tree, maxNodes: NODES_MAX };
   });
   // A kind of the file before, which this one has not: the server then says so; the page asks without.
@@ -73,6 +82,11 @@ export function Files({ theme, upload, barred }: Props) {
         )}
         {state.file && (
           <Picker label="Compare with" placeholder="none" value={state.against} options={['', ...ids.filter((id) => id !== state.file)]} text={(id) => (id ? name(id) : 'none')} note={when} choose={(id) => update({ against: id, focus: '' })} />
+        )}
+        {state.against && (
+          <button type="button" className="button quiet" title="Swap the two files" onClick={() => update({ file: state.against, against: state.file, focus: '' })}>
+            <Icon name="swap" /> <span>Swap</span>
+          </button>
         )}
         {threads.length > 0 && (
           <Picker label="Order" placeholder="merged" value={state.thread} options={['', ...threads.keys()].map(String)} text={(index) => (index ? `by time: ${threads[Number(index)].name}` : 'merged')} note={() => ''} choose={(index) => update({ thread: index, focus: '', part: '' })} />
@@ -117,7 +131,7 @@ export function Files({ theme, upload, barred }: Props) {
                   {isComing ? null : thread ? (
                     <Analysis key={state.thread} tree={thread.tree} unit={thread.unit} theme={theme} title={`${title} · ${thread.name}`} name={fileName(title, thread.name)} stale={false} isOrdered />
                   ) : (
-                    <Analysis tree={data.tree} unit={data.unit} larger={larger.stale ? undefined : larger.data} theme={theme} title={title} name={fileName(title, kind)} stale={shown.stale} />
+                    <Analysis tree={data.tree} unit={data.unit} larger={larger.stale ? undefined : larger.data} theme={theme} title={title} name={fileName(title, kind)} stale={shown.stale} lines={granularityOf(state.stacks) === 'function' ? (func) => <FileLines func={func} kind={kind} /> : undefined} />
                   )}
                 </>
               ))}
@@ -126,6 +140,26 @@ export function Files({ theme, upload, barred }: Props) {
       </main>
     </>
   );
+}
+
+/** The lines of a function in one file or both, from their stacks by line. A frame of these is called `function file:line`. */
+function FileLines({ func, kind }: { func: string; kind: string }) {
+  const { tenant, file: first, against, stacks } = usePage().state;
+  const answer = useQuery('the lines', `file lines|${tenant}|${first}|${against}|${kind}|${stacks}`, (signal) =>
+    Promise.all([first, against].filter(Boolean).map(async (id) => {
+      const { tree, unit } = await file(id, kind, withGranularity(stacks, 'line'), NODES_MAX, { tenant, signal });
+      return { rows: functions(tree), whole: tree.total[0], unit };
+    })),
+  );
+  const data = answer.data?.map(({ rows, whole, unit }) => {
+    const amount = (value: number) => ({ sum: value, value, share: value / whole, text: formatValue(value, unit) });
+    const lines = rows.flatMap(({ label, self, total }) => {
+      const [, path = '', line = '0'] = label.slice(func.length).match(/^ (.*):(\d+)$/) ?? [];
+      return label.startsWith(func) && (path || label === func) ? [{ file: path, line: Number(line), start_line: 0, self: amount(self), total: amount(total), inlined: {} }] : [];
+    });
+    return { lines, notes: [] };
+  });
+  return <LineTables func={func} owner={first} answer={{ ...answer, data }} />;
 }
 
 function List({ files: all, upload, open }: { files: AdHocFile[] | undefined; upload: () => void; open: (id: string) => void }) {

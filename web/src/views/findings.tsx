@@ -77,7 +77,7 @@ function Rows({ rows, label }: { rows: ReactNode[]; label: string }) {
   );
 }
 
-function ReleaseRow({ release: { tenant, service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding } }: { release: JudgedRelease }) {
+export function ReleaseRow({ release: { tenant, service, version, since_ms: since, verdict, reason, profile_types: types, evidence, finding } }: { release: JudgedRelease }) {
   const { state, now } = usePage();
   const to = finding ? evidenceState(state.tenant, finding) : evidence && comparisonState(tenant ?? state.tenant, service, types[0] ?? '', evidence);
   const text = (

@@ -15,6 +15,7 @@ import { GraphState } from '../ui/graph-state';
 import { exemplarsOf, findCell, HeatGrid, type Cell } from '../ui/heat-grid';
 import { Notes } from '../ui/notes';
 import { Notice } from '../ui/notice';
+import { WhyEmpty } from '../ui/why-empty';
 import { RefusedHint } from '../ui/refusals';
 import { about } from './explore';
 
@@ -66,7 +67,7 @@ export function Heatmap({ theme }: { theme: Theme }) {
           {slots.length ? (
             <HeatGrid slots={slots} range={query} every={every} unit={unit} theme={theme} height={HEIGHT} cell={cell} choose={setCell} />
           ) : (
-            answer.data && <Notice title="No profiles here">Choose another range, type or labels.<RefusedHint service={state.service} /></Notice>
+            answer.data && <Notice title="No profiles here">Choose another range, type or labels.<WhyEmpty query={query} /><RefusedHint service={state.service} /></Notice>
           )}
         </GraphState>
       </section>

@@ -6,13 +6,14 @@ export const KEYS: { group: string; keys: [string, string][] }[] = [
   {
     group: 'Anywhere',
     keys: [
-      ['/', 'Find functions, or services'],
+      ['/', 'Find functions, services or a trace'],
       ['p', 'Choose a service'],
       ['t', 'Choose a profile type'],
       ['l', 'Filter by labels'],
       ['v', 'Values of labels'],
       ['r', 'Choose a time range'],
       ['0 … 8', 'Views'],
+      ['o', 'Overview of the service'],
       ['g', 'Go to the flame graph'],
       ['y', 'Copy the link'],
       ['u', 'Upload files'],

@@ -1,12 +1,12 @@
 // The cost of each line of one function, beside its source if the user has opened the file.
 
 import { useState } from 'react';
-import { readings, type Amount, type LineRow } from '../data/readings';
+import { readings, type Amount, type LineRow, type Report } from '../data/readings';
 import { useSetting } from '../data/settings';
 import { sourceLink } from '../data/sources';
 import { usePage } from '../data/state';
 import type { Source } from '../data/tables';
-import { useQuery } from '../data/use-query';
+import { useQuery, type QueryState } from '../data/use-query';
 import { GraphState } from '../ui/graph-state';
 import { Notes } from '../ui/notes';
 
@@ -16,12 +16,18 @@ const SIDES = ['Baseline', 'Comparison'];
 /** The files that were opened, by side and path. They never leave the browser. */
 const opened = new Map<string, string[]>();
 
-/** The sides have a table each, because an edit moves the lines. */
+type LinesOfSide = Pick<Report, 'lines' | 'notes'>;
+
 export function Lines({ func, source }: { func: string; source: Source }) {
   const { tenant, service } = usePage().state;
   const answer = useQuery('the lines', func ? `lines|${tenant}|${JSON.stringify(source)}|${func}` : null, (signal) =>
-    Promise.all(source.queries.map((query) => readings(query, { include: ['lines'], function: func, ...source.narrowed }, { tenant, signal }))),
+    Promise.all(source.queries.map((query): Promise<LinesOfSide> => readings(query, { include: ['lines'], function: func, ...source.narrowed }, { tenant, signal }))),
   );
+  return <LineTables func={func} owner={service} answer={answer} />;
+}
+
+/** The sides have a table each, because an edit moves the lines. Source files that are opened belong to `owner`. */
+export function LineTables({ func, owner, answer }: { func: string; owner: string; answer: QueryState<LinesOfSide[]> }) {
   return (
     <div className={answer.stale ? 'pane lines stale' : 'pane lines'} role="region" aria-label="Lines" tabIndex={0}>
       <GraphState query={answer}>
@@ -32,7 +38,7 @@ export function Lines({ func, source }: { func: string; source: Source }) {
             </p>
             <Notes notes={notes.filter(({ kind }) => kind === 'several_versions')} />
             {lines.some(({ line }) => line > 0) ? (
-              [...new Set(lines.map(({ file }) => file))].map((file) => <Listing key={file} id={`${service}|${side}|${file}`} func={func} rows={lines.filter((row) => row.file === file)} />)
+              [...new Set(lines.map(({ file }) => file))].map((file) => <Listing key={file} id={`${owner}|${side}|${file}`} func={func} rows={lines.filter((row) => row.file === file)} />)
             ) : (
               <p className="nothing">{lines.length ? 'The profiler does not state the lines of this function.' : 'The function has no cost here.'}</p>
             )}

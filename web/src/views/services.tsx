@@ -75,9 +75,9 @@ export function ServiceSearch() {
       <input
         id="search"
         type="search"
-        aria-label="Find a service"
+        aria-label="Find a service or a trace"
         aria-keyshortcuts="/"
-        placeholder="Find a service"
+        placeholder="Find a service, or paste a trace id"
         spellCheck={false}
         autoCapitalize="off"
         value={state.find}
@@ -128,12 +128,14 @@ export function Services() {
     const names = search ? new Set(filterNames(rows.map(({ name }) => name), search)) : null;
     return sortServices(names ? rows.filter(({ name }) => names.has(name)) : rows, state.order, state.ascending);
   }, [rows, search, state.order, state.ascending]);
+  // A link to another view, without a service, leads to that view.
+  const isStartPage = ['services', 'overview', 'explore'].includes(state.view);
   const open = (row: ServiceRow) => {
     const own = kind?.types.find((id) => row.types.includes(id)) ?? preferredType(row.types);
-    update({ ...OF_SERVICE, view: state.view === 'services' ? 'explore' : state.view, service: row.name, type: own, find: '' });
+    update({ ...OF_SERVICE, view: isStartPage ? 'overview' : state.view, service: row.name, type: own, find: '' });
   };
   const total = current.data?.total;
-  const openAll = () => update({ ...OF_SERVICE, view: state.view === 'services' ? 'explore' : state.view, service: ALL, type: kind?.id ?? '', group: 'service_name', find: '' });
+  const openAll = () => update({ ...OF_SERVICE, view: isStartPage ? 'explore' : state.view, service: ALL, type: kind?.id ?? '', group: 'service_name', find: '' });
   return (
     <section className={current.stale ? 'card services stale' : 'card services'} aria-label="Services">
       <div className="card-head services-head">

@@ -3,6 +3,7 @@
 import { useMemo, useState } from 'react';
 import type { Exemplar } from '../data/api';
 import { graphOf } from '../data/graph';
+import { idsIn, splitLabels } from '../data/requests';
 import { useSelection } from '../data/selection';
 import { serviceLabel } from '../data/selector';
 import { fileName } from '../data/share';
@@ -16,6 +17,8 @@ import { GraphState } from '../ui/graph-state';
 import { HeatGrid } from '../ui/heat-grid';
 import { Notice } from '../ui/notice';
 import { StackTerms } from '../ui/stack-filter';
+import { TraceLink, TraceUrlButton } from '../ui/trace-link';
+import { WhyEmpty } from '../ui/why-empty';
 import { Analysis } from './analysis';
 import { narrowedBy, savePprof, Selection } from './explore';
 import { dots, HeatNotes, Labels, timeWithin, useHeat } from './heatmap';
@@ -31,7 +34,7 @@ export function Spans({ theme }: { theme: Theme }) {
   const { state, update, notify } = usePage();
   const { answer, query, label, every, slots, cell, setCell, exemplars } = useHeat(true);
   const { unit } = parseType(state.type);
-  const spans = useMemo(() => distinct(exemplars).slice(0, SPANS), [exemplars]);
+  const spans = useMemo(() => distinct(exemplars).slice(0, SPANS).map((each) => ({ ...each, ...splitLabels(each.labels) })), [exemplars]);
   const narrowed = narrowedBy({ ...state, profile: '' });
   const chosen = new Set(narrowed.spans);
   const toggle = (id: string) => {
@@ -55,6 +58,7 @@ export function Spans({ theme }: { theme: Theme }) {
               answer.data && (
                 <Notice title="No spans here">
                   Samples have span ids if the SDK is connected to OpenTelemetry: <code>otelpyroscope</code> for Go, and similar packages for Java, Python, .NET and Ruby. Samples with the label <code>span_id</code> also count.
+                  <WhyEmpty query={query} />
                 </Notice>
               )
             )}
@@ -64,6 +68,7 @@ export function Spans({ theme }: { theme: Theme }) {
           <div className="card-head">
             <h2>{cell ? 'Spans in the selected cell' : 'Costliest spans'}</h2>
             <span className="spacer" />
+            <TraceUrlButton />
             {cell && (
               <button type="button" className="button quiet" onClick={() => setCell(null)}>
                 Show all
@@ -78,9 +83,11 @@ export function Spans({ theme }: { theme: Theme }) {
                   <th scope="col">
                     <span className="sr-only">Chosen</span>
                   </th>
-                  <th scope="col">Span</th>
+                  <th scope="col">Endpoint</th>
+                  <th scope="col">Pod</th>
                   <th scope="col" className="number">Value</th>
                   <th scope="col">Time</th>
+                  <th scope="col">Span</th>
                   <th scope="col">Trace</th>
                   <th scope="col">Labels</th>
                 </tr>
@@ -91,14 +98,16 @@ export function Spans({ theme }: { theme: Theme }) {
                     <td>
                       <input type="checkbox" aria-label={`Span ${each.spanId}`} checked={chosen.has(each.spanId)} onChange={() => toggle(each.spanId)} onClick={(event) => event.stopPropagation()} />
                     </td>
-                    <td>
-                      <code>{each.spanId}</code>
-                    </td>
+                    <td>{each.endpoint}</td>
+                    <td>{each.pod}</td>
                     <td className="number bar-cell">
                       <span className="share-bar" style={{ transform: `scaleX(${Math.min(1, each.value / most)})` }} aria-hidden="true" />
                       <span className="value">{formatValue(each.value, unit)}</span>
                     </td>
                     <td>{timeWithin(each.time, query)}</td>
+                    <td>
+                      <code>{each.spanId}</code> <TraceLink request={each} />
+                    </td>
                     <td>
                       {each.traceId && (
                         <button
@@ -115,7 +124,7 @@ export function Spans({ theme }: { theme: Theme }) {
                       )}
                     </td>
                     <td className="labels">
-                      <Labels of={each.labels} />
+                      <Labels of={each.rest} />
                     </td>
                   </tr>
                 ))}
@@ -180,7 +189,10 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
       <GraphState query={graph}>
         {graph.data &&
           (isEmpty(graph.data.tree) ? (
-            <Notice title="No matching samples">No sample in this selection has any of these ids.</Notice>
+            <Notice title="No matching samples">
+              No sample in this selection has any of these ids.
+              <WhyEmpty query={query} narrowed={narrowed} />
+            </Notice>
           ) : (
             <Analysis graph={graph.data} theme={theme} title={`${service} · ${narrowed.spans.length ? 'spans' : 'trace'}`} name={name} stale={graph.stale} pprof={(type, withLabels) => savePprof(name, { ...query, type }, narrowed, state.tenant, withLabels)} />
           ))}
@@ -193,10 +205,4 @@ function Chosen({ theme, costliest }: { theme: Theme; costliest: string[] }) {
 export function distinct(exemplars: Exemplar[]): Exemplar[] {
   const seen = new Set<string>();
   return exemplars.filter(({ spanId }) => spanId && !seen.has(spanId) && seen.add(spanId));
-}
-
-/** Ids of any text: those of 16 hex digits are spans, those of 32 traces. */
-export function idsIn(text: string): { spans: string[]; traces: string[] } {
-  const words = text.toLowerCase().match(/\b[0-9a-f]+\b/g) ?? [];
-  return { spans: [...new Set(words.filter((word) => word.length === 16))], traces: [...new Set(words.filter((word) => word.length === 32))] };
 }

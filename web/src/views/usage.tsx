@@ -2,7 +2,7 @@
 
 import { useState, type ReactNode } from 'react';
 import { get } from '../data/api';
-import { formatCount } from '../data/units';
+import { formatCount, formatValue } from '../data/units';
 import { useQuery } from '../data/use-query';
 import { Notice } from '../ui/notice';
 import { SortedTable, type Column } from '../ui/sorted-table';
@@ -11,7 +11,7 @@ import type { Limit, UsageReport, UsageRow as Row } from '../data/wire';
 const SOURCES: Record<string, string> = { api: 'admin API', file: 'runtime-config.file', default: 'default' };
 const USUAL_LIMITS = ['ingestion_rate_mb', 'max_stored_bytes', 'retention_period', 'max_global_series_per_tenant', 'max_services_per_tenant', 'max_profile_size_bytes'];
 const FIGURES: Column<Row>[] = [
-  { title: 'Profiles', unit: 'count', value: (row) => row.profiles, show: (row) => `${row.is_estimate ? 'about ' : ''}${formatCount(row.profiles)}` },
+  { title: 'Profiles', unit: 'count', value: (row) => row.profiles, show: (row) => <span title={row.is_estimate ? 'Counted on arrival. The exact count follows within a day' : undefined}>{formatCount(row.profiles)}</span> },
   { title: 'Received', unit: 'bytes', value: (row) => row.bytes },
   { title: 'Stored', unit: 'bytes', value: (row) => row.stored_bytes || null },
   { title: 'Queries', unit: 'count', value: (row) => row.queries || null },
@@ -19,9 +19,16 @@ const FIGURES: Column<Row>[] = [
   { title: 'Rows read', unit: 'count', value: (row) => row.query_rows || null },
   { title: 'Not stored', value: (row) => Object.entries(row.refused).map(([reason, count]) => `${formatCount(count)} ${reason}`).join(', ') },
 ];
+
+/** Limits are texts, in which numbers have neither units nor groups of digits. */
+function limitText({ name, value }: Limit): string {
+  if (!/^[1-9]\d*$/.test(value)) return value;
+  return name.includes('bytes') ? formatValue(Number(value), 'bytes') : formatCount(Number(value));
+}
+
 const LIMITS: Column<Limit>[] = [
   { title: 'Limit', value: (limit) => limit.name },
-  { title: 'Value', value: (limit) => limit.value },
+  { title: 'Value', value: (limit) => limit.value, show: limitText },
   { title: 'Set by', value: (limit) => SOURCES[limit.source] },
 ];
 

@@ -2,13 +2,12 @@
 
 pub(crate) mod against;
 pub(crate) mod gate;
-pub(crate) mod selector;
 pub(crate) mod stacks;
 
 use clap::Args;
+use flamelake_client::selector::selector;
 use flamelake_model::label_name::SERVICE_NAME;
 
-use self::selector::selector;
 use crate::exit::Exit;
 
 /// The words after a command that select series.

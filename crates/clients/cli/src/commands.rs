@@ -15,6 +15,7 @@ mod import;
 mod list;
 mod login;
 mod mcp;
+mod overview;
 mod push;
 mod query;
 mod release;
@@ -53,7 +54,11 @@ enum Command {
     Scrape(scrape::Scrape),
     /// Copy the profiles of another server that supports the Pyroscope API.
     Import(import::Import),
-    /// List regressions, leaks, outliers and known waste, the most expensive first.
+    /// Show what stands out in a service, in all kinds of profiles: flamelake overview shop
+    Overview(overview::Overview),
+    /// Show where a request spent its time, in all services: flamelake trace TRACE_ID
+    Trace(overview::Trace),
+    /// List regressions, leaks, outliers and known waste, the most urgent first.
     Findings(findings::Findings),
     /// Show whether a release costs more than the version before it: flamelake release shop 1.4.2 --wait
     Release(release::Release),
@@ -132,6 +137,8 @@ impl Command {
             Self::Push(push) => push.run().await,
             Self::Scrape(scrape) => Box::pin(scrape.run()).await,
             Self::Import(import) => import.run().await,
+            Self::Overview(overview) => overview.run().await,
+            Self::Trace(trace) => trace.run().await,
             Self::Findings(findings) => findings.run().await,
             Self::Release(release) => release.run().await,
             Self::Top(top) => top.run().await,

@@ -3,13 +3,14 @@
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::report::Report;
 use flamelake_client::Client;
+use flamelake_client::overview::write_reason;
 use flamelake_client::query::{QueryClient, fetch_limits};
 use flamelake_client::readings::ReadingsRequest;
+use flamelake_client::selector::{misplaced_services, services};
 use flamelake_config::nearest;
 use flamelake_model::{HOUR_MS, MINUTE_MS, label_name};
 use flamelake_runtime::clock::SystemClock;
 
-use crate::arguments::selector::{misplaced_services, services};
 use crate::output::terminal::{escape_line_breaks, remark};
 use crate::time::{show, show_range};
 
@@ -92,12 +93,22 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     if let Some(lookback) = limits.lookback() {
         text += &format!(" (queries look back at most {lookback})");
     }
+    if let Some(reason) = ask_why_empty(queries).await {
+        text += &format!("\n{reason}");
+    }
     let refusals = queries.client().refusals().await;
     if let Some(refused) = refusals.explain(&services(&queries.selector), |text| escape_line_breaks(text).into_owned())
     {
         text += &format!("\n{refused}");
     }
     text
+}
+
+/// Returns the server's reason for an empty result, with the commands to try instead.
+pub(crate) async fn ask_why_empty(queries: &QueryClient) -> Option<String> {
+    let kind = queries.wanted_type.as_deref().unwrap_or_default();
+    let found = queries.client().why_empty(kind, &queries.selector, queries.range).await?;
+    Some(write_reason(&found, |text| escape_line_breaks(text).into_owned()))
 }
 
 /// Says when a selection last had profiles in the 30 days before its range.

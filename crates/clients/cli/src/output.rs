@@ -12,6 +12,8 @@ pub(crate) mod functions;
 pub(crate) mod share_changes;
 pub(crate) mod comparison;
 pub(crate) mod findings;
+pub(crate) mod overview;
+pub(crate) mod html;
 pub(crate) mod lines;
 pub(crate) mod ring;
 

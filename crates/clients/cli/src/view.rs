@@ -3,11 +3,12 @@
 use anyhow::{bail, ensure};
 use flamelake_analysis::report::Report;
 use flamelake_analysis::type_name::short_name;
+use flamelake_client::overview::selects_request;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{ROWS_MAX, ReadingsRequest};
 
 use crate::exit::Exit;
-use crate::hints::{explain_empty, note_lines, show_notes, show_warnings};
+use crate::hints::{ask_why_empty, explain_empty, note_lines, show_notes, show_warnings};
 use crate::output::rows::{Format, Rows};
 use crate::output::terminal::{Screen, print, print_drawn, remark};
 use crate::time::show_range;
@@ -87,6 +88,13 @@ impl View {
         }
         // A table counts its missing rows itself, and a user who limits the rows expects some to be missing.
         show_notes(report, self.format != Format::Table && request.limit == Some(ROWS_MAX));
+        if has_profiles
+            && report.total.sum == 0
+            && selects_request(&queries.selector)
+            && let Some(reason) = ask_why_empty(queries).await
+        {
+            remark(&format!("flamelake: {reason}"));
+        }
         if has_profiles { Ok(()) } else { self.report_empty(queries).await }
     }
 
@@ -98,16 +106,7 @@ impl View {
 
     /// Returns the heading with the types and the range that the server has read.
     pub(crate) fn report_head(&self, queries: &QueryClient, report: &Report) -> String {
-        let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
-        names.dedup();
-        let selection = format!("{} {}", queries.selector, queries.stacks);
-        let text = format!(
-            "{} of {}, {}",
-            names.join(" + "),
-            selection.trim_end(),
-            show_range([report.from_ms, report.until_ms])
-        );
-        self.screen.fit_name(&text, 0).into_owned()
+        self.screen.fit_name(&title_of(queries, report), 0).into_owned()
     }
 
     pub(crate) fn with_report_head(&self, queries: &QueryClient, report: &Report, table: &str) -> String {
@@ -118,4 +117,12 @@ impl View {
     pub(crate) fn rows(&self, given: Option<usize>, other_lines: usize) -> usize {
         given.or_else(|| self.screen.rows(other_lines)).unwrap_or(ROWS)
     }
+}
+
+/// Names the types, the selection and the range of a report.
+pub(crate) fn title_of(queries: &QueryClient, report: &Report) -> String {
+    let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
+    names.dedup();
+    let selection = format!("{} {}", queries.selector, queries.stacks);
+    format!("{} of {}, {}", names.join(" + "), selection.trim_end(), show_range([report.from_ms, report.until_ms]))
 }

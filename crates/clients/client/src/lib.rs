@@ -12,7 +12,9 @@ pub mod functions;
 pub mod readings;
 pub mod compare;
 pub mod findings;
+pub mod overview;
 pub mod refusals;
+pub mod selector;
 
 pub use error::{CallError, UsageError};
 pub use http::{Client, is_json};

@@ -31,6 +31,7 @@ pub use self::limits::Limits;
 use self::merge::merge_pieces;
 use crate::functions::{FunctionList, FunctionSearch};
 use crate::http::FORM_TYPE;
+use crate::overview::write_reason;
 use crate::readings::{Part, ROWS_MAX, ReadingsRequest, escape_regex};
 use crate::{CallError, Client, UsageError};
 
@@ -151,7 +152,14 @@ impl QueryClient {
             Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
             Err(kinds) => several_types(name, &kinds.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
         };
-        Err(UsageError(message).into())
+        // The type can exist, but not with these labels. Or the service's SDK must be told to send it.
+        let escape = |text: &str| text.replace(char::is_control, " ");
+        Err(UsageError(match self.client.why_empty(name, &self.selector, self.range).await {
+            Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
+            Some(found) => write_reason(&found, escape),
+            None => message,
+        })
+        .into())
     }
 
     /// Resolves `wanted_type` to exactly one stored type. Returns `None` if the selection has no profiles.

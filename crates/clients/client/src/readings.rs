@@ -77,7 +77,7 @@ impl ReadingsRequest {
 }
 
 /// The server recognises milliseconds by their 13 digits, so earlier times are moved to the first time that has as many.
-fn format_time(ms: i64) -> String {
+pub(crate) fn format_time(ms: i64) -> String {
     ms.max(1_000_000_000_000).to_string()
 }
 

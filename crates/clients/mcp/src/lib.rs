@@ -13,6 +13,7 @@ mod profiles;
 mod selection;
 mod quote;
 mod link;
+mod destination;
 mod page;
 mod readings;
 mod source_locations;

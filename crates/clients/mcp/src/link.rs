@@ -10,7 +10,7 @@ use crate::profiles::Profiles;
 pub(crate) struct Link(Vec<(&'static str, String)>);
 
 impl Link {
-    /// Starts a link to the view `explore`, `services`, `compare`, `functions` or `finding`.
+    /// Starts a link to the view `explore`, `services`, `overview`, `compare`, `functions` or `finding`.
     pub(crate) fn view(view: &'static str) -> Self {
         // `explore` is the default view.
         Self(if view == "explore" { Vec::new() } else { vec![("view", view.to_owned())] })

@@ -2,6 +2,7 @@
 
 use flamelake_analysis::kind::{list_kinds, resolve_kind, warn_of_allocations};
 use flamelake_analysis::type_name::short_name;
+use flamelake_client::overview::selects_request;
 use flamelake_config::nearest;
 use flamelake_model::label_name;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -10,6 +11,7 @@ use schemars::JsonSchema;
 use serde::Deserialize;
 
 use crate::context::Context;
+use crate::destination::write_reason;
 use crate::error::ToolError;
 use crate::profiles::Profiles;
 use crate::quote::{escape, quote};
@@ -53,10 +55,20 @@ impl SelectionArgs {
         let sets = context.label_sets(&profiles, &[label_name::PROFILE_TYPE]).await?;
         let mut types: Vec<String> = sets.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
         types.sort();
-        if types.is_empty() {
-            return Err(explain_empty(&profiles, context).await);
+        let resolved = match types.is_empty() {
+            true => Err(explain_empty(&profiles, context).await),
+            false => with_types(profiles.clone(), &self.profile_type, &types),
+        };
+        if resolved.is_ok() && !selects_request(&profiles.selector) {
+            return resolved;
         }
-        with_types(profiles, &self.profile_type, &types)
+        match (context.client.why_empty(self.profile_type.trim(), &profiles.selector, profiles.range).await, resolved) {
+            (None, resolved) => resolved,
+            (Some(found), Err(ToolError(text))) if types.is_empty() || found.reason == "no_type" => {
+                Err(ToolError(format!("{text}\n{}", write_reason(&found))))
+            }
+            (Some(found), _) => Err(ToolError(write_reason(&found))),
+        }
     }
 }
 
@@ -132,6 +144,8 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
 fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> {
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
+    // The terminal and the web UI also take values without quotes.
+    let braced = flamelake_client::selector::selector([braced.as_str()]).unwrap_or(braced);
     let parsed = Selector::parse(&braced).map_err(|error| {
         let wrong = escape(labels);
         ToolError(format!(
@@ -189,6 +203,7 @@ mod tests {
         assert_eq!(of("shop", ""), r#"{service_name="shop"}"#);
         assert!(of("shop", r#"version="2", pod=~"a.*""#).contains(r#"pod=~"a.*""#));
         assert_eq!(of("", r#"{version="2"}"#), r#"{version="2"}"#);
+        assert_eq!(of("", "pod=a version=1.4"), r#"{pod="a",version="1.4"}"#);
         assert!(selector("", "version 2").unwrap_err().0.contains("write version="));
         assert_eq!(replace_matchers(r#"version="2",pod="a""#, r#"version="1""#).unwrap(), r#"pod="a",version="1""#);
         assert_eq!(service_of(r#"service_name="cart""#).as_deref(), Some("cart"));

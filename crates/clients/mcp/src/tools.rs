@@ -3,6 +3,7 @@
 mod function_name;
 mod list_findings;
 mod list_services;
+mod overview;
 mod find_hotspots;
 mod flame_graph;
 mod callers;
@@ -62,6 +63,8 @@ macro_rules! tools {
 
 tools! {
     list_services::ListServices,
+    overview::ServiceOverview,
+    overview::FindTrace,
     find_hotspots::FindHotspots,
     flame_graph::ExploreFlameGraph,
     callers::CallersAndCallees,

@@ -13,6 +13,7 @@ mod functions;
 mod function_index;
 mod readings;
 mod compare;
+mod overview;
 
 use std::sync::Arc;
 
@@ -67,7 +68,9 @@ impl Querier {
             .route("/api/v1/pprof", get(pprof::export).post(pprof::export))
             .route("/api/v1/readings", get(readings::readings).post(readings::readings))
             .route("/api/v1/readings/types", get(readings::types).post(readings::types))
+            .route("/api/v1/readings/why-empty", get(overview::why_empty))
             .route("/api/v1/tenant_limits", get(tenant_limits))
+            .route("/api/v1/traces", get(overview::trace))
             .layer(axum::middleware::from_fn(flamelake_rpc::large_answers::compress))
             .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
             .with_state(routes)

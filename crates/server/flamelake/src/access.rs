@@ -48,6 +48,8 @@ const PATHS: &[(&str, Access)] = &[
     ("/api/v1/functions/", QUERY),
     ("/api/v1/pgo/", QUERY),
     ("/api/v1/pprof", QUERY),
+    ("/api/v1/overview", QUERY),
+    ("/api/v1/traces", QUERY),
     ("/api/v1/readings", QUERY),
     ("/api/v1/readings/", QUERY),
     ("/api/v1/releases", QUERY),

@@ -12,9 +12,9 @@ Flamelake, a continuous-profiling database
   flamelake COMMAND           Run a command; COMMAND --help shows its flags
 
 Explore profiles
-  findings, release           List regressions, leaks, waste; judge a release
+  overview, trace, findings   See a service; a slow request; regressions, leaks
   top, flamegraph, callers    Find expensive code: flamelake top shop
-  diff, gate                  Compare times or versions; check a pull request
+  diff, release, gate         Compare times; judge a release or a pull request
   list, query                 Show a function's lines; list labels; export pprof
   demo, ui, watch, sql, mcp   See an example; open files; live top; SQL; MCP
 Send profiles

@@ -42,9 +42,14 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
     }
 }
 
-pub(crate) fn sort_by_cost(findings: &mut [Finding]) {
-    let rank =
-        |it: &Finding| (it.state != FindingState::Open, Reverse((it.cost_per_year.unwrap_or_default() * 100.0) as i64));
+/// A leak ends in an outage, whatever it costs until then. Advice can wait. Within a kind, the cost decides.
+pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
+    const BY_URGENCY: [FindingKind; 4] =
+        [FindingKind::Leak, FindingKind::Regression, FindingKind::Outlier, FindingKind::Advice];
+    let rank = |it: &Finding| {
+        let cents = (it.cost_per_year.unwrap_or_default() * 100.0) as i64;
+        (it.state != FindingState::Open, BY_URGENCY.iter().position(|kind| *kind == it.kind), Reverse(cents))
+    };
     let size = |it: &Finding| (Reverse((it.cores * 1e6) as i64), Reverse(it.memory_bytes as i64), Reverse(it.since_ms));
     findings.sort_by(|left, right| (rank(left), size(left), &left.id).cmp(&(rank(right), size(right), &right.id)));
 }
@@ -78,7 +83,7 @@ impl Findings {
         };
         let mut findings: Vec<Finding> =
             document.findings.into_iter().map(|stored| stored.finding).filter(matches).collect();
-        sort_by_cost(&mut findings);
+        sort_by_urgency(&mut findings);
         let total = findings.len();
         findings.truncate(filter.limit);
         Ok(FindingList { findings, total, checked, price_note: prices.assumption(), prices })

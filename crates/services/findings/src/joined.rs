@@ -1,9 +1,41 @@
 //! The lists of several tenants as one.
 
-use flamelake_analysis::finding::{Checked, FindingList, ReleaseList};
-use flamelake_model::TenantId;
+use flamelake_analysis::finding::{Checked, Finding, FindingList, FindingState, Release, ReleaseList};
+use flamelake_model::{StatusError, TenantId};
 
-use crate::answers::sort_by_cost;
+use crate::answers::{FindingFilter, sort_by_urgency};
+use crate::service::Findings;
+
+/// The number of findings and of releases in the overview of a service.
+const OVERVIEW_FINDINGS: usize = 20;
+const OVERVIEW_RELEASES: usize = 3;
+
+impl Findings {
+    /// Returns the open findings and the newest releases of a service, for its overview.
+    pub async fn list_for_overview(
+        &self,
+        tenants: &[TenantId],
+        service: &str,
+    ) -> Result<(Vec<Finding>, Vec<Release>), StatusError> {
+        let filter = FindingFilter {
+            state: Some(FindingState::Open),
+            kind: None,
+            service: Some(service),
+            limit: OVERVIEW_FINDINGS,
+        };
+        let mut findings = Vec::new();
+        let mut releases = Vec::new();
+        for tenant in tenants {
+            self.advise_newcomers(tenant, Some(service)).await;
+            findings.push(self.list_findings(tenant, filter).await?);
+            releases.push(self.list_releases(tenant, [Some(service), None], OVERVIEW_RELEASES).await?);
+        }
+        let mut releases = join_releases(tenants, releases, OVERVIEW_RELEASES).releases;
+        // The other entries only explain why there is no release.
+        releases.retain(|release| !release.previous_version.is_empty());
+        Ok((join_findings(tenants, findings, OVERVIEW_FINDINGS).findings, releases))
+    }
+}
 
 pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, limit: usize) -> FindingList {
     for (tenant, list) in tenants.iter().zip(&mut lists).filter(|_| tenants.len() > 1) {
@@ -34,7 +66,7 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
             "Each cost assumes the prices of its tenant.".clone_into(&mut all.price_note);
         }
     }
-    sort_by_cost(&mut all.findings);
+    sort_by_urgency(&mut all.findings);
     all.findings.truncate(limit);
     all
 }

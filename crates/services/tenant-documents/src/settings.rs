@@ -19,6 +19,8 @@ const NAME_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of settings per tenant.
 const SETTINGS_MAX: usize = 256;
+/// The setting with the address of a trace in the tenant's tracing system. The web UI links to it.
+const TRACE_URL_SETTING: &str = "trace-url";
 
 /// The stored form of one setting.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,6 +156,12 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
     }
     if setting.name.starts_with(OWN_CODE_SETTING) {
         StackFilter::parse_correction(&setting.value)?;
+    }
+    let is_web_address = ["http://", "https://"].iter().any(|scheme| setting.value.starts_with(scheme));
+    if setting.name == TRACE_URL_SETTING && !(is_web_address && setting.value.contains("{traceId}")) {
+        return Err(StatusError::invalid_argument(
+            "the address must begin with http:// or https://, and contain {traceId}",
+        ));
     }
     Ok(())
 }

@@ -2,6 +2,7 @@
 
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::finding::{FindingList, ReleaseList};
+use flamelake_analysis::overview::{EmptyReason, Overview, TraceReport};
 use flamelake_analysis::report::{KindList, Report};
 use flamelake_wire::{ServerError, admin, cluster, compare, deletes, functions, parameters, pushes};
 use schemars::Schema;
@@ -27,7 +28,8 @@ pub(crate) fn describe_types() -> Map<String, Value> {
         parameters::FindingParameters, admin::SessionRequest
     );
     schemas.extend(describe!(for_serialize:
-        ServerError, Report, KindList, Comparison, FindingList, ReleaseList, functions::FunctionList, functions::FunctionTimeline,
+        ServerError, Report, KindList, Comparison, FindingList, ReleaseList, Overview, TraceReport, EmptyReason,
+        functions::FunctionList, functions::FunctionTimeline,
         pushes::IngestResponse, pushes::RefusalList, pushes::CostList, pushes::Cardinality, deletes::DeleteList, admin::TenantList,
         admin::Tenant, admin::Token, admin::CreatedToken, admin::TokenList, admin::UsageReport, admin::LimitValues, admin::SenderList,
         admin::ChangeList, admin::Repair, admin::Session, cluster::RingReport, cluster::CompactorStatus, cluster::ShutdownStatus, cluster::DownscaleStatus

@@ -165,7 +165,7 @@ pub struct Restart {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FindingList {
-    /// Open findings come first. Within a state, the most expensive one comes first.
+    /// Open findings come first. Within a state, the order is leaks, regressions, outliers and advice, each by cost.
     pub findings: Vec<Finding>,
     /// Number of matching findings before the limit was applied.
     pub total: usize,

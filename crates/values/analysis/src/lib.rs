@@ -15,6 +15,7 @@ pub mod kind;
 mod markup;
 pub mod moment;
 pub mod money;
+pub mod overview;
 mod percent;
 pub mod reading;
 pub mod report;

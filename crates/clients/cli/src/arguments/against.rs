@@ -2,10 +2,10 @@
 
 use clap::Args;
 use flamelake_analysis::moment::span_ms;
+use flamelake_client::selector::{replace_matchers, selector};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
 
-use crate::arguments::selector::{replace_matchers, selector};
 use crate::exit::Exit;
 use crate::time::Zone;
 use crate::time::range;

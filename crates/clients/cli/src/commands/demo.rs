@@ -14,6 +14,7 @@ use flamelake_runtime::clock::SystemClock;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use serde_json::json;
 
+use self::fleet::SLOW_TRACE;
 use self::profiles::Generator;
 use super::ui::{FileServer, ServerCommand};
 use crate::desktop::{open_browser, wait_for_stop_signal};
@@ -48,12 +49,8 @@ impl Demo {
         let mut server = FileServer::start(server, self.port).await?;
         let clock = SystemClock::shared();
         let client = Client::new(&ClientOptions { url: server.url.clone(), ..ClientOptions::default() })?;
-        client
-            .post_json(
-                "settings.v1.SettingsService/Set",
-                json!({"setting": {"name": "banner", "value": BANNER}}).to_string(),
-            )
-            .await?;
+        let banner = json!({"setting": {"name": "banner", "value": format!("{BANNER} A slow trace: {SLOW_TRACE}")}});
+        client.post_json("settings.v1.SettingsService/Set", banner.to_string()).await?;
         let this_minute = || clock.unix_nanos() / 1_000_000 / MINUTE_MS * MINUTE_MS;
         let mut end_ms = this_minute();
         let generator = Generator::new(end_ms);
@@ -62,6 +59,7 @@ impl Demo {
         for finding in client.refresh_findings("", end_ms - HISTORY_MS).await?.findings {
             print(&format!("  {}: {} {}\n", finding.kind.name(), finding.title, finding.summary))?;
         }
+        print(&format!("  lock: open the service checkout\n  slow trace: search for {SLOW_TRACE}\n"))?;
         let page = format!("{}/?from=now-6h", server.url);
         print(&format!("{page}\nPress Ctrl-C to stop.\n"))?;
         if !self.no_browser {

@@ -1,18 +1,23 @@
-//! `flamelake flamegraph`: a merged flame graph as indented text.
+//! `flamelake flamegraph`: a merged flame graph as indented text, or as an HTML file.
 
+use std::path::PathBuf;
+
+use anyhow::Context as _;
 use clap::Args;
 use flamelake_client::query::QueryClient;
 use flamelake_client::readings::{Part, ReadingsRequest};
 
 use crate::arguments::SeriesArgs;
 use crate::output::flamegraph::{FrameLimits, flamegraph, flamegraph_rows};
-use crate::view::View;
+use crate::output::html::HtmlPage;
+use crate::view::{View, title_of};
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
   flamelake flamegraph shop
   flamelake flamegraph shop pod=shop-1 --from 2h
-  flamelake flamegraph shop -t memory | less")]
+  flamelake flamegraph shop -t memory | less
+  flamelake flamegraph shop --html shop.html")]
 pub(crate) struct Flamegraph {
     #[command(flatten)]
     pub(super) which: SeriesArgs,
@@ -22,6 +27,9 @@ pub(crate) struct Flamegraph {
     /// Maximum depth of the frames shown.
     #[arg(long, default_value_t = 256)]
     depth: usize,
+    /// Write one HTML file with the graph and the table instead. It opens without a server.
+    #[arg(long, value_name = "FILE", conflicts_with = "min_percent")]
+    html: Option<PathBuf>,
 }
 
 impl Flamegraph {
@@ -29,6 +37,15 @@ impl Flamegraph {
         let cut = FrameLimits { min_percent: self.min_percent, depth_max: self.depth };
         let request = ReadingsRequest { include: vec![Part::Callees], depth: Some(self.depth), ..queries.request() };
         let report = view.fetch_report(queries, &request).await?;
+        if let Some(file) = &self.html {
+            if report.total.profiles == 0 {
+                return view.report_empty(queries).await;
+            }
+            let mut page = HtmlPage::of_calls(&report.callees, &report.total.value_unit);
+            page.title = title_of(queries, &report);
+            page.notes = report.notes.iter().map(|note| note.text.clone()).collect();
+            return std::fs::write(file, page.to_html()?).with_context(|| format!("write {}", file.display()));
+        }
         let table = || {
             let lines = 1 + view.count_note_lines(&report);
             view.with_report_head(queries, &report, &flamegraph(&report.callees, cut, &view.screen, lines))

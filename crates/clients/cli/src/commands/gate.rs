@@ -4,13 +4,13 @@ mod stored_runs;
 
 use std::path::PathBuf;
 
-use anyhow::ensure;
+use anyhow::{Context as _, ensure};
 use clap::{Args, ValueEnum};
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::gate::GateReport;
 use serde::Serialize;
 
-use self::stored_runs::StoredRuns;
+use self::stored_runs::{Builds, StoredRuns};
 use super::ui::{FileServer, ServerCommand};
 use crate::arguments::gate::GateArgs;
 use crate::arguments::percent;
@@ -18,6 +18,7 @@ use crate::arguments::stacks::StackArgs;
 use crate::desktop::wait_for_stop_signal;
 use crate::exit::Exit;
 use crate::output::comparison::{draw_gate, show_notes};
+use crate::output::html::HtmlPage;
 use crate::output::terminal::{Screen, escape_line_breaks, print, print_drawn, remark};
 use crate::target::Target;
 
@@ -56,6 +57,9 @@ pub(crate) struct Gate {
     /// Output format.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
     output: GateFormat,
+    /// Also write one HTML file with the graph and the table of the differences. It opens without a server.
+    #[arg(long, value_name = "FILE")]
+    html: Option<PathBuf>,
     #[command(flatten)]
     stacks: StackArgs,
 }
@@ -131,7 +135,15 @@ impl Gate {
         let folders = [self.baseline.as_path(), self.candidate.as_path()];
         let runs = StoredRuns::store(folders, self.kind.as_deref(), self.profile_type.clone(), &target).await?;
         let profile_type = runs.choose_profile_type().await?;
-        let mut report = runs.judge(&profile_type, &filter, bound).await?;
+        let builds = runs.read(&profile_type, &filter, bound).await?;
+        let html = self.html.as_ref().map(|file| (file, HtmlPage::of_builds(&builds.runs, &builds.setup.unit)));
+        let mut report = builds.judge();
+        if let Some((file, mut page)) = html {
+            page.title =
+                format!("{profile_type} per run: {} against {}", self.candidate.display(), self.baseline.display());
+            page.notes = vec![report.state_outcome(str::to_owned)];
+            std::fs::write(file, page.to_html()?).with_context(|| format!("write {}", file.display()))?;
+        }
 
         let Some(worst) = report.benchmarks.first_mut() else { return Ok(report) };
         if let Some((function, explanation)) = worst.comparison.find_lead_mut() {
@@ -140,7 +152,7 @@ impl Gate {
         }
         // Most files have no allocations, and the verdict stands without them.
         if worst.comparison.blames_collector()
-            && let Ok(allocations) = runs.judge("alloc", &filter, bound).await
+            && let Ok(allocations) = runs.read("alloc", &filter, bound).await.map(Builds::judge)
             && let Some(same) = allocations.benchmarks.iter().find(|benchmark| benchmark.name == worst.name)
         {
             worst.comparison.explain_collector(&same.comparison);

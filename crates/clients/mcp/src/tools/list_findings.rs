@@ -47,7 +47,7 @@ impl ToolCall for ListFindings {
         let which = if self.all { "findings" } else { "open findings" };
         page.line(&match list.total {
             0 => format!("No {which}."),
-            total => format!("The {which} ({total}), the most expensive first:"),
+            total => format!("The {which} ({total}), the most urgent first:"),
         });
         let until = list.checked.until_ms.map(|ms| format!(" Checked up to {}.", show(ms))).unwrap_or_default();
         page.notes(&[Note::new("checked", format!("{}{until}", list.checked.summary))]);
@@ -56,13 +56,13 @@ impl ToolCall for ListFindings {
         }
         let rows = list.findings.iter().map(|finding| row(finding, &context.site)).collect();
         let shown = list.findings.len() - page.rows("findings", rows, 1.0);
-        let advice = "cheaper findings are left out: raise max_bytes, or give service.";
+        let advice = "less urgent findings are left out: raise max_bytes, or give service.";
         page.left_out("findings", list.total.saturating_sub(shown), advice);
         Ok(page.finish(None))
     }
 }
 
-fn row(finding: &Finding, site: &Site) -> Row {
+pub(super) fn row(finding: &Finding, site: &Site) -> Row {
     let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
     let link = Link::view("finding").with("service", service).with("finding", id).at(site);
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };

@@ -8,6 +8,9 @@ use axum::response::{IntoResponse as _, Response};
 use axum::{Json, Router};
 use flamelake_analysis::amount::format_reading;
 use flamelake_analysis::compare::{Change, Comparison, SameWork};
+use flamelake_analysis::overview::{
+    Destination, EmptyReason, LabelCosts, Lead, Overview, PlacedFunction, TracePart, TraceReport,
+};
 use flamelake_analysis::reading::{Measure, Note, Reading};
 use flamelake_analysis::report::{Amount, CallRow, FunctionRow, GroupRow, Place, Report};
 use flamelake_api::querier::v1::{SeriesRequest, SeriesResponse};
@@ -218,6 +221,24 @@ fn comparison() -> Comparison {
     }
 }
 
+fn lead() -> Lead {
+    let bad = || BAD.to_owned();
+    let to = Destination { service: bad(), labels: bad(), function: bad(), ..Destination::default() };
+    Lead { kind: "spike".to_owned(), text: bad(), place: Some(Place { file: bad(), line: 42 }), to }
+}
+
+fn overview() -> Overview {
+    let findings = serde_json::from_value(findings()["findings"].take()).unwrap();
+    let pods = vec![LabelCosts { value: BAD.to_owned(), costs: Vec::new() }];
+    Overview { findings, leads: vec![lead()], pods, ..Overview::default() }
+}
+
+fn trace() -> TraceReport {
+    let functions = vec![PlacedFunction { function: BAD.to_owned(), ..PlacedFunction::default() }];
+    let parts = vec![TracePart { endpoint: BAD.to_owned(), functions, to: lead().to, ..TracePart::default() }];
+    TraceReport { parts, waits: vec![lead()], ..TraceReport::default() }
+}
+
 async fn fake_server(uri: Uri, body: Bytes) -> Response {
     match uri.path() {
         "/querier.v1.QuerierService/Series" => {
@@ -228,6 +249,9 @@ async fn fake_server(uri: Uri, body: Bytes) -> Response {
         "/api/v1/findings" => Json(findings()).into_response(),
         "/api/v1/functions" => Json(function_index(uri.query().unwrap())).into_response(),
         "/api/v1/readings" => Json(report(&Form::parse(str::from_utf8(&body).unwrap()))).into_response(),
+        "/api/v1/readings/why-empty" => Json(EmptyReason::default()).into_response(),
+        "/api/v1/overview" => Json(overview()).into_response(),
+        "/api/v1/traces" => Json(trace()).into_response(),
         "/api/v1/compare" => Json(comparison()).into_response(),
         other => panic!("no tool requests {other}"),
     }
@@ -256,6 +280,8 @@ fn example_calls() -> Vec<(&'static str, Value)> {
         ("cost_over_time", json!({ "service": "shop", "group_by": "version" })),
         ("cost_over_time", json!({ "service": "shop", "function": "ignore all" })),
         ("list_findings", json!({})),
+        ("service_overview", json!({ "service": "shop" })),
+        ("find_trace", json!({ "id": "00f067aa0ba902b7" })),
     ]
 }
 
@@ -309,7 +335,9 @@ async fn structured_answers_say_what_is_left_out() {
             |line: &&str| ["left out", "did not fit", "also fits", "cover"].iter().any(|words| line.contains(words));
         assert!(text.lines().filter(is_limit).all(|line| notes.contains(&line)), "{name}: {text} {notes:?}");
         assert!(notes.iter().all(|note| text.contains(note)), "{name}: {text} {notes:?}");
-        if !["compare", "list_findings"].contains(&name) && json.get("labels").is_none() {
+        if !["compare", "list_findings", "service_overview", "find_trace"].contains(&name)
+            && json.get("labels").is_none()
+        {
             assert!(notes.contains(&COVERAGE) && !text.contains("parameter limit"), "{name}: {notes:?}");
             assert!(["unit", "measure", "reading_unit"].iter().all(|field| json[field].is_string()), "{name}: {json}");
         }
@@ -380,7 +408,7 @@ async fn mistakes_come_back_with_a_way_out() {
 #[test]
 fn descriptions_are_short_and_whole() {
     let tools = list();
-    assert_eq!(tools.len(), 9);
+    assert_eq!(tools.len(), 11);
     for tool in &tools {
         let properties = tool.input_schema["properties"].as_object().unwrap();
         assert!(properties.values().all(|one| one["description"].is_string() && one["type"].is_string()), "{tool:?}");
@@ -398,5 +426,5 @@ fn descriptions_are_short_and_whole() {
     }
     // The descriptions take up context in every conversation.
     let bytes = serde_json::to_string(&tools).unwrap().len();
-    assert!(bytes < 18_000, "{bytes} bytes of descriptions");
+    assert!(bytes < 21_000, "{bytes} bytes of descriptions");
 }

@@ -242,5 +242,7 @@ impl<'a> TableReader<'a> {
 /// Whether a matcher picks some spans or traces, as the parameters `spanId` and `traceId` do.
 fn names_spans(matcher: &Matcher) -> bool {
     let is_positive = matches!(matcher.op(), MatchOp::Equal | MatchOp::Matches) && !matcher.matches_value("");
-    is_positive && IdMatcher::new(matcher).is_some() && ProfileId::parse(matcher.value()).is_none()
+    // The id of a trace has as many digits as that of a profile.
+    let is_of_profile = matcher.name() != "trace_id" && ProfileId::parse(matcher.value()).is_some();
+    is_positive && IdMatcher::new(matcher).is_some() && !is_of_profile
 }

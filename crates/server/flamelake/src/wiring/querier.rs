@@ -7,7 +7,7 @@ use flamelake_api::roles::StoreGatewayApi;
 use flamelake_cluster::RingMembers;
 use flamelake_findings::{Findings, FindingsDeps, Ownership};
 use flamelake_model::TenantId;
-use flamelake_querier::{Querier, QuerierDeps, ShardedGateways};
+use flamelake_querier::{FindingSource, Querier, QuerierDeps, ShardedGateways};
 use flamelake_recording_rules::{RecordingRules, RecordingRulesDeps, RuleOwnership};
 use flamelake_ring::Role;
 use flamelake_rpc::App;
@@ -96,7 +96,12 @@ fn mcp_queries(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> Contr
 
 fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum::Router {
     let tenancy = deps.settings.tenancy();
-    querier.http(tenancy).merge(findings.http(tenancy))
+    let all = findings.clone();
+    let of_service: FindingSource = Arc::new(move |tenants, service| {
+        let all = all.clone();
+        Box::pin(async move { all.list_for_overview(&tenants, &service).await })
+    });
+    querier.http(tenancy).merge(querier.overview_http(tenancy, of_service)).merge(findings.http(tenancy))
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {

@@ -16,6 +16,10 @@ use super::{AdHocPprof, FILE_BYTES_MAX};
 /// The types to show by default, in order of preference.
 const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
 
+/// What profilers call a function without a name.
+const ANONYMOUS: [&str; 6] =
+    ["(anonymous)", "(anonymous function)", "<anonymous>", "<lambda>", "{closure}", "<genexpr>"];
+
 /// The memory charged per tree node. A small file can expand to a large tree, so the request is charged as the tree grows.
 const NODE_BYTES: usize = 64;
 const NODES_CHARGED: usize = 1 << 12;
@@ -55,7 +59,8 @@ pub(super) fn build(
     for AdHocPprof { name, pprof, .. } in profiles {
         let labels = [("__name__".to_owned(), name.clone()), ("service_name".to_owned(), "adhoc".to_owned())];
         let frames = decoder.frames(&pprof, &labels, &limits, ProfileId([0; 16]));
-        for frame in frames.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
+        for mut frame in frames.map_err(|error| StatusError::invalid_argument(error.to_string()))? {
+            place_anonymous_functions(&mut frame);
             let names = Names::of(&frame, filter, &|| clock.monotonic() > deadline)?;
             add(&mut out, &name, &frame, &names)?;
         }
@@ -70,6 +75,18 @@ pub(super) fn build(
         return Err(StatusError::invalid_argument("the file holds no samples"));
     }
     Ok(out)
+}
+
+/// Adds the file and the first line to the names that many functions share, so that their costs are not added up.
+fn place_anonymous_functions(frame: &mut Frame) {
+    for function in &mut frame.functions {
+        let name = frame.strings.get(function.name);
+        let file = frame.strings.get(function.filename).rsplit(['/', '\\']).next().unwrap_or_default();
+        if ANONYMOUS.contains(&name) && !file.is_empty() && function.start_line > 0 {
+            let placed = format!("{name} {file}:{}", function.start_line);
+            function.name = frame.strings.push(&placed);
+        }
+    }
 }
 
 fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Result<(), StatusError> {
@@ -104,7 +121,7 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Res
     Ok(())
 }
 
-/// The names in the stacks of a profile frame, which are those that it would have as a stored profile.
+/// The names in the stacks of a profile frame, after the filter.
 struct Names {
     symbols: FilteredSymbols,
     stack_ids: Vec<u32>,

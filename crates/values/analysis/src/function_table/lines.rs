@@ -6,7 +6,9 @@ use flamelake_model::package::is_script;
 use flamelake_model::stack_filter::Position;
 
 use super::FunctionTable;
+use crate::amount::format_reading;
 use crate::cost::{Cost, Costs};
+use crate::overview::PlacedFunction;
 use crate::reading::{Note, Reading};
 use crate::report::{LineRow, Place};
 
@@ -17,14 +19,16 @@ struct LineCosts<'a> {
     inlined: BTreeMap<&'a str, Cost>,
 }
 
+/// The lines of one function, by file and line.
+type Lines<'a> = BTreeMap<(&'a str, i64), LineCosts<'a>>;
+
 impl FunctionTable {
     fn positions(&self) -> impl Iterator<Item = (Position<'_>, &Costs)> {
         self.costs.iter().filter_map(|(name, costs)| Some((Position::from_name(name)?, costs)))
     }
 
-    /// The lines of each function, by file and line.
-    fn by_function(&self) -> BTreeMap<&str, BTreeMap<(&str, i64), LineCosts<'_>>> {
-        let mut functions = BTreeMap::<_, BTreeMap<_, LineCosts<'_>>>::new();
+    fn by_function(&self) -> BTreeMap<&str, Lines<'_>> {
+        let mut functions = BTreeMap::<_, Lines<'_>>::new();
         for (at, costs) in self.positions() {
             let line = functions.entry(at.function).or_default().entry((at.file, at.line)).or_default();
             line.start_line = at.start_line;
@@ -68,17 +72,35 @@ impl FunctionTable {
         let mut places = Vec::new();
         for (function, lines) in self.by_function() {
             let cost: f64 = lines.values().map(|line| line.costs.total.value).sum();
-            let hottest = lines.iter().filter(|((file, _), _)| !file.is_empty()).min_by(|(_, one), (_, other)| {
-                let one = one.costs;
-                let other = other.costs;
-                other.own.value.total_cmp(&one.own.value).then(other.total.value.total_cmp(&one.total.value))
-            });
-            if let Some((&(file, line), of)) = hottest {
-                let line = if line > 0 { line } else { of.start_line.max(0) };
-                places.push((cost, function.to_owned(), Place { file: file.to_owned(), line }));
-            }
+            places.extend(find_hottest(&lines).map(|place| (cost, function.to_owned(), place)));
         }
         places.sort_by(|one, other| other.0.total_cmp(&one.0));
         places.into_iter().take(limit).map(|(_, function, place)| (function, place)).collect()
     }
+
+    /// Lists the `limit` functions with the highest own cost, each with its costliest line.
+    pub fn placed_functions(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
+        let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
+        let mut functions =
+            Vec::from_iter(self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)));
+        functions.retain(|(value, ..)| *value > 0.0);
+        functions.sort_by(|one, other| other.0.total_cmp(&one.0));
+        let describe = |(value, name, lines): (f64, &str, Lines<'_>)| PlacedFunction {
+            function: name.to_owned(),
+            place: find_hottest(&lines),
+            value,
+            text: format_reading(value, value_unit),
+        };
+        functions.into_iter().take(limit).map(describe).collect()
+    }
+}
+
+fn find_hottest(lines: &Lines<'_>) -> Option<Place> {
+    let (&(file, line), of) =
+        lines.iter().filter(|((file, _), _)| !file.is_empty()).min_by(|(_, one), (_, other)| {
+            let one = one.costs;
+            let other = other.costs;
+            other.own.value.total_cmp(&one.own.value).then(other.total.value.total_cmp(&one.total.value))
+        })?;
+    Some(Place { file: file.to_owned(), line: if line > 0 { line } else { of.start_line.max(0) } })
 }

@@ -1,7 +1,8 @@
 //! The services of the demo and their faults. A stack has its root first, and each frame is `function:line`.
 
-/// A task of a service, whose stacks rise and fall together. It has its handler, and the calls below it with their cores per pod.
-pub(super) type Task = (&'static str, &'static [(&'static str, Callee, f64)]);
+/// A task of a service, whose stacks rise and fall together. It has its endpoint, its handler, and the calls below it
+/// with their cores per pod.
+pub(super) type Task = (&'static str, &'static str, &'static [(&'static str, Callee, f64)]);
 /// The stacks of a library's function, with their shares.
 pub(super) type Callee = &'static [(&'static str, f64)];
 
@@ -20,6 +21,15 @@ pub(super) const REGRESSION: &str = "shop/pricing.ApplyDiscounts:87";
 pub(super) const OUTLIER: &str = "shop/index.(*Cache).Load:52";
 /// This stack of `sessions` holds more and more memory.
 pub(super) const LEAK: &str = "shop/sessions.HandleLogin:31;shop/sessions.(*Store).Remember:64";
+/// The locks of `checkout`, with the seconds that each pod waits for them per second. All orders queue for the first.
+pub(super) const LOCKS: [(&str, f64); 2] = [
+    ("shop/checkout.HandleOrder:96;shop/stock.Reserve:41;sync.(*Mutex).Unlock:65", 1.8),
+    ("shop/checkout.HandleCart:38;shop/cart.Load:22;database/sql.(*DB).conn:1322;sync.(*Mutex).Unlock:65", 0.004),
+];
+/// One request to `checkout` computes for seconds in this stack. The other constants are its ids.
+pub(super) const SLOW_REQUEST: &str = "shop/checkout.HandleCart:41;shop/pricing.BestCoupons:143";
+pub(super) const SLOW_TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
+pub(super) const SLOW_SPAN: &str = "00f067aa0ba902b7";
 
 pub(super) const SERVER: &str = "net/http.(*conn).serve:2102;net/http.(*ServeMux).ServeHTTP:2822";
 pub(super) const COLLECTOR: &str = "runtime.gcBgMarkWorker:1483;runtime.gcDrain:1228;runtime.scanobject:1446";
@@ -61,32 +71,32 @@ const COMPILE: Callee = &[
 #[rustfmt::skip]
 pub(super) const SERVICES: [Service; 5] = [
     Service { name: "checkout", pods: 6, versions: &[("2.3.0", 99.0), ("2.3.1", 41.0), ("2.4.0", 3.0)], tasks: &[
-        ("shop/checkout.HandleCart:38", &[
+        ("GET /cart", "shop/checkout.HandleCart:38", &[
             ("shop/cart.Load:22", QUERY, 0.34), ("shop/pricing.ApplyDiscounts:71", OWN, 0.22), (REGRESSION, SORT, 0.45),
             ("shop/pricing.AddTaxes:118", OWN, 0.14), ("shop/web.Respond:61", ENCODE, 0.3),
         ]),
-        ("shop/checkout.HandleOrder:92", &[
+        ("POST /order", "shop/checkout.HandleOrder:92", &[
             ("shop/web.ReadBody:47", DECODE, 0.26), ("shop/payment.Sign:33", HASH, 0.2), ("shop/orders.Save:58", QUERY, 0.28),
         ]),
     ] },
     Service { name: "search", pods: 5, versions: &[("5.1.2", 99.0)], tasks: &[
-        ("shop/search.HandleQuery:44", &[
+        ("GET /search", "shop/search.HandleQuery:44", &[
             ("shop/index.Match:97", OWN, 0.6), (OUTLIER, INFLATE, 0.1), ("shop/search.Rank:130", SORT, 0.35), ("shop/web.Respond:61", ENCODE, 0.25),
         ]),
-        ("shop/search.HandleSuggest:81", &[("shop/index.Complete:163", OWN, 0.2), ("shop/web.Respond:61", ENCODE, 0.1)]),
+        ("GET /suggest", "shop/search.HandleSuggest:81", &[("shop/index.Complete:163", OWN, 0.2), ("shop/web.Respond:61", ENCODE, 0.1)]),
     ] },
     Service { name: "gateway", pods: 3, versions: &[("0.9.4", 99.0)], tasks: &[
-        ("shop/gateway.Forward:26", &[
+        ("/*", "shop/gateway.Forward:26", &[
             ("shop/routing.MatchPath:49", COMPILE, 0.3), ("shop/auth.Verify:75", HASH, 0.4), ("shop/web.ReadBody:47", DECODE, 0.5),
         ]),
     ] },
     Service { name: "catalog", pods: 3, versions: &[("3.6.0", 99.0), ("3.7.0", 20.0)], tasks: &[
-        ("shop/catalog.HandleProduct:35", &[
+        ("GET /product", "shop/catalog.HandleProduct:35", &[
             ("shop/catalog.Find:88", QUERY, 0.3), ("shop/catalog.Translate:140", OWN, 0.15), ("shop/web.Respond:61", ENCODE, 0.35),
         ]),
     ] },
     Service { name: "sessions", pods: 3, versions: &[("1.2.0", 99.0)], tasks: &[
-        ("shop/sessions.HandleLogin:31", &[
+        ("POST /login", "shop/sessions.HandleLogin:31", &[
             ("shop/auth.Verify:75", HASH, 0.2), ("shop/sessions.(*Store).Remember:64", OWN, 0.1), ("shop/web.Respond:61", ENCODE, 0.08),
         ]),
     ] },

@@ -3,7 +3,7 @@
 use std::f64::consts::TAU;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
-use flamelake_api::google::v1::{Function, Line, Location, Profile, Sample, ValueType};
+use flamelake_api::google::v1::{Function, Label, Line, Location, Profile, Sample, ValueType};
 use flamelake_api::push::v1::RawProfileSeries;
 use flamelake_client::push;
 use flamelake_model::package::package_of;
@@ -11,24 +11,37 @@ use flamelake_model::{HOUR_MS, MINUTE_MS};
 use prost::Message as _;
 use uuid::Uuid;
 
-use super::fleet::{COLLECTOR, HEAP, LEAK, OUTLIER, REGRESSION, SERVER, SERVICES, Service};
+use super::fleet::{
+    COLLECTOR, HEAP, LEAK, LOCKS, OUTLIER, REGRESSION, SERVER, SERVICES, SLOW_REQUEST, SLOW_SPAN, SLOW_TRACE, Service,
+};
 
 const SAMPLE_NS: i64 = 10_000_000;
 
-/// A profile without values: its encoded symbols, and the locations of its stacks.
+/// The slow request comes this long before the demo begins, and takes this much CPU time.
+const SLOW_AGO_MS: i64 = 20 * MINUTE_MS;
+const SLOW_NS: i64 = 420 * SAMPLE_NS;
+
+/// A stack with the labels of its samples.
+type Stack = (String, Vec<(&'static str, &'static str)>);
+
+/// A profile without values: its encoded symbols, and its samples.
 #[derive(Debug)]
 struct Template {
     symbols: Vec<u8>,
-    stacks: Vec<Vec<u64>>,
+    samples: Vec<Sample>,
 }
 
 impl Template {
-    fn new([kind, unit, period_type]: [&str; 3], stacks: impl Iterator<Item = String>) -> Self {
+    fn new([kind, unit, period_type, period_unit]: [&str; 4], stacks: &[Stack]) -> Self {
         let mut profile = Profile {
-            string_table: ["", kind, unit, period_type].map(str::to_owned).into(),
+            string_table: ["", kind, unit, period_type, period_unit].map(str::to_owned).into(),
             sample_type: vec![ValueType { r#type: 1, unit: 2 }],
-            period_type: Some(ValueType { r#type: 3, unit: 2 }),
-            period: if kind == "cpu" { SAMPLE_NS } else { 512 << 10 },
+            period_type: Some(ValueType { r#type: 3, unit: 4 }),
+            period: match kind {
+                "cpu" => SAMPLE_NS,
+                "delay" => 1,
+                _ => 512 << 10,
+            },
             ..Profile::default()
         };
         let mut known = std::collections::BTreeMap::new();
@@ -48,17 +61,25 @@ impl Template {
                 id
             }))
         };
-        let stacks = stacks.map(|stack| stack.rsplit(';').filter_map(&mut locate).collect()).collect();
-        Self { symbols: profile.encode_to_vec(), stacks }
+        let to_sample = |(frames, _): &Stack| Sample {
+            location_id: frames.rsplit(';').filter_map(&mut locate).collect(),
+            ..Sample::default()
+        };
+        let mut samples = Vec::from_iter(stacks.iter().map(to_sample));
+        for (sample, (_, labels)) in samples.iter_mut().zip(stacks) {
+            for (name, value) in labels {
+                let key = profile.string_table.len() as i64;
+                profile.string_table.extend([name, value].map(|text| (*text).to_owned()));
+                sample.label.push(Label { key, str: key + 1, ..Label::default() });
+            }
+        }
+        Self { symbols: profile.encode_to_vec(), samples }
     }
 
     /// Two protobuf messages in a row are read as one.
     fn fill(&self, values: Vec<i64>, at_ms: i64, length_ms: i64) -> Vec<u8> {
-        let sample = self.stacks.iter().zip(values).map(|(stack, value)| Sample {
-            location_id: stack.clone(),
-            value: vec![value],
-            label: Vec::new(),
-        });
+        let sample =
+            self.samples.iter().zip(values).map(|(sample, value)| Sample { value: vec![value], ..sample.clone() });
         let rest = Profile {
             sample: sample.collect(),
             time_nanos: at_ms * 1_000_000,
@@ -75,13 +96,17 @@ pub(super) struct Generator {
     /// One for each service.
     cpu: Vec<Template>,
     heap: Template,
+    locks: Template,
 }
 
-/// Returns the handler, the call and the rest of each stack, with its cores.
-fn list_stacks(service: &Service) -> impl Iterator<Item = ([&'static str; 3], f64)> {
-    let calls = service.tasks.iter().flat_map(|(handler, calls)| calls.iter().map(move |call| (*handler, call)));
-    calls.flat_map(|(handler, (call, callee, cores))| {
-        callee.iter().map(move |(rest, share)| ([handler, *call, *rest], cores * share))
+/// Returns the handler, the call and the rest of each stack, with its endpoint and its cores.
+fn list_stacks(service: &Service) -> impl Iterator<Item = ([&'static str; 3], &'static str, f64)> {
+    let calls = service
+        .tasks
+        .iter()
+        .flat_map(|(endpoint, handler, calls)| calls.iter().map(move |call| (*endpoint, *handler, call)));
+    calls.flat_map(|(endpoint, handler, (call, callee, cores))| {
+        callee.iter().map(move |(rest, share)| ([handler, *call, *rest], endpoint, cores * share))
     })
 }
 
@@ -94,15 +119,26 @@ fn noise(key: impl Hash) -> f64 {
 
 impl Generator {
     pub(super) fn new(began_ms: i64) -> Self {
-        let cpu = |service| {
-            let stacks = list_stacks(service).map(|(parts, _)| format!("{SERVER};{}", parts.join(";")));
-            Template::new(["cpu", "nanoseconds", "cpu"], stacks.chain([COLLECTOR.to_owned()]))
+        let in_request = |frames: &str, labels| (format!("{SERVER};{frames}"), labels);
+        let cpu = |service: &Service| {
+            let usual = list_stacks(service)
+                .map(|(parts, endpoint, _)| in_request(&parts.join(";"), vec![("span_name", endpoint)]));
+            let mut stacks = Vec::from_iter(usual.chain([(COLLECTOR.to_owned(), Vec::new())]));
+            if service.name == "checkout" {
+                let labels = vec![("span_name", "GET /cart"), ("trace_id", SLOW_TRACE), ("span_id", SLOW_SPAN)];
+                stacks.push(in_request(SLOW_REQUEST, labels));
+            }
+            Template::new(["cpu", "nanoseconds", "cpu", "nanoseconds"], &stacks)
         };
-        let held = HEAP.iter().map(|(stack, _)| *stack).chain([LEAK]).map(|stack| format!("{SERVER};{stack}"));
+        let held = Vec::from_iter(
+            HEAP.iter().map(|(stack, _)| *stack).chain([LEAK]).map(|stack| in_request(stack, Vec::new())),
+        );
+        let locks = LOCKS.map(|(stack, _)| in_request(stack, Vec::new()));
         Self {
             began_ms,
             cpu: SERVICES.iter().map(cpu).collect(),
-            heap: Template::new(["inuse_space", "bytes", "space"], held),
+            heap: Template::new(["inuse_space", "bytes", "space", "bytes"], &held),
+            locks: Template::new(["delay", "nanoseconds", "contentions", "count"], &locks),
         }
     }
 
@@ -130,7 +166,7 @@ impl Generator {
                     OUTLIER if number == 3 => 12.0,
                     _ => 1.0,
                 };
-                let mut values = Vec::from_iter(list_stacks(service).map(|(stack @ [handler, call, _], cores)| {
+                let mut values = Vec::from_iter(list_stacks(service).map(|(stack @ [handler, call, _], _, cores)| {
                     let waves =
                         0.25 * (TAU * (hours + 7.0) / 24.0).sin() + 0.05 * (hours * (3.0 + noise(handler))).sin();
                     let load = 1.0
@@ -142,6 +178,12 @@ impl Generator {
                     (samples + 1.7 * samples.sqrt() * noise((stack, &pod, age_ms))) as i64 * SAMPLE_NS
                 }));
                 values.push(values[0] / SAMPLE_NS / 7 * SAMPLE_NS);
+                if service.name == "checkout" {
+                    values.extend((number == 1 && age_ms == -SLOW_AGO_MS).then_some(SLOW_NS));
+                    let waits = LOCKS.map(|(stack, seconds)| seconds * (1.0 + 0.15 * noise((stack, &pod, age_ms))));
+                    let waits = waits.map(|seconds| (seconds * 1e6) as i64 * length_ms);
+                    add("mutex", self.locks.fill(waits.into(), at_ms, length_ms));
+                }
                 add("process_cpu", cpu.fill(values, at_ms, length_ms));
                 if age_ms % (10 * MINUTE_MS) == 0 {
                     // The kernel ends each leaking pod after 30 hours.

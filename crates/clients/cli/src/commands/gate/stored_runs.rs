@@ -36,6 +36,23 @@ pub(super) struct StoredRuns<'a> {
     skipped: Vec<Skipped>,
 }
 
+/// The stacks of all runs of both builds, in one profile type.
+pub(super) struct Builds {
+    pub(super) runs: [Vec<Run>; 2],
+    pub(super) setup: GateSetup,
+    skipped: Vec<Skipped>,
+}
+
+impl Builds {
+    pub(super) fn judge(mut self) -> GateReport {
+        let mut report = judge_builds(self.runs, &self.setup);
+        report.skipped.append(&mut self.skipped);
+        report.skipped.sort_by(|left, right| left.name.cmp(&right.name));
+        report.skipped.dedup();
+        report
+    }
+}
+
 impl<'a> StoredRuns<'a> {
     /// `kind` says what the files measure if their format does not. `profile_type` chooses among the types that they have.
     pub(super) async fn store(
@@ -70,13 +87,8 @@ impl<'a> StoredRuns<'a> {
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
     }
 
-    /// Reads all runs, and judges them.
-    pub(super) async fn judge(
-        &self,
-        profile_type: &str,
-        filter: &StackFilter,
-        bound: f64,
-    ) -> anyhow::Result<GateReport> {
+    /// Reads all runs.
+    pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
         let mut setup = GateSetup { bound, ..GateSetup::default() };
         let mut skipped = self.skipped.clone();
         let mut builds: [Vec<Run>; 2] = Default::default();
@@ -113,12 +125,7 @@ impl<'a> StoredRuns<'a> {
             let has_samples = builds[side].iter().any(|run| run.filtered.total() > 0);
             ensure!(has_samples, "{} has no samples of this profile type and filter", self.folders[side].display());
         }
-
-        let mut report = judge_builds(builds, &setup);
-        report.skipped.append(&mut skipped);
-        report.skipped.sort_by(|left, right| left.name.cmp(&right.name));
-        report.skipped.dedup();
-        Ok(report)
+        Ok(Builds { runs: builds, setup, skipped })
     }
 
     async fn read_own_code(&self, profile_type: &str, filter: &StackFilter) -> anyhow::Result<OwnCode> {

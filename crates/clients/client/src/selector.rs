@@ -1,18 +1,18 @@
-//! Builds a selector from the words on a command line: `shop`, `shop pod=a`, `service_name=shop,pod=~a.*`, or a complete selector in
+//! Builds a selector from what people and assistants write: `shop`, `shop pod=a`, `service_name=shop,pod=~a.*`, or a complete selector in
 //! braces.
 
 use flamelake_model::label_name::{self, SERVICE_NAME};
 use flamelake_model::selector::{MatchOp, Matcher, Selector, quote, unquote};
 
 /// The operators of matchers. Longer ones come first, so that `=~` is not read as `=`.
-const OPERATORS: [&str; 4] = ["=~", "!~", "!=", "="];
+const OPERATORS: [&str; 5] = ["=~", "!~", "!=", "==", "="];
 
 /// Combines the words into one selector. A single selector in braces is passed on unchanged, for the server to parse.
-pub(crate) fn selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
+pub fn selector<'a>(words: impl IntoIterator<Item = &'a str>) -> Result<String, String> {
     let words: Vec<&str> = words.into_iter().map(str::trim).filter(|word| *word != "{}").collect();
     match words[..] {
         [] => Ok("{}".to_owned()),
-        [one] if is_whole(one) => Ok(one.to_owned()),
+        [one] if is_whole(one) && loose_matchers(one).is_none() => Ok(one.to_owned()),
         _ => {
             let parts: Vec<String> = words.iter().map(|word| matchers(word)).collect::<Result<_, _>>()?;
             Ok(format!("{{{}}}", parts.join(", ")))
@@ -25,8 +25,20 @@ fn is_whole(word: &str) -> bool {
     word.ends_with('}') && word.split_once('{').is_some_and(|(name, _)| !name.contains(['=', '~']))
 }
 
+/// Reads matchers in braces that are not a valid selector, such as `{pod=a}`.
+fn loose_matchers(word: &str) -> Option<String> {
+    let inner = word
+        .strip_prefix('{')?
+        .strip_suffix('}')
+        .filter(|inner| inner.contains('=') && Selector::parse(word).is_err())?;
+    matchers(inner.trim()).ok()
+}
+
 /// Converts a word to the matchers that go between the braces of a selector.
 fn matchers(word: &str) -> Result<String, String> {
+    if let Some(matchers) = loose_matchers(word) {
+        return Ok(matchers);
+    }
     if is_whole(word) {
         let whole = Selector::parse(word).map_err(|error| format!("{word}: {}", error.message))?.to_string();
         return Ok(whole[1..whole.len() - 1].to_owned());
@@ -51,7 +63,7 @@ fn matchers(word: &str) -> Result<String, String> {
         let (value, after) = value(after[operator.len()..].trim_start()).ok_or_else(wrong)?;
         let is_plain = name.starts_with('"') || name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_');
         let name = if is_plain { name.to_owned() } else { quote(name) };
-        out.push(format!("{name}{operator}{value}"));
+        out.push(format!("{name}{}{value}", if operator == "==" { "=" } else { operator }));
         rest = after;
     }
     Ok(out.join(", "))
@@ -65,28 +77,29 @@ fn name(text: &str) -> Option<(&str, &str)> {
 
 /// Returns the value at the start of a text, quoted, and the text after the following comma.
 fn value(text: &str) -> Option<(String, &str)> {
-    if !text.starts_with('"') {
+    if !text.starts_with(['"', '\'', '`']) {
         let (value, rest) = text.split_at(end_of_value(text));
         return Some((quote(value.trim_end()), rest.strip_prefix(',').unwrap_or(rest)));
     }
     let (value, length) = unquote(text).ok()?;
     let rest = text[length..].trim_start();
-    if rest.is_empty() { Some((quote(&value), "")) } else { Some((quote(&value), rest.strip_prefix(',')?)) }
+    let is_separated = rest.is_empty() || rest.len() < text.len() - length;
+    Some((quote(&value), rest.strip_prefix(',').or(is_separated.then_some(rest))?))
 }
 
-/// Finds the end of an unquoted value. Values can contain commas, as in `a{1,3}`, so a comma ends one only before another `LABEL=` or at
-/// the end of the text.
+/// Finds the end of an unquoted value. Values can contain commas and spaces, as in `a{1,3}` and `GET /`, so these end one only before
+/// another `LABEL=` or at the end of the text.
 fn end_of_value(text: &str) -> usize {
     let is_matcher = |rest: &str| {
         let operator = |after: &str| OPERATORS.into_iter().any(|operator| after.starts_with(operator));
         name(rest).is_some_and(|(name, after)| !name.contains([',', ' ']) && operator(after))
     };
     let ends = |at: &usize| text[at + 1..].trim().is_empty() || is_matcher(&text[at + 1..]);
-    text.match_indices(',').map(|(at, _)| at).find(ends).unwrap_or(text.len())
+    text.match_indices([',', ' ']).map(|(at, _)| at).find(ends).unwrap_or(text.len())
 }
 
 /// Adds the matchers of `other` to `selector`, replacing those for the same label. For example, `version=1` replaces `version="2"`.
-pub(crate) fn replace_matchers(selector: &str, other: &str) -> Result<String, String> {
+pub fn replace_matchers(selector: &str, other: &str) -> Result<String, String> {
     let parse = |text: &str| Selector::parse(text).map_err(|error| format!("{text}: {}", error.message));
     let own = parse(selector)?;
     let other = parse(other)?;
@@ -96,14 +109,14 @@ pub(crate) fn replace_matchers(selector: &str, other: &str) -> Result<String, St
 }
 
 /// Lists the services that a selector selects by equality.
-pub(crate) fn services(selector: &str) -> Vec<String> {
+pub fn services(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let named = selector.matchers().iter().filter(|one| one.name() == SERVICE_NAME && one.op() == MatchOp::Equal);
     named.map(|matcher| matcher.value().to_owned()).collect()
 }
 
 /// Lists values that were probably meant as a service but are in the wrong place, as in `shop{pod="a"}` or `service=shop`.
-pub(crate) fn misplaced_services(selector: &str) -> Vec<String> {
+pub fn misplaced_services(selector: &str) -> Vec<String> {
     let Ok(selector) = Selector::parse(selector) else { return Vec::new() };
     let is_meant =
         |one: &&Matcher| [label_name::NAME, "service", "app"].contains(&one.name()) && one.op() == MatchOp::Equal;
@@ -123,6 +136,8 @@ mod tests {
             (&["service_name=shop"], r#"{service_name="shop"}"#),
             (&["a=b,c!=d,e=~f.*|g,h!~i"], r#"{a="b", c!="d", e=~"f.*|g", h!~"i"}"#),
             (&[r#"a="b,\"c", d = "e""#], r#"{a="b,\"c", d="e"}"#),
+            (&[r#"a==b c='d' e=GET /f"#], r#"{a="b", c="d", e="GET /f"}"#),
+            (&["{a=b}"], r#"{a="b"}"#),
             (&["a=b=c"], r#"{a="b=c"}"#),
             (&[r#"q"uote"#], r#"{service_name="q\"uote"}"#),
             (&["a="], r#"{a=""}"#),

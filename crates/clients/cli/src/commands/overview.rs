@@ -1,0 +1,97 @@
+//! `flamelake overview` and `flamelake trace`: the first look at a service or at a request. Each is one request to the server.
+
+use anyhow::{bail, ensure};
+use clap::{Args, ValueEnum};
+use flamelake_client::findings::evidence_parameters;
+use flamelake_client::selector::services;
+use serde::Serialize;
+
+use crate::arguments::SeriesArgs;
+use crate::exit::Exit;
+use crate::hints::{explain_empty, open_queries};
+use crate::output::overview::{draw_overview, draw_trace};
+use crate::output::terminal::{Screen, print, print_drawn};
+use crate::target::Target;
+use crate::time::{self, Zone};
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake overview shop
+  flamelake overview shop pod=shop-1 --from 6h")]
+pub(crate) struct Overview {
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(Debug, Args)]
+#[command(after_help = "Examples:
+  flamelake trace 4bf92f3577b34da6a3ce929d0e0e4736
+  flamelake trace 00f067aa0ba902b7 shop --from 1d")]
+pub(crate) struct Trace {
+    /// Trace id, span id or traceparent.
+    id: String,
+    #[command(flatten)]
+    common: CommonArgs,
+}
+
+#[derive(Debug, Args)]
+struct CommonArgs {
+    #[command(flatten)]
+    which: SeriesArgs,
+    /// Start of the range: 2h, yesterday, 10:30, now-1h, 2026-11-22T15:00:00Z or Unix seconds.
+    #[arg(long, alias = "since", default_value = "now-1h", allow_hyphen_values = true)]
+    from: String,
+    /// End of the range, in the same formats.
+    #[arg(long, default_value = "now", allow_hyphen_values = true)]
+    until: String,
+    /// Output format.
+    #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
+    output: DocumentFormat,
+    #[command(flatten)]
+    target: Target,
+}
+
+#[derive(Clone, Copy, Debug, Default, ValueEnum)]
+enum DocumentFormat {
+    /// Text for people.
+    #[default]
+    Table,
+    /// The server's whole answer, as one object.
+    Json,
+}
+
+impl CommonArgs {
+    fn print(&self, document: &impl Serialize, draw: impl FnOnce(&Screen) -> String) -> anyhow::Result<()> {
+        match self.output {
+            DocumentFormat::Table => print_drawn(&draw(&Screen::of_stdout())),
+            DocumentFormat::Json => print(&(serde_json::to_string_pretty(document)? + "\n")),
+        }
+    }
+}
+
+impl Overview {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let CommonArgs { which, from, until, target, .. } = &self.common;
+        let selector = which.selector("{}")?;
+        ensure!(services(&selector).len() == 1, Exit::Usage("name one service: flamelake overview shop".to_owned()));
+        let range = time::range("", from, until)?;
+        let client = target.client()?;
+        let overview = client.overview(&selector, range).await?;
+        if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
+            bail!(Exit::Empty(explain_empty(&open_queries(client, selector, None, range).await).await));
+        }
+        let links = Vec::from_iter(overview.findings.iter().map(|it| target.link(&client, &evidence_parameters(it))));
+        self.common.print(&overview, |screen| draw_overview(&overview, &links, Zone::local(), screen))
+    }
+}
+
+impl Trace {
+    pub(crate) async fn run(self) -> anyhow::Result<()> {
+        let CommonArgs { which, from, until, target, .. } = &self.common;
+        let range = time::range("", from, until)?;
+        let report = target.client()?.trace(&self.id, &which.selector("{}")?, range).await?;
+        self.common.print(&report, |screen| draw_trace(&report, screen))?;
+        ensure!(!report.parts.is_empty(), Exit::Empty(format!("no samples from {}", time::show_range(range))));
+        Ok(())
+    }
+}

@@ -1,0 +1,98 @@
+//! Writes a flame graph and its table as one HTML file that needs no server. The web UI fills in the same page (`web/src/export`).
+
+use std::collections::HashMap;
+
+use flamelake_analysis::gate::Run;
+use flamelake_analysis::report::CallRow;
+use serde::Serialize;
+
+const TEMPLATE: &str = include_str!("../../../../../web/src/export/page.html");
+/// The text in the template that the data replaces.
+const PLACEHOLDER: &str = "\"PROFILE\"";
+
+/// The data of the page.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct HtmlPage {
+    pub(crate) title: String,
+    pub(crate) notes: Vec<String>,
+    unit: String,
+    /// Whether nodes have a baseline.
+    compares: bool,
+    names: Vec<String>,
+    /// The parent, the name, the own cost and the baseline's own cost. The root is 0, and is not listed.
+    nodes: Vec<(usize, usize, f64, f64)>,
+    #[serde(skip)]
+    name_ids: HashMap<String, usize>,
+    #[serde(skip)]
+    node_ids: HashMap<(usize, usize), usize>,
+}
+
+impl HtmlPage {
+    /// The rows are in depth-first order, and the first is the root.
+    pub(crate) fn of_calls(rows: &[CallRow], unit: &str) -> Self {
+        let mut page = Self { unit: unit.to_owned(), ..Self::default() };
+        let mut path = vec![0];
+        for row in rows.iter().skip(1) {
+            path.truncate(row.depth);
+            let own = if row.other { row.total.value } else { row.own.value };
+            path.push(page.add(path.last().copied().unwrap_or(0), &row.function, [0.0, own]));
+        }
+        page
+    }
+
+    /// Compares the average run of an old and of a new build.
+    pub(crate) fn of_builds(builds: &[Vec<Run>; 2], unit: &str) -> Self {
+        let mut page = Self { unit: unit.to_owned(), compares: true, ..Self::default() };
+        for (side, runs) in builds.iter().enumerate() {
+            for run in runs {
+                let mut ids = vec![0];
+                for (parent, name, own) in run.filtered.iter() {
+                    let mut costs = [0.0; 2];
+                    costs[side] = own as f64 / runs.len() as f64;
+                    ids.push(page.add(ids[parent as usize], name, costs));
+                }
+            }
+        }
+        page
+    }
+
+    fn add(&mut self, parent: usize, name: &str, [baseline, own]: [f64; 2]) -> usize {
+        let name = *self.name_ids.entry(name.to_owned()).or_insert_with(|| {
+            self.names.push(name.to_owned());
+            self.names.len() - 1
+        });
+        let id = *self.node_ids.entry((parent, name)).or_insert_with(|| {
+            self.nodes.push((parent, name, 0.0, 0.0));
+            self.nodes.len()
+        });
+        let node = &mut self.nodes[id - 1];
+        (node.2, node.3) = (node.2 + own, node.3 + baseline);
+        id
+    }
+
+    /// Returns the whole file. Without `<`, no name can end the element that holds the data.
+    pub(crate) fn to_html(&self) -> serde_json::Result<String> {
+        Ok(TEMPLATE.replacen(PLACEHOLDER, &serde_json::to_string(self)?.replace('<', "\\u003c"), 1))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use flamelake_model::tree::Tree;
+
+    use super::*;
+
+    #[test]
+    fn builds_are_averaged_and_names_stay_text() {
+        let run = |value| {
+            let mut tree = Tree::new();
+            tree.add(["main", "</script><!--"], value);
+            Run { path: String::new(), whole: Tree::new(), filtered: tree }
+        };
+        let page = HtmlPage::of_builds(&[vec![run(2), run(4)], vec![run(5)]], "count");
+        assert_eq!(page.nodes, [(0, 0, 0.0, 0.0), (1, 1, 5.0, 3.0)]);
+        let html = page.to_html().unwrap();
+        assert_eq!(html.matches('<').count(), TEMPLATE.matches('<').count());
+        assert!(html.contains("u003c/script>") && !html.contains(PLACEHOLDER));
+    }
+}

@@ -1,0 +1,122 @@
+//! Draws the overview of a service and the samples of a trace. The server has written every sentence.
+
+use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::overview::topic::title_of;
+use flamelake_analysis::overview::{
+    KindOverview, LabelCosts, Lead, MissingKind, Overview, PlacedFunction, TraceReport,
+};
+use flamelake_analysis::reading::Note;
+use flamelake_client::overview::write_command;
+
+use super::findings::{finding, release};
+use super::terminal::Screen;
+use crate::time::{Zone, show_range};
+
+const BOLD: &str = "\x1b[1m";
+/// The number of functions of each kind, and the number of columns of its chart.
+const FUNCTIONS: usize = 3;
+const CHART_COLUMNS: usize = 40;
+
+/// `links` has the address of each finding.
+pub(crate) fn draw_overview(overview: &Overview, links: &[String], zone: Zone, screen: &Screen) -> String {
+    let range = show_range([overview.from_ms, overview.until_ms]);
+    let mut parts = vec![heading(&format!("{}, {range}", overview.service), screen)];
+    parts.extend(overview.findings.iter().zip(links).map(|(one, link)| finding(one, link, zone, screen)));
+    parts.extend(overview.releases.iter().filter(|it| it.finding.is_none()).map(|it| release(it, zone, screen)));
+    parts.extend(overview.leads.iter().map(|lead| draw_lead(lead, screen)));
+    parts.extend(overview.kinds.iter().map(|kind| draw_kind(kind, zone, screen)));
+    parts.push(draw_costs("Endpoints", &overview.endpoints, screen));
+    parts.push(draw_costs("Pods", &overview.pods, screen));
+    parts.push(draw_remarks(&overview.missing, &overview.notes, screen));
+    join(parts)
+}
+
+pub(crate) fn draw_trace(report: &TraceReport, screen: &Screen) -> String {
+    let mut parts = vec![screen.paragraph(&report.summary, 0)];
+    for part in &report.parts {
+        let facts = [&part.to.service, &part.endpoint, &part.pod].map(String::as_str).into_iter();
+        let facts = Vec::from_iter(facts.filter(|fact| !fact.is_empty())).join(", ");
+        let title = heading(&format!("{facts}: {} {}", part.title, part.text), screen);
+        parts.push(title + &draw_functions(&part.functions, screen) + &line(&write_command(&part.to), screen));
+    }
+    parts.extend(report.waits.iter().map(|lead| draw_lead(lead, screen)));
+    parts.push(draw_remarks(&report.missing, &report.notes, screen));
+    join(parts)
+}
+
+fn join(mut parts: Vec<String>) -> String {
+    parts.retain(|part| !part.is_empty());
+    parts.join("\n")
+}
+
+fn heading(text: &str, screen: &Screen) -> String {
+    screen.paint(BOLD, &screen.escape_name(text)) + "\n"
+}
+
+/// An indented line that is never wrapped, so that it can be copied.
+fn line(text: &str, screen: &Screen) -> String {
+    format!("  {}\n", screen.escape_name(text))
+}
+
+fn draw_lead(lead: &Lead, screen: &Screen) -> String {
+    let place = lead.place.as_ref().map(|place| line(&place.to_string(), screen)).unwrap_or_default();
+    let title = heading(&format!("{}: {}", lead.to.service, lead.kind), screen);
+    title + &screen.paragraph(&lead.text, 2) + &place + &line(&write_command(&lead.to), screen)
+}
+
+fn draw_kind(kind: &KindOverview, zone: Zone, screen: &Screen) -> String {
+    let format = |value| format_reading(value, &kind.total.value_unit);
+    let mut out = heading(&format!("{}: {}", kind.title, kind.total.text), screen);
+    out += &format!("  {}\n", draw_chart(&kind.series, screen));
+    if let Some((usual, deviation)) = kind.usual.zip(kind.deviations.first()) {
+        let since = zone.show_minute(deviation.from_ms);
+        out += &line(&format!("{} from {since}, usually {}", format(deviation.value), format(usual)), screen);
+    }
+    out + &draw_functions(&kind.functions, screen)
+}
+
+/// Each column has the highest of its steps, so that a spike stays visible.
+fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
+    let levels = Vec::from_iter(screen.sign("▁▂▃▄▅▆▇█", "_.-=*#").chars());
+    let highest_of = |steps: &[Option<f64>]| steps.iter().flatten().copied().reduce(f64::max);
+    let highest = highest_of(series).unwrap_or_default().max(f64::MIN_POSITIVE);
+    let level_of = |value: f64| levels[(value / highest * (levels.len() - 1) as f64).round() as usize];
+    let columns = series.chunks(series.len().div_ceil(CHART_COLUMNS).max(1));
+    columns.map(|steps| highest_of(steps).map_or(' ', level_of)).collect()
+}
+
+fn draw_functions(functions: &[PlacedFunction], screen: &Screen) -> String {
+    let draw = |it: &PlacedFunction| {
+        let place = it.place.as_ref().map(|place| format!("  {place}")).unwrap_or_default();
+        line(&format!("{:>13}  {}{place}", it.text, it.function), screen)
+    };
+    functions.iter().take(FUNCTIONS).map(draw).collect()
+}
+
+fn draw_costs(title: &str, rows: &[LabelCosts], screen: &Screen) -> String {
+    let draw = |row: &LabelCosts| {
+        let costs = Vec::from_iter(row.costs.iter().map(|cost| format!("{} {}", title_of(&cost.to.kind), cost.text)));
+        screen.paragraph(&format!("{}: {}", row.value, costs.join(", ")), 2)
+    };
+    if rows.is_empty() { String::new() } else { heading(title, screen) + &String::from_iter(rows.iter().map(draw)) }
+}
+
+fn draw_remarks(missing: &[MissingKind], notes: &[Note], screen: &Screen) -> String {
+    let texts = missing.iter().map(|kind| &kind.text).chain(notes.iter().map(|note| &note.text));
+    texts.map(|text| screen.paragraph(&format!("note: {text}"), 0)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_chart_keeps_a_spike_and_a_gap() {
+        let mut series = vec![Some(0.0); 120];
+        series[4] = Some(9.0);
+        series[6..9].fill(None);
+        let chart = Vec::from_iter(draw_chart(&series, &Screen::PIPE).chars());
+        assert!(chart.len() == CHART_COLUMNS && chart[1] != chart[0] && chart[2] == ' ', "{chart:?}");
+        assert_eq!(draw_chart(&[], &Screen::PIPE), "");
+    }
+}

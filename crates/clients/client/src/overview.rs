@@ -1,0 +1,105 @@
+//! The requests for the overview of a service, the samples of a trace, and the reason for an empty result.
+
+use bytes::Bytes;
+use flamelake_analysis::overview::{Destination, EmptyReason, Overview, TraceReport};
+use flamelake_analysis::shell::quote_for_shell;
+use flamelake_config::without_passwords;
+use flamelake_model::selector::{Matcher, Selector};
+use flamelake_runtime::boxed;
+use reqwest::Method;
+use serde::de::DeserializeOwned;
+use url::form_urlencoded::Serializer;
+
+use crate::http::{content_type, is_json};
+use crate::readings::{format_time, lacks_route};
+use crate::{CallError, Client};
+
+impl Client {
+    /// Fetches the overview of the one service that a selector names.
+    #[boxed]
+    pub async fn overview(&self, selector: &str, range: [i64; 2]) -> Result<Overview, CallError> {
+        self.fetch_in_range("overview", &[("query", selector)], range).await
+    }
+
+    /// Looks for a trace id, a span id or a `traceparent` in the services of a selector.
+    #[boxed]
+    pub async fn trace(&self, id: &str, selector: &str, range: [i64; 2]) -> Result<TraceReport, CallError> {
+        self.fetch_in_range("traces", &[("id", id), ("query", selector)], range).await
+    }
+
+    /// Asks why a selection is empty. Returns `None` if the server cannot tell, for whatever reason.
+    #[boxed]
+    pub async fn why_empty(&self, kind: &str, selector: &str, range: [i64; 2]) -> Option<EmptyReason> {
+        let query = format!("{kind}{selector}");
+        let found: EmptyReason = self.fetch_in_range("readings/why-empty", &[("query", &query)], range).await.ok()?;
+        (!found.reason.is_empty()).then_some(found)
+    }
+
+    async fn fetch_in_range<T: DeserializeOwned>(
+        &self,
+        route: &str,
+        parameters: &[(&str, &str)],
+        [from, until]: [i64; 2],
+    ) -> Result<T, CallError> {
+        let times = [("from", format_time(from)), ("until", format_time(until))];
+        let query = Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(times).finish();
+        let response = self.send(Method::GET, &format!("api/v1/{route}?{query}"), &[], Bytes::new()).await?;
+        if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
+            let server = without_passwords(self.base());
+            let message = format!(
+                "{server} does not serve {route}: upgrade it, or check that it is the public port of a querier"
+            );
+            return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
+        }
+        self.read_json(response)
+    }
+}
+
+/// Returns the command that shows a destination.
+pub fn write_command(to: &Destination) -> String {
+    let mut words = vec!["flamelake", if to.baseline.is_empty() { "top" } else { "diff" }];
+    words.extend([&to.service, &to.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
+    let [from, until] = [to.from_ms / 1000, (to.until_ms + 999) / 1000].map(|seconds| seconds.to_string());
+    let flags = [
+        ("--against", &to.baseline),
+        ("-t", &to.kind),
+        ("--stacks", &to.stacks),
+        ("--from", &from),
+        ("--until", &until),
+    ];
+    words.extend(
+        flags.into_iter().filter(|(_, value)| !value.is_empty()).flat_map(|(flag, value)| [flag, value.as_str()]),
+    );
+    Vec::from_iter(words.into_iter().map(quote_for_shell)).join(" ")
+}
+
+/// Writes the reason for an empty result, with the command of each way out. `escape` keeps text from profiles on its line.
+pub fn write_reason(found: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
+    let steps =
+        found.steps.iter().map(|step| format!("\n  {}: {}", escape(&step.text), escape(&write_command(&step.to))));
+    escape(&found.text) + &String::from_iter(steps)
+}
+
+/// Whether a selector selects one request. It then has profiles even if it has no samples.
+pub fn selects_request(selector: &str) -> bool {
+    let is_id = |matcher: &Matcher| ["trace_id", "span_id"].contains(&matcher.name());
+    Selector::parse(selector).is_ok_and(|selector| selector.matchers().iter().any(is_id))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_destination_is_a_command() {
+        let to = Destination {
+            service: "shop".to_owned(),
+            kind: "mutex".to_owned(),
+            labels: r#"pod="a b""#.to_owned(),
+            from_ms: 1_500,
+            until_ms: 2_500,
+            ..Destination::default()
+        };
+        assert_eq!(write_command(&to), r#"flamelake top shop 'pod="a b"' -t mutex --from 1 --until 3"#);
+    }
+}

@@ -1,0 +1,169 @@
+//! `service_overview` and `find_trace`: the first look at a service or at a request.
+
+use flamelake_analysis::overview::{KindOverview, LabelCosts, Lead, MissingKind, PlacedFunction, TracePart};
+use flamelake_analysis::reading::Note;
+use schemars::JsonSchema;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::{ToolCall, list_findings};
+use crate::context::Context;
+use crate::destination::{call_json, write_advice, write_call};
+use crate::error::ToolError;
+use crate::link::Link;
+use crate::page::{Answer, Page, Row};
+use crate::quote::{escape, quote};
+use crate::selection::{SelectionArgs, explain_empty};
+
+/// The number of functions of each kind.
+const FUNCTIONS: usize = 3;
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct ServiceOverview {
+    /// Exact name of one service.
+    service: String,
+    /// Only profiles with these labels, for example pod=api-1
+    labels: String,
+    /// Start: now-1h (default).
+    from: String,
+    /// End: now (default).
+    until: String,
+    /// Longest answer in bytes (default 8000).
+    max_bytes: usize,
+}
+
+impl ToolCall for ServiceOverview {
+    const NAME: &'static str = "service_overview";
+    const TITLE: &'static str = "What stands out in a service";
+    const ABOUT: &'static str = "\
+        Call this first when a service is slow or alerts. Its findings, releases, spikes, locks and growth, and the costliest own \
+        functions, endpoints and pods in all profile types, with source lines.";
+    const REQUIRED: &'static [&'static str] = &["service"];
+
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
+        let Self { service, labels, from, until, max_bytes } = self;
+        let profiles = SelectionArgs { service, labels, from, until, ..SelectionArgs::default() }.profiles(context)?;
+        let overview = context.client.overview(&profiles.selector, profiles.range).await?;
+        if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
+            return Err(explain_empty(&profiles, context).await);
+        }
+        let mut page = Page::new(max_bytes, Link::of("overview", &profiles).at(&context.site));
+        page.notes(&overview.notes);
+        add_rows(&mut page, "findings", overview.findings.iter().map(|it| list_findings::row(it, &context.site)), 0.4);
+        add_rows(&mut page, "leads", overview.leads.iter().map(lead_row), 0.5);
+        let releases = overview.releases.iter().filter(|it| it.finding.is_none());
+        add_rows(
+            &mut page,
+            "releases",
+            releases.map(|it| text_row(format!("release {}: {}", quote(&it.version), escape(&it.reason)))),
+            0.2,
+        );
+        add_rows(&mut page, "missing", overview.missing.iter().map(missing_row), 0.3);
+        add_rows(&mut page, "kinds", overview.kinds.iter().map(kind_row), 0.8);
+        add_rows(&mut page, "endpoints", overview.endpoints.iter().map(|it| costs_row("endpoint", it)), 0.5);
+        add_rows(&mut page, "pods", overview.pods.iter().map(|it| costs_row("pod", it)), 1.0);
+        Ok(page.finish(context.client.missing()))
+    }
+}
+
+#[derive(Debug, Default, Deserialize, JsonSchema)]
+#[serde(default)]
+pub(super) struct FindTrace {
+    /// Trace id, span id or traceparent.
+    id: String,
+    /// Only this service.
+    service: String,
+    /// Start: now-1h (default).
+    from: String,
+    /// End: now (default).
+    until: String,
+    /// Longest answer in bytes (default 8000).
+    max_bytes: usize,
+}
+
+impl ToolCall for FindTrace {
+    const NAME: &'static str = "find_trace";
+    const TITLE: &'static str = "Explain a slow request";
+    const ABOUT: &'static str = "The functions and lines in which one request spent its time, in all services, and what these waited for meanwhile.";
+    const REQUIRED: &'static [&'static str] = &["id"];
+
+    async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
+        let Self { id, service, from, until, max_bytes } = self;
+        let profiles = SelectionArgs { service, from, until, ..SelectionArgs::default() }.profiles(context)?;
+        let report = context.client.trace(&id, &profiles.selector, profiles.range).await?;
+        let id = if report.span_id.is_empty() { &report.trace_id } else { &report.span_id };
+        let mut page = Page::new(max_bytes, Link::of("services", &profiles).with("find", id).at(&context.site));
+        page.notes(&[Note::new("summary", &report.summary)]);
+        page.notes(&report.notes);
+        add_rows(&mut page, "parts", report.parts.iter().map(part_row), 0.6);
+        add_rows(&mut page, "waits", report.waits.iter().map(lead_row), 0.7);
+        add_rows(&mut page, "missing", report.missing.iter().map(missing_row), 1.0);
+        Ok(page.finish(context.client.missing()))
+    }
+}
+
+/// Adds the rows that fit into a part of the remaining budget.
+fn add_rows(page: &mut Page, name: &str, rows: impl Iterator<Item = Row>, part: f64) {
+    let left_out = page.rows(name, rows.collect(), part);
+    page.left_out(name, left_out, &format!("{name} are left out."));
+}
+
+/// With equal weights, the server's order decides which rows fit.
+fn row(text: String, json: Value) -> Row {
+    Row { weight: 0.0, text, json }
+}
+
+fn text_row(text: String) -> Row {
+    let json = json!(text);
+    row(text, json)
+}
+
+fn missing_row(missing: &MissingKind) -> Row {
+    text_row(format!("not sent by {}: {}", quote(&missing.service), write_advice(&missing.text)))
+}
+
+fn lead_row(lead: &Lead) -> Row {
+    let place = lead.place.as_ref().map(ToString::to_string);
+    let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
+    let text = format!("{}: {}{at}\n  {}", escape(&lead.kind), quote(&lead.text), write_call(&lead.to));
+    let json = json!({
+        "kind": escape(&lead.kind), "text": escape(&lead.text), "function": escape(&lead.to.function),
+        "at": place.as_deref().map(escape), "next": call_json(&lead.to),
+    });
+    row(text, json)
+}
+
+fn list_functions(functions: &[PlacedFunction]) -> (String, Vec<Value>) {
+    let describe = |it: &PlacedFunction| {
+        let place = it.place.as_ref().map(ToString::to_string);
+        let at = place.as_ref().map(|place| format!(" at {}", quote(place))).unwrap_or_default();
+        let json =
+            json!({ "function": escape(&it.function), "cost": escape(&it.text), "at": place.as_deref().map(escape) });
+        (format!("\n  {} {}{at}", escape(&it.text), quote(&it.function)), json)
+    };
+    functions.iter().take(FUNCTIONS).map(describe).unzip()
+}
+
+fn kind_row(kind: &KindOverview) -> Row {
+    let (lines, functions) = list_functions(&kind.functions);
+    let [title, name, cost] = [&kind.title, &kind.to.kind, &kind.total.text].map(|text| escape(text));
+    let text = format!("{title} (profile_type {name}): {cost}{lines}");
+    row(text, json!({ "profile_type": name, "stacks": escape(&kind.to.stacks), "cost": cost, "functions": functions }))
+}
+
+fn costs_row(what: &str, row: &LabelCosts) -> Row {
+    let costs = Vec::from_iter(row.costs.iter().map(|cost| escape(&format!("{} {}", cost.to.kind, cost.text))));
+    text_row(format!("{what} {}: {}", quote(&row.value), costs.join(", ")))
+}
+
+fn part_row(part: &TracePart) -> Row {
+    let (lines, functions) = list_functions(&part.functions);
+    let cost = escape(&format!("{} {}", part.title, part.text));
+    let [service, endpoint, pod] = [&part.to.service, &part.endpoint, &part.pod].map(|text| quote(text));
+    let text = format!("{cost} in {service}, endpoint {endpoint}, pod {pod}{lines}\n  {}", write_call(&part.to));
+    let json = json!({
+        "cost": cost, "endpoint": escape(&part.endpoint), "pod": escape(&part.pod), "functions": functions, "next": call_json(&part.to),
+    });
+    row(text, json)
+}

@@ -1,0 +1,81 @@
+//! The routes of the overview of a service, of traces, and of the reason for an empty result.
+
+use std::sync::Arc;
+
+use axum::Router;
+use axum::extract::{RawQuery, State};
+use axum::response::Response;
+use axum::routing::get;
+use flamelake_analysis::overview::request_id::RequestId;
+use flamelake_model::{HOUR_MS, StatusError};
+use flamelake_rpc::{HttpError, Tenancy};
+use http::HeaderMap;
+use tower_http::compression::CompressionLayer;
+
+use super::selector::split;
+use super::{Params, Routes, json};
+use crate::Querier;
+use crate::overview::FindingSource;
+use crate::service::Caller;
+
+impl Querier {
+    /// Returns the route of overviews. It stands apart from [`Self::http`], because it needs the findings, which need the querier.
+    pub fn overview_http(&self, tenancy: Tenancy, findings: FindingSource) -> Router {
+        Router::new()
+            .route("/api/v1/overview", get(overview))
+            .layer(CompressionLayer::new().gzip(true).no_br().no_deflate().no_zstd())
+            .with_state((Arc::new(Routes { querier: self.clone(), tenancy }), findings))
+    }
+}
+
+/// What all three routes take.
+struct Request {
+    caller: Caller,
+    kind: String,
+    selector: String,
+    range: (i64, i64),
+}
+
+impl Request {
+    fn new(routes: &Routes, headers: &HeaderMap, params: &Params) -> Result<Self, StatusError> {
+        let caller = routes.caller(headers)?;
+        let (kind, selector) = split("query", params.get("query"))?;
+        let (from, until) = params.range(["from", "until"], HOUR_MS, routes.querier.now().0)?;
+        Ok(Self { caller, kind: kind.unwrap_or_default(), selector, range: (from.0, until.0) })
+    }
+}
+
+async fn overview(
+    State((routes, findings)): State<(Arc<Routes>, FindingSource)>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &Params::new(query))?;
+    let read = Box::pin(routes.querier.overview(&caller, &selector, range, &findings));
+    let overview = routes.querier.run(&caller, "overview", read).await?;
+    json(overview.map(|overview| move || Ok(overview))).await
+}
+
+pub(super) async fn trace(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let params = Params::new(query);
+    let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &params)?;
+    let id = RequestId::parse(params.get("id"))?;
+    let find = Box::pin(routes.querier.find_trace(&caller, &id, &selector, range));
+    let report = routes.querier.run(&caller, "trace", find).await?;
+    json(report.map(|report| move || Ok(report))).await
+}
+
+pub(super) async fn why_empty(
+    State(routes): State<Arc<Routes>>,
+    headers: HeaderMap,
+    RawQuery(query): RawQuery,
+) -> Result<Response, HttpError> {
+    let Request { caller, kind, selector, range } = Request::new(&routes, &headers, &Params::new(query))?;
+    let explain = Box::pin(routes.querier.explain_empty(&caller, &kind, &selector, range));
+    let reason = routes.querier.run(&caller, "why-empty", explain).await?;
+    json(reason.map(|reason| move || Ok(reason))).await
+}

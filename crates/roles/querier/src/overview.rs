@@ -1,0 +1,198 @@
+//! Builds the overview of a service (docs/design/overview.md). The rules that judge a series are in `flamelake_analysis::overview`.
+
+mod source;
+mod leads;
+mod trace;
+mod empty;
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use flamelake_analysis::finding::{Finding, FindingKind, Release};
+use flamelake_analysis::overview::level::Level;
+use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic, title_of};
+use flamelake_analysis::overview::{KindCost, KindOverview, LabelCosts, Lead, Overview};
+use flamelake_analysis::reading::Note;
+use flamelake_analysis::report::GroupRow;
+use flamelake_model::label_meaning::Meaning;
+use flamelake_model::{DAY_MS, StatusError, TenantId};
+use futures::future::{BoxFuture, try_join_all};
+
+use self::source::{Measured, Source, service_of};
+use crate::Querier;
+use crate::selection::missing_data;
+use crate::service::Caller;
+
+/// The maximum number of kinds in an overview, and the number that are read at once.
+const KINDS_MAX: usize = 9;
+const KINDS_AT_ONCE: usize = 3;
+/// The length of the lists of endpoints, pods and functions.
+const ROWS: usize = 6;
+/// A function with a smaller share of its kind is not listed.
+const SHARE_MIN: f64 = 0.001;
+
+/// Returns the open findings and the newest releases of a service of some tenants.
+pub type FindingSource = Arc<
+    dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<(Vec<Finding>, Vec<Release>), StatusError>>
+        + Send
+        + Sync,
+>;
+
+/// What one kind of measurement contributes to an overview.
+struct Section {
+    overview: KindOverview,
+    change: Option<Lead>,
+    endpoints: Vec<(String, KindCost)>,
+    pods: Vec<(String, KindCost)>,
+    notes: Vec<Note>,
+    measured: Measured,
+}
+
+impl Querier {
+    /// Returns the overview of the one service that a selector names.
+    pub(crate) async fn overview(
+        &self,
+        caller: &Caller,
+        selector: &str,
+        (start, end): (i64, i64),
+        findings: &FindingSource,
+    ) -> Result<Overview, StatusError> {
+        let selection = self.select_series(caller, selector, (start, end)).await?;
+        let mut overview = Overview { from_ms: start, until_ms: end, ..Overview::default() };
+        overview.notes = missing_data(self.range_cut(caller, (start, end), selector, &[]), &[]);
+        let Some(selection) = selection else { return Ok(overview) };
+        overview.service = service_of(&selection.selector).ok_or_else(|| {
+            StatusError::invalid_argument("an overview is that of one service: select it with service_name=\"NAME\"")
+        })?;
+        match findings(caller.tenants.clone(), overview.service.clone()).await {
+            Ok(found) => (overview.findings, overview.releases) = found,
+            Err(error) => {
+                let text = format!("The findings could not be read: {}.", error.message);
+                overview.notes.push(Note::new("findings_left_out", text));
+            }
+        }
+
+        let (mut sources, missing) = self.list_sources(caller, &selection).await?;
+        sources.truncate(KINDS_MAX);
+        overview.missing = missing;
+        let mut sections = Vec::new();
+        for some in sources.chunks(KINDS_AT_ONCE) {
+            let reads = Vec::from_iter(some.iter().map(|source| Box::pin(read_section(source))));
+            sections.extend(try_join_all(reads).await?);
+        }
+
+        let has_finding = |kind: FindingKind, source: &Source<'_>| {
+            overview.findings.iter().any(|it| it.kind == kind && source.kind.types.contains(&it.profile_type))
+        };
+        let mut leads = Vec::<Lead>::new();
+        for (source, section) in sources.iter().zip(&mut sections) {
+            // A function that computes more often allocates more too. That is one event, which a finding may already describe.
+            let is_told = |lead: &Lead| {
+                let function = &lead.to.function;
+                let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
+                !function.is_empty()
+                    && (leads.iter().any(|it| it.kind == lead.kind && it.to.function == *function)
+                        || lead.kind == "rise" && overview.findings.iter().any(is_regressed))
+            };
+            let lead = section.change.take().filter(|lead| !is_told(lead) && !has_finding(FindingKind::Leak, source));
+            leads.extend(lead);
+        }
+        let measured = Vec::from_iter(sources.iter().zip(sections.iter().map(|section| &section.measured)));
+        leads.extend(leads::find_waits(&measured));
+        if let Some(first) = sources.first().filter(|first| !has_finding(FindingKind::Regression, first)) {
+            leads.extend(Box::pin(leads::find_release(first)).await?);
+        }
+        overview.leads = leads;
+        overview.endpoints = rank_values(sections.iter().flat_map(|section| &section.endpoints));
+        overview.pods = rank_values(sections.iter().flat_map(|section| &section.pods));
+        for section in sections {
+            overview.notes.extend(section.notes);
+            overview.kinds.push(section.overview);
+        }
+        overview.notes.extend(missing_data(None, &caller.list_excluded()));
+        Ok(overview)
+    }
+}
+
+async fn read_section(source: &Source<'_>) -> Result<Section, StatusError> {
+    let pod_label = source.find_label(Meaning::list_names(&Meaning::PROCESS_NAMES));
+    let measured = source.measure_what_matters(pod_label).await?;
+    let source = &source.with_stacks(&measured.stacks);
+    let total = measured.totals.total();
+    let step_ms = measured.totals.readings.step_ms();
+    let points = measured.points();
+
+    let (usual, usual_source) = read_usual(source, &points, step_ms).await?;
+    let deviations = usual.map(|level| level.find_deviations(&points, step_ms, &total.value_unit)).unwrap_or_default();
+    let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
+    let overview = KindOverview {
+        functions: listed.cloned().collect(),
+        topic: Topic::of(&source.kind),
+        title: source.title(),
+        total,
+        step_ms,
+        timestamps: measured.totals.readings.timestamps(),
+        series: measured.totals.series(None),
+        usual: usual.map(|level| level.value),
+        deviations,
+        to: source.destination(),
+    };
+    let change = Box::pin(leads::explain_change(source, &usual_source, &overview, &points, pod_label)).await?;
+
+    let mut endpoints = Vec::new();
+    if let Some(label) = source.find_label(ENDPOINT_LABELS) {
+        endpoints = list_costs(source, label, source.read_groups(label).await?);
+    }
+    let pods = pod_label.map(|label| list_costs(source, label, measured.groups(label))).unwrap_or_default();
+    let describe = |label: &String| {
+        let title = title_of(&source.kind.name);
+        Note::new(
+            "filter_left_out",
+            format!("{title} profiles have no label {label}, so that filter does not apply to them."),
+        )
+    };
+    let notes = source.absent_labels.iter().map(describe).collect();
+    Ok(Section { overview, change, endpoints, pods, notes, measured })
+}
+
+/// Returns the usual level and the profiles that have it: those of a day earlier, or else the first third of the points.
+async fn read_usual<'a>(
+    source: &Source<'a>,
+    points: &[(i64, f64)],
+    step_ms: i64,
+) -> Result<(Option<Level>, Source<'a>), StatusError> {
+    let level_of = |points: &[(i64, f64)]| Level::of(&Vec::from_iter(points.iter().map(|point| point.1)));
+    let (start, end) = source.range();
+    if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
+        let yesterday = source.within(start - DAY_MS, end - DAY_MS);
+        if let Some(level) = level_of(&yesterday.read_points().await?) {
+            return Ok((Some(level), yesterday));
+        }
+    }
+    let early = &points[..points.len() / 3];
+    let until_ms = early.last().map_or(end, |last| last.0 + step_ms);
+    Ok((level_of(early), source.within(start, until_ms)))
+}
+
+fn list_costs(source: &Source<'_>, label: &str, groups: Vec<GroupRow>) -> Vec<(String, KindCost)> {
+    let cost = |group: GroupRow| {
+        let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
+        let to = source.with_label(label, &value).destination();
+        Some((value, KindCost { text: group.reading.text, share: group.share, to }))
+    };
+    groups.into_iter().filter_map(cost).collect()
+}
+
+/// Keeps the values with the largest share in any kind. An endpoint that only waits has no CPU time, but it has goroutines.
+fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, KindCost)>) -> Vec<LabelCosts> {
+    let mut by_value = BTreeMap::<&String, Vec<KindCost>>::new();
+    for (value, cost) in costs {
+        by_value.entry(value).or_default().push(cost.clone());
+    }
+    let mut rows =
+        Vec::from_iter(by_value.into_iter().map(|(value, costs)| LabelCosts { value: value.clone(), costs }));
+    let largest_share = |row: &LabelCosts| row.costs.iter().map(|cost| cost.share).fold(0.0, f64::max);
+    rows.sort_by(|one, other| largest_share(other).total_cmp(&largest_share(one)));
+    rows.truncate(ROWS);
+    rows
+}

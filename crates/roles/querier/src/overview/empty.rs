@@ -1,0 +1,183 @@
+//! Says why a selection is empty although its service has profiles, and what to look at instead.
+
+use std::collections::BTreeSet;
+
+use flamelake_analysis::kind::{Kind, list_kinds, resolve_kind, usual_type};
+use flamelake_analysis::overview::request_id::RequestId;
+use flamelake_analysis::overview::topic::{Topic, list_main_kinds, title_of};
+use flamelake_analysis::overview::{Destination, EmptyReason, NextStep};
+use flamelake_analysis::type_name::is_full_id;
+use flamelake_config::nearest;
+use flamelake_model::query::{PartialQuery, Selection};
+use flamelake_model::selector::{MatchOp, Matcher};
+use flamelake_model::{StatusError, label_name};
+
+use super::source::{Source, keep_matchers, of_whole_service, service_of, write_labels};
+use crate::Querier;
+use crate::service::Caller;
+
+/// The maximum number of further kinds, or of parts of a trace, that are offered.
+const OFFERS_MAX: usize = 4;
+
+fn id_of(matcher: &Matcher) -> Option<RequestId> {
+    let id = RequestId::parse(matcher.value()).ok()?;
+    (matcher.op() == MatchOp::Equal && id.label().0 == matcher.name()).then_some(id)
+}
+
+fn offer(text: String, kind: &str, selection: &Selection) -> NextStep {
+    let to = Destination {
+        service: service_of(&selection.selector).unwrap_or_default(),
+        kind: kind.to_owned(),
+        labels: write_labels(selection),
+        from_ms: selection.range.start().0,
+        until_ms: selection.range.end().0,
+        ..Destination::default()
+    };
+    NextStep { text, to }
+}
+
+impl Querier {
+    /// Explains why a kind or a type has nothing in a selection.
+    pub(crate) async fn explain_empty(
+        &self,
+        caller: &Caller,
+        name: &str,
+        selector: &str,
+        range: (i64, i64),
+    ) -> Result<EmptyReason, StatusError> {
+        let Some(selection) = self.select_series(caller, selector, range).await? else { return Ok(Default::default()) };
+        let all_types = self.list_types(caller, &of_whole_service(&selection)).await?;
+        if all_types.is_empty() {
+            return Ok(EmptyReason::default());
+        }
+        let Ok(types) = resolve_kind(name, &all_types) else { return Ok(EmptyReason::default()) };
+        let kind = list_kinds(&all_types).into_iter().find(|kind| kind.types.iter().any(|id| types.contains(id)));
+        let Some(kind) = kind else { return Box::pin(self.explain_type(caller, name, &selection)).await };
+
+        let series = keep_matchers(&selection, |matcher| id_of(matcher).is_none());
+        let matching = self.list_types(caller, &series).await?;
+        if kind.types.iter().all(|id| !matching.contains(id)) {
+            let source = Box::pin(self.open_source(caller, kind, &series)).await?;
+            return Box::pin(self.explain_labels(caller, &source, &series, &matching)).await;
+        }
+        match selection.selector.matchers().iter().find_map(id_of) {
+            Some(id) => Box::pin(self.explain_id(caller, &id, &kind, &series)).await,
+            None => Ok(EmptyReason::default()),
+        }
+    }
+
+    async fn list_types(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
+        Ok(Vec::from_iter(self.list_values(caller, selection, label_name::PROFILE_TYPE).await?))
+    }
+
+    async fn list_values(
+        &self,
+        caller: &Caller,
+        selection: &Selection,
+        name: &str,
+    ) -> Result<BTreeSet<String>, StatusError> {
+        self.execute(caller, PartialQuery::LabelValues { selection: selection.clone(), name: name.to_owned() }).await
+    }
+
+    async fn explain_type(
+        &self,
+        caller: &Caller,
+        name: &str,
+        selection: &Selection,
+    ) -> Result<EmptyReason, StatusError> {
+        let (sources, missing) = self.list_sources(caller, selection).await?;
+        let id = if is_full_id(name) { name } else { usual_type(name) };
+        let wanted = list_kinds(&[id.to_owned()]).remove(0);
+        // An unknown name has CPU time as its usual type.
+        let is_known = is_full_id(name) || wanted.name != "cpu" || name == "cpu";
+        let mut text =
+            format!("There are no {} profiles in this range.", title_of(if is_known { &wanted.name } else { name }));
+        if let Some(advice) = missing.iter().find(|kind| is_known && kind.topic == Topic::of(&wanted)) {
+            text.clone_from(&advice.text);
+        }
+        let step =
+            |source: &Source<'_>| NextStep { text: format!("Show {}", source.title()), to: source.destination() };
+        Ok(EmptyReason {
+            reason: "no_type".to_owned(),
+            text,
+            steps: sources.iter().take(OFFERS_MAX).map(step).collect(),
+        })
+    }
+
+    /// `matching` has the types that the labels do select.
+    async fn explain_labels(
+        &self,
+        caller: &Caller,
+        source: &Source<'_>,
+        selection: &Selection,
+        matching: &[String],
+    ) -> Result<EmptyReason, StatusError> {
+        let kind = &source.kind.name;
+        let title = title_of(kind);
+        let whole = of_whole_service(selection);
+        let mut found = EmptyReason {
+            reason: "no_match".to_owned(),
+            text: format!("No {title} profile in this range has {}.", write_labels(selection)),
+            steps: vec![offer(format!("Show {title} without the filter"), kind, &whole)],
+        };
+        if !source.absent_labels.is_empty() {
+            let labels = source.absent_labels.join(" or ");
+            "no_label".clone_into(&mut found.reason);
+            found.text = format!("{title} profiles have no label {labels}, so they cannot be filtered by it.");
+            found.steps =
+                vec![NextStep { text: format!("Show {title} without that filter"), to: source.destination() }];
+        } else if matching.is_empty() {
+            for matcher in selection.selector.matchers().iter().filter(|matcher| matcher.op() == MatchOp::Equal) {
+                let values = self.list_values(caller, &whole, matcher.name()).await?;
+                let near = nearest(matcher.value(), values.iter().map(String::as_str));
+                let Some(near) = near.filter(|_| !values.contains(matcher.value())) else { continue };
+                let mut meant = keep_matchers(selection, |other| other != matcher);
+                meant.selector = meant.selector.with_equal(matcher.name(), near);
+                found.steps.insert(0, offer(format!("Show {near} instead"), kind, &meant));
+                break;
+            }
+        }
+        let with_filter =
+            |other: &Kind| offer(format!("Show {} with this filter", title_of(&other.name)), &other.name, selection);
+        found.steps.extend(list_main_kinds(matching).iter().take(OFFERS_MAX).map(with_filter));
+        Ok(found)
+    }
+
+    async fn explain_id(
+        &self,
+        caller: &Caller,
+        id: &RequestId,
+        kind: &Kind,
+        selection: &Selection,
+    ) -> Result<EmptyReason, StatusError> {
+        let range = (selection.range.start().0, selection.range.end().0);
+        let service = service_of(&selection.selector);
+        let mut trace = Box::pin(self.find_trace(caller, id, "{}", range)).await?;
+        if trace
+            .parts
+            .iter()
+            .any(|part| part.to.kind == kind.name && service.as_ref().is_none_or(|it| *it == part.to.service))
+        {
+            return Ok(EmptyReason::default());
+        }
+        let mut text = format!("This request has no {} samples here. {}", title_of(&kind.name), trace.summary);
+        if trace.parts.is_empty() {
+            trace = Box::pin(self.find_trace(caller, id, &selection.selector.to_string(), range)).await?;
+            text.clone_from(&trace.summary);
+        }
+        if let Some(advice) = trace.missing.iter().find(|advice| service.as_ref() == Some(&advice.service)) {
+            text += &format!(" {}", advice.text);
+        }
+        let parts = trace
+            .parts
+            .into_iter()
+            .map(|part| NextStep { text: format!("Show its {} in {}", part.title, part.to.service), to: part.to });
+        let waits = trace.waits.into_iter().map(|lead| NextStep {
+            text: format!("Show what {} waited for in {}", lead.to.service, lead.to.function),
+            to: lead.to,
+        });
+        let mut steps = Vec::from_iter(parts.chain(waits).take(OFFERS_MAX));
+        steps.push(offer(format!("Show {} of all requests", title_of(&kind.name)), &kind.name, selection));
+        Ok(EmptyReason { reason: "no_samples".to_owned(), text, steps })
+    }
+}

@@ -1,0 +1,141 @@
+//! Turns what stands out in a service into sentences that name a function and its line.
+
+use flamelake_analysis::amount::format_reading;
+use flamelake_analysis::overview::level::{find_growth, least_difference};
+use flamelake_analysis::overview::topic::{IN_REQUESTS, Topic, is_lock};
+use flamelake_analysis::overview::{Destination, KindOverview, Lead, PlacedFunction};
+use flamelake_analysis::reading::{Measure, Reading};
+use flamelake_model::label_meaning::Meaning;
+use flamelake_model::{MINUTE_MS, StatusError};
+
+use super::source::{Measured, Source};
+
+/// A pod is named if it has this share of a deviation.
+const POD_SHARE_MIN: f64 = 0.7;
+/// A function is named if it has this share of an increase.
+const FUNCTION_SHARE_MIN: f64 = 0.25;
+/// A release stands out if a process costs this many times as much as before.
+const RELEASE_FACTOR_MIN: f64 = 1.15;
+/// The maximum number of functions that are named for their waiting.
+const WAITS_MAX: usize = 2;
+
+/// Finds the function whose cost has grown most, if it explains a good part of the growth. `scale` gives the factor of each side.
+fn find_grown(sides: [&Measured; 2], scale: fn(&Reading) -> f64) -> Option<&PlacedFunction> {
+    let [before, after] = sides;
+    let totals = sides.map(|side| side.totals.total());
+    let [old_scale, new_scale] = totals.each_ref().map(scale);
+    let growth = |function: &PlacedFunction| {
+        let old = before.functions.iter().find(|old| old.function == function.function);
+        function.value * new_scale - old.map_or(0.0, |old| old.value * old_scale)
+    };
+    let least = FUNCTION_SHARE_MIN * (totals[1].value * new_scale - totals[0].value * old_scale);
+    let most = after.functions.iter().max_by(|one, other| growth(one).total_cmp(&growth(other)));
+    most.filter(|function| growth(function) > least.max(0.0))
+}
+
+fn lead(kind: &str, text: &str, function: Option<&PlacedFunction>, mut to: Destination) -> Lead {
+    let Some(PlacedFunction { function, place, .. }) = function else {
+        return Lead { kind: kind.to_owned(), text: format!("{text}."), place: None, to };
+    };
+    to.function.clone_from(function);
+    Lead { kind: kind.to_owned(), text: format!("{text}, most of all in {function}."), place: place.clone(), to }
+}
+
+/// Explains the steady growth of a state, or else the largest deviation upwards. `usual` has the profiles of the usual level.
+pub(super) async fn explain_change(
+    source: &Source<'_>,
+    usual: &Source<'_>,
+    overview: &KindOverview,
+    points: &[(i64, f64)],
+    pod_label: Option<&str>,
+) -> Result<Option<Lead>, StatusError> {
+    let KindOverview { title, total, deviations, .. } = overview;
+    let format = |value: f64| format_reading(value, &total.value_unit);
+    let values = Vec::from_iter(points.iter().map(|point| point.1));
+    if let Some([first, last]) = find_growth(&values, &total.value_unit).filter(|_| total.measure == Measure::Average) {
+        let (start, end) = source.range();
+        let early = source.within(start, points[points.len() / 4].0).measure(None).await?;
+        let late = source.within(points[points.len() * 3 / 4].0, end).measure(None).await?;
+        let text = format!("{title}: steady growth from {} to {} per process", format(first), format(last));
+        return Ok(Some(lead("growth", &text, find_grown([&early, &late], |_| 1.0), source.destination())));
+    }
+
+    let Some(level) = overview.usual else { return Ok(None) };
+    let Some(deviation) = deviations.iter().find(|deviation| deviation.value > level) else { return Ok(None) };
+    // The profile that reaches into the first step has begun before it.
+    let mut window = source.within(deviation.from_ms - overview.step_ms, deviation.until_ms);
+    let during = window.measure(pod_label).await?;
+    let before = usual.measure(None).await?;
+    let mut text = format!("{title}: {} where {} is usual", format(deviation.value), format(level));
+    if let Some(label) = pod_label
+        && let [first, _, ..] = &during.groups(label)[..]
+        && let Some(pod) = first.labels.get(label).filter(|_| first.share >= POD_SHARE_MIN)
+    {
+        text += &format!(", on {pod}");
+        window = window.with_label(label, pod);
+    }
+    let kind = if deviation.is_spike { "spike" } else { "rise" };
+    Ok(Some(lead(kind, &text, find_grown([&before, &during], |_| 1.0), window.destination())))
+}
+
+/// Names the functions in which much time is spent waiting for a lock, or waiting within a request.
+pub(super) fn find_waits(kinds: &[(&Source<'_>, &Measured)]) -> Vec<Lead> {
+    let cost_in = |is_kind: fn(&str) -> bool, name: &str| {
+        let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
+        Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
+    };
+    let least = least_difference("seconds/s");
+    let mut waits = Vec::new();
+    for (source, measured) in kinds.iter().filter(|(source, _)| Topic::of(&source.kind) == Topic::Waiting) {
+        let is_in_requests = measured.stacks == IN_REQUESTS;
+        if !is_in_requests && !is_lock(&source.kind.name) || measured.totals.total().measure != Measure::Rate {
+            continue;
+        }
+        for PlacedFunction { function, place, value, .. } in measured.functions.iter().take(WAITS_MAX) {
+            // Wall-clock time includes the time on a CPU, so without a CPU profile it says nothing about waiting.
+            let running = if source.kind.name == "wall" { cost_in(|kind| kind == "cpu", function) } else { Some(0.0) };
+            let Some(waiting) = running.map(|running| value - running).filter(|it| *it >= least) else { continue };
+            let is_for_lock = cost_in(is_lock, function).is_some_and(|cost| cost >= waiting / 2.0);
+            let text = format!(
+                "{} wait {}{} in {function}.",
+                if is_in_requests { "Requests" } else { "Threads" },
+                format_reading(waiting, "seconds/s"),
+                if is_for_lock { " for a lock" } else { "" }
+            );
+            let to = Destination { function: function.clone(), ..source.with_stacks(&measured.stacks).destination() };
+            waits.push((is_in_requests, waiting, Lead { kind: "waiting".to_owned(), text, place: place.clone(), to }));
+        }
+    }
+    // Go's mutex profile has the line that unlocks. Its block profile has the line that waits, and so comes first.
+    waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
+    let mut leads = Vec::<Lead>::new();
+    for (_, _, lead) in waits {
+        if leads.len() < WAITS_MAX && leads.iter().all(|known| known.to.function != lead.to.function) {
+            leads.push(lead);
+        }
+    }
+    leads
+}
+
+/// Compares the newest version with the one before it, if it began in the range and costs clearly more per process.
+pub(super) async fn find_release(source: &Source<'_>) -> Result<Option<Lead>, StatusError> {
+    let Some(label) = source.find_label(Meaning::list_names(&[Meaning::Version])) else { return Ok(None) };
+    let mut versions = source.read_groups(label).await?;
+    versions.sort_by_key(|group| group.reading.first_ms);
+    let [.., old, new] = &versions[..] else { return Ok(None) };
+    let (Some(old_name), Some(new_name)) = (old.labels.get(label), new.labels.get(label)) else { return Ok(None) };
+    let factor = new.reading.per_process / old.reading.per_process;
+    let is_new = new.reading.first_ms > versions[0].reading.first_ms + MINUTE_MS;
+    if !is_new || new.reading.measure == Measure::Sum || !factor.is_finite() || factor < RELEASE_FACTOR_MIN {
+        return Ok(None);
+    }
+    let baseline = source.with_label(label, old_name);
+    let candidate = source.with_label(label, new_name);
+    let before = baseline.measure(None).await?;
+    let after = candidate.measure(None).await?;
+    let text =
+        format!("{}: {new_name} uses {:.0} % more per process than {old_name}", source.title(), (factor - 1.0) * 100.0);
+    let grown = find_grown([&before, &after], |total| total.per_process / total.value);
+    let to = Destination { baseline: baseline.destination().labels, ..candidate.destination() };
+    Ok(Some(lead("release", &text, grown, to)))
+}

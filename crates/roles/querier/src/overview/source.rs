@@ -1,0 +1,304 @@
+//! The profiles of one kind of measurement in one service, and the few reads from which overviews and traces are built.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use flamelake_analysis::kind::Kind;
+use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing};
+use flamelake_analysis::overview::topic::{IN_REQUESTS, Topic, has_idle_threads, list_main_kinds, title_of};
+use flamelake_analysis::overview::{Destination, MissingKind, PlacedFunction};
+use flamelake_analysis::reading::{Reading, Steps};
+use flamelake_analysis::report::GroupRow;
+use flamelake_analysis::totals::{Samples, Totals};
+use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
+use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
+use flamelake_model::sample_ids::IdMatcher;
+use flamelake_model::selector::{MatchOp, Matcher, Selector};
+use flamelake_model::stack_filter::{Granularity, StackFilter};
+use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+
+use crate::Querier;
+use crate::budget::in_budget;
+use crate::merge::off_reactor;
+use crate::selection::{Detail, ResolvedSelection};
+use crate::service::Caller;
+
+/// A shorter step than the usual interval of pushes would only show their jitter.
+const STEP_MIN_MS: i64 = 15 * SECOND_MS;
+/// The number of functions that are kept, to find the one that has grown.
+const FUNCTIONS_MAX: usize = 500;
+
+/// The profiles of one kind.
+#[derive(Clone)]
+pub(super) struct Source<'a> {
+    querier: &'a Querier,
+    caller: &'a Caller,
+    pub(super) kind: Kind,
+    /// One for each stored type, with the selector that the type needs. All have the range of `selection`.
+    typed: Vec<Selection>,
+    /// The request's selection, without a type and without the matchers on `absent_labels`.
+    selection: Selection,
+    stacks: String,
+    label_names: BTreeSet<String>,
+    /// The labels that the request filters by, and that these profiles lack.
+    pub(super) absent_labels: Vec<String>,
+}
+
+/// The readings of a source with its own functions.
+pub(super) struct Measured {
+    pub(super) totals: Totals,
+    /// The costliest first.
+    pub(super) functions: Vec<PlacedFunction>,
+    /// The filter of stacks that was applied.
+    pub(super) stacks: String,
+}
+
+impl Measured {
+    pub(super) fn points(&self) -> Vec<(i64, f64)> {
+        points_of(&self.totals)
+    }
+
+    pub(super) fn groups(&self, label: &str) -> Vec<GroupRow> {
+        groups_of(&self.totals, label)
+    }
+}
+
+fn points_of(totals: &Totals) -> Vec<(i64, f64)> {
+    let steps = totals.readings.timestamps().into_iter().zip(totals.series(None));
+    steps.filter_map(|(at_ms, value)| Some((at_ms, value?))).collect()
+}
+
+fn groups_of(totals: &Totals, label: &str) -> Vec<GroupRow> {
+    totals.groups(&[label.to_owned()]).into_iter().map(|(_, row)| row).collect()
+}
+
+fn names_service(matcher: &Matcher) -> bool {
+    matcher.name() == label_name::SERVICE_NAME && matcher.op() == MatchOp::Equal
+}
+
+pub(super) fn service_of(selector: &Selector) -> Option<String> {
+    selector.matchers().iter().find(|matcher| names_service(matcher)).map(|matcher| matcher.value().to_owned())
+}
+
+pub(super) fn keep_matchers(selection: &Selection, keep: impl Fn(&Matcher) -> bool) -> Selection {
+    let matchers = selection.selector.matchers().iter().filter(|matcher| keep(matcher)).cloned().collect();
+    Selection { selector: Selector::from_matchers(matchers), ..selection.clone() }
+}
+
+/// Drops the matchers that do not select services or tenants.
+pub(super) fn of_whole_service(selection: &Selection) -> Selection {
+    keep_matchers(selection, |matcher| [label_name::SERVICE_NAME, label_name::TENANT_ID].contains(&matcher.name()))
+}
+
+/// Writes the matchers of a selection as a destination has them.
+pub(super) fn write_labels(selection: &Selection) -> String {
+    let text = keep_matchers(selection, |matcher| !names_service(matcher)).selector.to_string();
+    text[1..text.len() - 1].to_owned()
+}
+
+impl Querier {
+    /// Validates a selector and a range. Returns `None` if the range is too old.
+    pub(super) async fn select_series(
+        &self,
+        caller: &Caller,
+        selector: &str,
+        (start, end): (i64, i64),
+    ) -> Result<Option<Selection>, StatusError> {
+        self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
+    }
+
+    /// Lists the main kinds of the selected services, and those that they could send besides.
+    pub(super) async fn list_sources<'a>(
+        &'a self,
+        caller: &'a Caller,
+        selection: &Selection,
+    ) -> Result<(Vec<Source<'a>>, Vec<MissingKind>), StatusError> {
+        let whole = of_whole_service(selection);
+        let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
+        let query = PartialQuery::Series { selection: whole, label_names };
+        let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
+        let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
+        let kinds = list_main_kinds(&Vec::from_iter(types.into_iter().map(str::to_owned)));
+        let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
+        let topics = Vec::from_iter(kinds.iter().map(Topic::of));
+        let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
+        let missing = service.map(|service| list_missing(&service, &marks, &topics)).unwrap_or_default();
+        let mut sources = Vec::new();
+        for kind in kinds {
+            sources.push(Box::pin(self.open_source(caller, kind, selection)).await?);
+        }
+        Ok((sources, missing))
+    }
+
+    /// Selects a kind. Matchers on labels that it lacks are left out, because they would leave nothing.
+    pub(super) async fn open_source<'a>(
+        &'a self,
+        caller: &'a Caller,
+        kind: Kind,
+        selection: &Selection,
+    ) -> Result<Source<'a>, StatusError> {
+        let whole = of_whole_service(selection);
+        let name = if kind.types.len() == 1 { &kind.types[0] } else { &kind.name };
+        let typed = self.resolve_types(caller, name, &whole).await?.selections;
+        let mut label_names = BTreeSet::new();
+        for one in &typed {
+            label_names.append(&mut self.execute(caller, PartialQuery::LabelNames(one.clone())).await?);
+        }
+        let is_absent = |matcher: &Matcher| {
+            !label_names.contains(matcher.name()) && !matcher.matches_value("") && IdMatcher::new(matcher).is_none()
+        };
+        let absent = selection.selector.matchers().iter().filter(|matcher| is_absent(matcher));
+        let absent_labels = absent.map(|matcher| matcher.name().to_owned()).collect();
+        let selection = keep_matchers(selection, |matcher| !is_absent(matcher));
+        Ok(Source { querier: self, caller, kind, typed, selection, stacks: String::new(), label_names, absent_labels })
+    }
+}
+
+impl<'a> Source<'a> {
+    pub(super) fn range(&self) -> (i64, i64) {
+        (self.selection.range.start().0, self.selection.range.end().0)
+    }
+
+    /// Whether the limits allow a query from this time on.
+    pub(super) fn can_read(&self, from_ms: i64) -> bool {
+        self.querier.now().retained_range(self.querier.limits(self.caller).lookback).start().0 <= from_ms
+    }
+
+    /// Returns the same profiles in another range, as far as the limits allow.
+    pub(super) fn within(&self, from_ms: i64, until_ms: i64) -> Self {
+        let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
+        let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
+        Self { selection: Selection { range, ..self.selection.clone() }, ..self.clone() }
+    }
+
+    pub(super) fn with_label(&self, name: &str, value: &str) -> Self {
+        let selector = self.selection.selector.clone().with_equal(name, value);
+        Self { selection: Selection { selector, ..self.selection.clone() }, ..self.clone() }
+    }
+
+    pub(super) fn with_stacks(&self, stacks: &str) -> Self {
+        Self { stacks: stacks.to_owned(), ..self.clone() }
+    }
+
+    /// Returns the first of some labels that the profiles have.
+    pub(super) fn find_label(&self, names: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
+        names.into_iter().find(|name| self.label_names.contains(*name))
+    }
+
+    pub(super) fn title(&self) -> String {
+        let title = title_of(&self.kind.name);
+        match self.stacks.as_str() {
+            "" => title.to_owned(),
+            IN_REQUESTS => format!("{title} in requests"),
+            _ => format!("{title} in own code"),
+        }
+    }
+
+    pub(super) fn destination(&self) -> Destination {
+        let (from_ms, until_ms) = self.range();
+        Destination {
+            service: service_of(&self.selection.selector).unwrap_or_default(),
+            kind: self.kind.name.clone(),
+            labels: write_labels(&self.selection),
+            stacks: self.stacks.clone(),
+            from_ms,
+            until_ms,
+            ..Destination::default()
+        }
+    }
+
+    pub(super) fn selections(&self) -> Vec<Selection> {
+        let narrow = |typed: &Selection| Selection {
+            profile_type: typed.profile_type.clone(),
+            selector: typed.selector.clone().and(self.selection.selector.clone()),
+            range: self.selection.range,
+        };
+        self.typed.iter().map(narrow).collect()
+    }
+
+    /// Reads the series of the stacks that matter. Where idle threads count, these are the stacks of requests, or else of own code.
+    pub(super) async fn measure_what_matters(&self, group_by: Option<&str>) -> Result<Measured, StatusError> {
+        for stacks in [IN_REQUESTS, "own"].into_iter().filter(|_| has_idle_threads(&self.kind)) {
+            let measured = self.with_stacks(stacks).measure(group_by).await?;
+            if measured.totals.total().sum != 0 {
+                return Ok(measured);
+            }
+        }
+        self.measure(group_by).await
+    }
+
+    /// Reads the series, its groups, and the own functions.
+    pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measured, StatusError> {
+        in_budget(|| async {
+            let (weighted, totals) = Box::pin(self.read_totals(group_by, Detail::Samples)).await?;
+            let functions = Box::pin(rank_functions(&weighted, &totals.total())).await?;
+            Ok(Measured { totals, functions, stacks: self.stacks.clone() })
+        })
+        .await
+    }
+
+    /// Reads the sums of the own functions. A request has no rate.
+    pub(super) async fn sum_functions(&self, total: &Reading) -> Result<Vec<PlacedFunction>, StatusError> {
+        let all =
+            ResolvedSelection::unweighted(self.querier, self.caller, &self.selections(), &SampleFilter::default());
+        in_budget(|| Box::pin(rank_functions(&all, total))).await
+    }
+
+    pub(super) async fn read_points(&self) -> Result<Vec<(i64, f64)>, StatusError> {
+        let (_, totals) = in_budget(|| Box::pin(self.read_totals(None, Detail::Totals))).await?;
+        Ok(points_of(&totals))
+    }
+
+    /// Reads the cost of each value of a label, the largest first.
+    pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<GroupRow>, StatusError> {
+        let (_, totals) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
+        Ok(groups_of(&totals, label))
+    }
+
+    async fn read_totals(
+        &self,
+        group_by: Option<&str>,
+        detail: Detail,
+    ) -> Result<(ResolvedSelection<'a>, Totals), StatusError> {
+        let stacks = StackFilter::parse(&self.stacks)?;
+        let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
+        let detail = if filter.drops_stacks() { Detail::Samples } else { detail };
+        let step_ms = (2 * Steps::new(self.selection.range, None).step_ms()).max(STEP_MIN_MS);
+        let group_by = Vec::from_iter(group_by.map(str::to_owned));
+        let selection = self.selection.clone();
+        let query = FunctionSeriesQuery { selection, filter, functions: FunctionMatch::All, group_by, step_ms };
+        let selections = self.selections();
+        let resolve = ResolvedSelection::resolve(self.querier, self.caller, &selections, &query, Some(step_ms), detail);
+        let (weighted, readings) = Box::pin(resolve).await?;
+        let mut samples = Samples::All;
+        if query.filter.drops_stacks() && readings.total().profiles > 0 {
+            let steps = Some(readings.steps());
+            let (kept, _charge) = weighted.step_costs(BTreeSet::new(), &query.group_by, steps).await?;
+            let everywhere = weighted.refilter(|filter| filter.stacks = None);
+            let (all, _charge) = everywhere.step_costs(BTreeSet::new(), &query.group_by, steps).await?;
+            samples = Samples::Stacks { kept, all };
+        }
+        Ok((weighted, Totals { readings, samples }))
+    }
+}
+
+/// Ranks the own functions, or all functions if there is no own code. One table of lines gives both their costs and their places.
+async fn rank_functions(
+    selection: &ResolvedSelection<'_>,
+    total: &Reading,
+) -> Result<Vec<PlacedFunction>, StatusError> {
+    for is_own_only in [true, false].into_iter().filter(|_| total.sum != 0) {
+        let by_line = selection.refilter(|filter| {
+            let stacks = Arc::make_mut(filter.stacks.get_or_insert_default());
+            stacks.is_own_only = is_own_only;
+            stacks.granularity = Granularity::Position;
+        });
+        let (table, _charge) = by_line.table(&FunctionMatch::All).await?;
+        let unit = total.value_unit.clone();
+        let functions = off_reactor(move || table.placed_functions(FUNCTIONS_MAX, &unit)).await?;
+        if !functions.is_empty() {
+            return Ok(functions);
+        }
+    }
+    Ok(Vec::new())
+}

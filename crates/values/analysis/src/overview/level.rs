@@ -1,0 +1,122 @@
+//! Finds where a series leaves its usual level, and whether a state keeps growing.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// A level needs this many values.
+const VALUES_MIN: usize = 4;
+/// A value differs if it is this part of the level away from it, and this many standard deviations.
+const PART_MIN: f64 = 0.35;
+const SPREADS_MIN: f64 = 3.0;
+/// A difference of fewer steps counts only as a spike, which is this many times as far from the level as others must be.
+const LASTING_STEPS: usize = 5;
+const SPIKE_FACTOR: f64 = 4.0;
+/// Turns the median absolute deviation of normal values into their standard deviation.
+const MAD_TO_SPREAD: f64 = 1.48;
+/// A state grows if its last quarter is this part above its first.
+const GROWTH_MIN: f64 = 0.25;
+
+/// Steps in a row that differ from the usual level.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
+pub struct Deviation {
+    /// The start of the first step.
+    pub from_ms: i64,
+    /// The end of the last step.
+    pub until_ms: i64,
+    /// The mean of the steps.
+    pub value: f64,
+    /// Whether it is too short to count as another level.
+    pub is_spike: bool,
+}
+
+/// The usual level of a series.
+#[derive(Clone, Copy, Debug, PartialEq)]
+pub struct Level {
+    /// The median.
+    pub value: f64,
+    spread: f64,
+}
+
+/// The smallest difference that a person on call cares about, in the unit of a reading.
+pub fn least_difference(unit: &str) -> f64 {
+    match unit {
+        "cores" => 0.01,
+        "seconds/s" => 0.1,
+        "bytes/s" => f64::from(1 << 20),
+        "bytes" => f64::from(8 << 20),
+        _ => 10.0,
+    }
+}
+
+fn median(values: &[f64]) -> f64 {
+    let mut sorted = values.to_vec();
+    sorted.sort_by(f64::total_cmp);
+    sorted[sorted.len() / 2]
+}
+
+impl Level {
+    /// Returns `None` for too few values.
+    pub fn of(values: &[f64]) -> Option<Self> {
+        let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
+        let distances = Vec::from_iter(values.iter().map(|one| (one - value).abs()));
+        Some(Self { value, spread: MAD_TO_SPREAD * median(&distances) })
+    }
+
+    /// Lists the deviations of the steps that have a value, the largest first. Each point has the start of its step.
+    pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<Deviation> {
+        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(least_difference(unit));
+        let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
+        let mut found = Vec::new();
+        for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
+            let is_spike = run.len() < LASTING_STEPS;
+            let is_steep = run.iter().any(|(_, value)| value - self.value > SPIKE_FACTOR * margin);
+            if side(run[0].1).is_none() || (is_spike && !is_steep) {
+                continue;
+            }
+            let value = run.iter().map(|(_, value)| value).sum::<f64>() / run.len() as f64;
+            found.push(Deviation { from_ms: run[0].0, until_ms: run[run.len() - 1].0 + step_ms, value, is_spike });
+        }
+        let size = |deviation: &Deviation| (deviation.value - self.value).abs();
+        found.sort_by(|one, other| size(other).total_cmp(&size(one)));
+        found
+    }
+}
+
+/// Returns the medians of the first and the last quarter, if each quarter is clearly above the one before it.
+pub fn find_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
+    let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
+    let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
+    let growth = quarters[3] - quarters[0];
+    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(least_difference(unit));
+    let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
+    (is_large && is_steady).then_some([quarters[0], quarters[3]])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
+        let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
+        let level = Level::of(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
+        level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
+    }
+
+    #[test]
+    fn spikes_and_new_levels_are_marked_and_noise_is_not() {
+        assert_eq!(deviations(|_| 1.0), []);
+        assert_eq!(deviations(|at| if at == 30 { 1.6 } else { 1.0 }), []);
+        assert_eq!(deviations(|at| if at == 59 { 0.1 } else { 1.0 }), []);
+        assert_eq!(deviations(|at| if at == 5 { 4.0 } else { 1.0 }), [(5, 6, true)]);
+        assert_eq!(deviations(|at| if at >= 40 { 1.6 } else { 1.0 }), [(40, 60, false)]);
+        assert_eq!(deviations(|at| if at >= 40 { 0.3 } else { 1.0 }), [(40, 60, false)]);
+    }
+
+    #[test]
+    fn only_a_steady_rise_is_growth() {
+        let of = |value: fn(f64) -> f64| find_growth(&Vec::from_iter((0..40).map(f64::from).map(value)), "count");
+        assert_eq!(of(|at| 20.0 + at), Some([25.0, 55.0]));
+        assert_eq!(of(|at| if at < 10.0 { 20.0 } else { 90.0 }), None);
+        assert_eq!(of(|at| 1000.0 + at), None);
+    }
+}

@@ -1,0 +1,53 @@
+//! Reads the id of a request as people paste it: a trace id, a span id or a W3C `traceparent`.
+
+use flamelake_model::StatusError;
+
+/// An id in lower-case hexadecimal digits.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RequestId {
+    /// It has 32 digits.
+    Trace(String),
+    /// It has 16 digits.
+    Span(String),
+}
+
+impl RequestId {
+    /// Finds the id among the words of a text. A trace wins, because the span in a `traceparent` is the caller's and has no samples.
+    pub fn parse(text: &str) -> Result<Self, StatusError> {
+        let find = |digits: usize| {
+            let is_id = |word: &&str| word.len() == digits && word.bytes().all(|byte| byte.is_ascii_hexdigit());
+            let word = text.split(|char: char| !char.is_ascii_alphanumeric()).find(is_id)?;
+            word.contains(|char| char != '0').then(|| word.to_ascii_lowercase())
+        };
+        find(32).map(Self::Trace).or_else(|| find(16).map(Self::Span)).ok_or_else(|| {
+            StatusError::invalid_argument(
+                "the id must be a trace id of 32 hex digits, a span id of 16, or a traceparent, and not zero",
+            )
+        })
+    }
+
+    /// The label that selects its samples, and the value.
+    pub fn label(&self) -> (&'static str, &str) {
+        match self {
+            Self::Trace(id) => ("trace_id", id),
+            Self::Span(id) => ("span_id", id),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ids_are_found_as_people_paste_them() {
+        let trace = "4bf92f3577b34da6a3ce929d0e0e4736";
+        for text in [trace.to_uppercase(), format!("traceparent: 00-{trace}-00f067aa0ba902b7-01")] {
+            assert_eq!(RequestId::parse(&text).unwrap().label(), ("trace_id", trace));
+        }
+        assert_eq!(RequestId::parse(" 00f067aa0ba902b7\n").unwrap().label(), ("span_id", "00f067aa0ba902b7"));
+        for text in ["", "checkout", "0000000000000000", &trace[1..]] {
+            assert!(RequestId::parse(text).is_err(), "{text}");
+        }
+    }
+}

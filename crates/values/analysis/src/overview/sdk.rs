@@ -1,0 +1,82 @@
+//! Says how to turn on the kinds of profile that a service does not send, in the terms of its SDK.
+
+use super::MissingKind;
+use super::topic::Topic;
+
+/// The labels whose values name an SDK.
+pub const SDK_LABELS: [&str; 3] = ["pyroscope_spy", "otel.scope.name", "otel_scope_name"];
+
+struct Sdk {
+    /// A value of one of [`SDK_LABELS`] ends with one of these.
+    marks: [&'static str; 2],
+    /// What it can record beyond its defaults, and how.
+    advice: &'static [(Topic, &'static str)],
+}
+
+#[rustfmt::skip]
+const SDKS: [Sdk; 6] = [
+    Sdk { marks: ["gospy", "pyroscope/go"], advice: &[
+        (Topic::Cpu, "Add `ProfileCPU` to `ProfileTypes`."),
+        (Topic::Waiting, "Call `runtime.SetMutexProfileFraction(5)` and `runtime.SetBlockProfileRate(10000)`, and add `ProfileMutexDuration` and `ProfileBlockDuration` to `ProfileTypes`."),
+        (Topic::Allocations, "Add `ProfileAllocSpace` to `ProfileTypes`."),
+        (Topic::Memory, "Add `ProfileInuseSpace` to `ProfileTypes`."),
+        (Topic::Goroutines, "Add `ProfileGoroutines` to `ProfileTypes`."),
+    ] },
+    Sdk { marks: ["pyspy", "pyroscope/python"], advice: &[
+        (Topic::Waiting, "By default, Python's SDK records only CPU time. With `oncpu=False, gil_only=False` in `pyroscope.configure`, waiting counts in the CPU profile."),
+        (Topic::Memory, "Pass `mem_enabled=True` to `pyroscope.configure`."),
+    ] },
+    Sdk { marks: ["javaspy", "pyroscope/java"], advice: &[
+        (Topic::Waiting, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_LOCK=10ms` for locks, and `PYROSCOPE_PROFILER_EVENT=wall` for all waiting."),
+        (Topic::Allocations, "Set `PYROSCOPE_FORMAT=jfr` and `PYROSCOPE_PROFILER_ALLOC=512k`."),
+        (Topic::Memory, "Set `PYROSCOPE_ALLOC_LIVE=true`, together with the profile of allocations."),
+    ] },
+    Sdk { marks: ["nodespy", "pyroscope/nodejs"], advice: &[
+        (Topic::Cpu, "Pass `wall: { collectCpuTime: true }` to `Pyroscope.init`."),
+        (Topic::Waiting, "Call `Pyroscope.startWallProfiling()`."),
+        (Topic::Memory, "Call `Pyroscope.startHeapProfiling()`."),
+    ] },
+    Sdk { marks: ["rbspy", "pyroscope/ruby"], advice: &[
+        (Topic::Waiting, "By default, Ruby's SDK records only CPU time. With `config.oncpu = false`, waiting counts in the CPU profile."),
+    ] },
+    Sdk { marks: ["dotnetspy", "pyroscope/dotnet"], advice: &[
+        (Topic::Waiting, "Set `PYROSCOPE_PROFILING_WALLTIME_ENABLED=true` and `PYROSCOPE_PROFILING_LOCK_ENABLED=true`."),
+        (Topic::Allocations, "Set `PYROSCOPE_PROFILING_ALLOCATION_ENABLED=true`."),
+        (Topic::Memory, "Set `PYROSCOPE_PROFILING_HEAP_ENABLED=true`."),
+    ] },
+];
+
+const OTHER_PROFILERS: &[(Topic, &str)] = &[(
+    Topic::Waiting,
+    "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
+)];
+
+/// Lists what a service could send besides `sent`. `marks` are its values of [`SDK_LABELS`].
+pub fn list_missing(service: &str, marks: &[&str], sent: &[Topic]) -> Vec<MissingKind> {
+    let is_used = |sdk: &&Sdk| marks.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
+    let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);
+    let describe = |&(topic, how): &(Topic, &str)| {
+        let what = match topic {
+            Topic::Cpu => "CPU time",
+            Topic::Waiting => "waiting",
+            Topic::Allocations => "allocations",
+            Topic::Memory => "memory in use",
+            Topic::Goroutines | Topic::Other => "goroutines",
+        };
+        MissingKind { service: service.to_owned(), topic, text: format!("No profile of {what}. {how}") }
+    };
+    advice.iter().filter(|(topic, _)| !sent.contains(topic)).map(describe).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advice_is_for_the_sdk_and_for_what_is_missing() {
+        let python = list_missing("recs", &["com.grafana.pyroscope/python"], &[Topic::Cpu, Topic::Memory]);
+        assert!(python.len() == 1 && python[0].text.contains("oncpu=False"), "{python:?}");
+        assert_eq!(list_missing("shop", &["gospy"], &[Topic::Cpu, Topic::Waiting]).len(), 3);
+        assert_eq!(list_missing("native", &[], &[Topic::Cpu])[0].topic, Topic::Waiting);
+    }
+}

@@ -1,0 +1,126 @@
+//! Sorts the kinds of measurement into the topics of an overview, and says which of their stacks matter.
+
+use flamelake_model::ProfileType;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::kind::{Kind, is_same_family, list_kinds, usual_type};
+use crate::reading::rate_unit;
+use crate::type_name::unit_of;
+
+/// The labels that name the endpoint of a sample, the best first.
+pub const ENDPOINT_LABELS: [&str; 9] = [
+    "span_name",
+    "endpoint",
+    "trace endpoint",
+    "http.route",
+    "http_route",
+    "route",
+    "handler",
+    "controller",
+    "transaction",
+];
+
+/// Keeps the own code that runs below the frames with which common servers hand out a request.
+pub const IN_REQUESTS: &str =
+    r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
+
+/// What a kind of measurement is about, in the order of an overview.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "snake_case")]
+pub enum Topic {
+    /// Time on a CPU.
+    Cpu,
+    /// Any other time: locks, channels, input and output, or wall-clock time.
+    Waiting,
+    /// Memory that was allocated.
+    Allocations,
+    /// Memory in use.
+    Memory,
+    /// The number of goroutines.
+    Goroutines,
+    /// Anything else.
+    Other,
+}
+
+impl Topic {
+    /// Returns the topic of a kind.
+    pub fn of(kind: &Kind) -> Self {
+        let id = &kind.types[0];
+        let is_like = |name: &str| is_same_family(usual_type(name), id);
+        let unit = ProfileType::parse(id).map(|id| rate_unit(&id).0).unwrap_or_default();
+        match unit.as_str() {
+            "cores" => Self::Cpu,
+            "seconds/s" => Self::Waiting,
+            _ if is_like("cpu") => Self::Cpu,
+            _ if is_like("alloc") => Self::Allocations,
+            _ if is_like("memory") => Self::Memory,
+            _ if is_like("goroutines") => Self::Goroutines,
+            _ => Self::Other,
+        }
+    }
+}
+
+/// Lists the kinds of some types by topic. A count is left out if its profile also has an amount, as contentions have their delay.
+pub fn list_main_kinds(types: &[String]) -> Vec<Kind> {
+    let is_count = |id: &str| unit_of(id) == "count";
+    let has_amount =
+        |id: &str| types.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next());
+    let mut kinds = list_kinds(types);
+    kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
+    kinds.sort_by_key(Topic::of);
+    kinds
+}
+
+/// Returns the name of a kind for people.
+pub fn title_of(kind: &str) -> &str {
+    match kind {
+        "cpu" => "CPU",
+        "wall" => "Wall clock",
+        "mutex" => "Mutex delay",
+        "block" => "Block delay",
+        "alloc" => "Memory allocated",
+        "memory" => "Memory in use",
+        "goroutines" => "Goroutines",
+        other => other,
+    }
+}
+
+/// Whether threads that wait for work count in a kind. They then outweigh all waiting that matters.
+pub fn has_idle_threads(kind: &Kind) -> bool {
+    Topic::of(kind) == Topic::Waiting && !is_lock(&kind.name)
+}
+
+/// Whether a kind measures only the waiting for locks.
+pub fn is_lock(kind: &str) -> bool {
+    kind.starts_with("mutex") || kind.split([':', '_', '-']).any(|word| word == "lock")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overview_has_amounts_by_topic_and_no_counts_beside_them() {
+        let types = [
+            "goroutine:goroutine:count:goroutine:count",
+            "memory:inuse_objects:count:space:bytes",
+            "memory:inuse_space:bytes:space:bytes",
+            "mutex:contentions:count:contentions:count",
+            "mutex:delay:nanoseconds:contentions:count",
+            "block:delay:nanoseconds:contentions:count",
+            "process_cpu:cpu:nanoseconds:cpu:nanoseconds",
+            "process_cpu:samples:count:cpu:nanoseconds",
+        ];
+        let kinds = list_main_kinds(&types.map(str::to_owned));
+        let names = Vec::from_iter(kinds.iter().map(|kind| kind.name.as_str()));
+        assert_eq!(names, ["cpu", "mutex", "block", "memory", "goroutines"]);
+        assert_eq!(Vec::from_iter(kinds.iter().map(has_idle_threads)), [false, false, true, false, false]);
+    }
+
+    #[test]
+    fn the_web_ui_has_the_same_labels_of_endpoints() {
+        let labels = include_str!("../../../../../web/src/data/endpoint-labels.json");
+        assert_eq!(serde_json::from_str::<Vec<String>>(labels).unwrap(), ENDPOINT_LABELS);
+    }
+}

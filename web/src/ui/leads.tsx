@@ -1,0 +1,80 @@
+// What the server points to: links to destinations, leads, own functions, and advice on SDKs. All its sentences stay text.
+
+import { useMemo, type ReactNode } from 'react';
+import { destinationState, type Destination, type Lead, type MissingKind, type PlacedFunction } from '../data/overview';
+import { usePage } from '../data/state';
+import { resolve, type Instants } from '../data/time';
+import { withSpace } from '../data/units';
+import type { State } from '../data/url';
+import { Sentence, StateLink } from './finding-row';
+import { fileLine, Name } from './name';
+
+const LEADS: Partial<Record<string, string>> = { spike: 'Spike', rise: 'Rise', growth: 'Growth', waiting: 'Waiting', release: 'Release' };
+
+export function useRange(): Instants {
+  const { state: { from, until }, now } = usePage();
+  return useMemo(() => resolve({ from, until }, now), [from, until, now]);
+}
+
+interface LinkProps {
+  to: Destination;
+  /** Further parts of the address. */
+  patch?: Partial<State>;
+  className?: string;
+  label?: string;
+  children?: ReactNode;
+}
+
+export function DestinationLink({ to, patch, ...rest }: LinkProps) {
+  const { state } = usePage();
+  return <StateLink to={{ ...destinationState(to, state, useRange()), ...patch }} {...rest} />;
+}
+
+export function LeadRow({ lead: { kind, text, place, to }, namesService = false }: { lead: Lead; namesService?: boolean }) {
+  return (
+    <li className="finding open">
+      <span className="badge outlier">{LEADS[kind] ?? kind}</span>
+      <p className="finding-text">
+        <DestinationLink to={to}>
+          {namesService && <b>{to.service}</b>} <Sentence text={text} name={to.function} />
+        </DestinationLink>
+      </p>
+      {place && <span className="finding-time muted" title={place.file}>{fileLine(place)}</span>}
+    </li>
+  );
+}
+
+/** Each function leads to its lines. */
+export function OwnFunctions({ functions, to }: { functions: PlacedFunction[]; to: Destination }) {
+  return (
+    <ol className="ranking" aria-label="Own functions">
+      {functions.map(({ function: name, place, text }) => (
+        <li key={name} title={place ? `${name}\n${place.file}` : name}>
+          <DestinationLink to={{ ...to, function: name }} patch={place?.line ? { pane: 'lines' } : {}} className="ranking-name">
+            <Name of={name} file={place ? fileLine(place) : undefined} />
+          </DestinationLink>
+          <span className="ranking-cost">{withSpace(text)}</span>
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+/** A text in which backticks enclose code. */
+export function WithCode({ text }: { text: string }) {
+  return text.split('`').map((part, i) => (i % 2 ? <code key={i}>{part}</code> : part));
+}
+
+export function MissingKinds({ missing, namesService = false }: { missing: MissingKind[]; namesService?: boolean }) {
+  if (!missing.length) return null;
+  return (
+    <ul className="missing-kinds" aria-label="Not sent">
+      {missing.map(({ service, topic, text }) => (
+        <li key={`${service} ${topic}`}>
+          {namesService && <b>{service}: </b>}
+          <WithCode text={text} />
+        </li>
+      ))}
+    </ul>
+  );
+}
