@@ -1,6 +1,7 @@
 // A flame graph of 200,000 nodes, opened in a page: as large as it gets with usual programs.
 
 import assert from 'node:assert/strict';
+import { openUpload } from './page.mjs';
 import { largeProfile } from './seed.mjs';
 
 const NODES = 200_000;
@@ -8,7 +9,7 @@ export const LARGE = `view=files&nodes=${NODES}&pane=flame`;
 
 /** Uploads the profile in a page that shows `LARGE`, and waits until all of it is there. */
 export async function uploadLarge(page) {
-  await page.keyboard.press('u');
+  await openUpload(page);
   await page.locator('input[type=file]').setInputFiles({ name: 'large.pb', mimeType: 'application/octet-stream', buffer: Buffer.from(largeProfile(NODES)) });
   await page.getByRole('button', { name: 'Upload', exact: true }).click();
   await page.waitForURL(/file=/);

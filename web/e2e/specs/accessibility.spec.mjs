@@ -4,7 +4,7 @@ import { expect, test } from '../fixtures.mjs';
 import { drawn, expectAccessible, graph, moveGraph, nextFrame, settled, SHOP, state } from '../page.mjs';
 
 test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
-  for (const query of [SHOP, `${SHOP}&view=compare`, `${SHOP}&view=compare&pane=changes`, `${SHOP}&view=heatmap`, `${SHOP}&view=spans`, `${SHOP}&pane=sandwich`, `${SHOP}&pane=table`]) {
+  for (const query of [SHOP, `${SHOP}&view=overview`, `${SHOP}&view=compare`, `${SHOP}&view=compare&pane=changes`, `${SHOP}&view=heatmap`, `${SHOP}&view=spans`, `${SHOP}&pane=sandwich`, `${SHOP}&pane=table`]) {
     const page = await open(query, { viewport: { width: 360, height: 740 }, hasTouch: true });
     await settled(page, 'main canvas');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth);

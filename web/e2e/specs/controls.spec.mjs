@@ -45,34 +45,40 @@ const FIRST_STATES = {
   Usage: 'view=usage',
 };
 
-/** Lists the controls that should do something, by their position among `CONTROLS`. Of the rows of a list, the first stands for all. */
-function listControls(elements) {
-  const isChosen = (element) => element.matches(':disabled, .skip, [aria-checked=true], [aria-current]');
-  const isRepeated = (element) => element.closest(':is(li, tbody tr, [role=rowgroup] [role=row]):not(:first-child), .kind:not(:first-child)');
-  return elements.flatMap((element, position) => (element.checkVisibility() && !isChosen(element) && !isRepeated(element) ? [{ position, name: element.ariaLabel ?? element.textContent }] : []));
+/** Gives the page two functions. A control is chosen and clicked in one step, because results that arrive later add further controls. */
+function addProbe() {
+  let toast = '';
+  /** What a control can change: the address, the text, or the state of a control. A refresh only makes requests. */
+  window.describePage = () => {
+    // The fading of a toast must not pass for the effect of the next control.
+    toast = document.querySelector('.toast').textContent || toast;
+    const texts = [...document.querySelectorAll('#root > :not(.toast)')].map((each) => each.innerText);
+    const states = [...document.querySelectorAll('[aria-expanded], [aria-pressed], [aria-sort], :checked')].map((each) => [each.textContent, each.ariaExpanded, each.ariaPressed, each.ariaSort]);
+    return JSON.stringify([location.search, toast, texts, states, performance.getEntriesByType('resource').length]);
+  };
+  const tried = new Set();
+  const nameOf = (element) => `${element.closest('section')?.ariaLabel ?? ''} ${(element.ariaLabel ?? element.textContent).split(/[:,]/)[0]}`;
+  /** Clicks a control that has not been tried, or returns null. Of the rows of a list, the first stands for all. */
+  window.tryControl = () => {
+    const isChosen = (element) => element.matches(':disabled, .skip, [aria-checked=true], [aria-current]');
+    const isRepeated = (element) => element.closest(':is(li, tbody tr, [role=rowgroup] [role=row], .kind):not(:first-child)');
+    const control = [...document.querySelectorAll('a[href], button, input[type=checkbox]')].find((each) => each.checkVisibility() && !isChosen(each) && !isRepeated(each) && !tried.has(nameOf(each)));
+    if (!control) return null;
+    const before = { name: nameOf(control), description: window.describePage() };
+    tried.add(before.name);
+    control.click();
+    return before;
+  };
 }
-
-/** What a user can see a control change: the address, the text, or the state of a control. A refresh only makes requests. */
-function describePage() {
-  const states = [...document.querySelectorAll('[aria-expanded], [aria-pressed], [aria-sort], :checked')].map((each) => each.ariaExpanded ?? each.ariaPressed ?? each.ariaSort);
-  // The text of a toast counts, but not its fading, which would pass for the effect of the next control.
-  const texts = [...document.querySelectorAll('#root > *')].map((each) => (each.matches('.toast') ? each.textContent || window.lastToast : each.innerText));
-  window.lastToast = document.querySelector('.toast').textContent || window.lastToast;
-  return JSON.stringify([location.search, texts, states, performance.getEntriesByType('resource').length]);
-}
-
-const CONTROLS = 'a[href], button, input[type=checkbox]';
 
 for (const [name, query] of Object.entries(FIRST_STATES)) {
   test(`every control of ${name} does something in its first state`, async ({ open }) => {
     const page = await open(query);
     await settled(page);
     const first = page.url();
-    const controls = page.locator(CONTROLS);
-    for (const { position, name: control } of await controls.evaluateAll(listControls)) {
-      const before = await page.evaluate(describePage);
-      await controls.nth(position).click();
-      await expect.poll(() => page.evaluate(describePage), { message: `“${control}” changes the page`, intervals: [20] }).not.toBe(before);
+    await page.evaluate(addProbe);
+    for (let before; (before = await page.evaluate('tryControl()')); ) {
+      await expect.poll(() => page.evaluate('describePage()'), { message: `“${before.name}” changes the page`, intervals: [20] }).not.toBe(before.description);
       // Back to the first state, without the cost of loading the page again.
       if (await page.locator('.panel, dialog[open]').count()) await page.keyboard.press('Escape');
       await page.evaluate((address) => {

@@ -63,8 +63,9 @@ export function FunctionTable({ tree, root, all, heading, stale, unit, isReading
     const sorted = sortRows(found, key, !ascending, left, right);
     // The largest changes first, whichever way they go.
     if (key !== 'change' || ascending) return sorted;
-    const size = (row: FunctionRow) => Math.abs(change(row, left, right));
-    return sorted.sort((a, b) => size(b) - size(a));
+    const size = (row: FunctionRow, by?: 'self') => Math.abs(change(row, left, right, by));
+    // A function comes before the callers that only pass its change on.
+    return sorted.sort((a, b) => size(b) - size(a) || size(b, 'self') - size(a, 'self'));
   }, [places, all, search, key, ascending, left, right]);
   const { first, last, top, height } = useWindow(scroller, rows.length, ROW);
   const [active, setActive] = useState(0);
