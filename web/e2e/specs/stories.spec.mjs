@@ -34,7 +34,7 @@ test('a release with less work and a slower function says both', async ({ open }
 });
 
 test('a pod is compared with the average of its peers', async ({ open }) => {
-  const page = await open(story('pods', { group: 'pod' }));
+  const page = await open(story('pods', { group: 'pod', controls: 'all' }));
   await page.getByRole('button', { name: 'Compare api-3 with the others' }).click();
   await expect(page.locator('.headline')).toHaveText(/^Total \+80 % per pod[\s\S]*(1\.00|0\.999) cores → 1\.80 cores per pod$/, RENDERED);
   expect(await colours(page)).toEqual({ red: [], blue: [] });

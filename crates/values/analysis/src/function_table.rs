@@ -180,6 +180,12 @@ mod tests {
         FunctionSeries { functions: functions.iter().map(series).collect(), totals: Vec::new() }
     }
 
+    fn sums(part: &FunctionSeries) -> FunctionSums {
+        let rows =
+            part.functions.iter().map(|it| (it.function.as_str(), [it.points[0].self_value, it.points[0].total]));
+        FunctionSums::new(rows).unwrap()
+    }
+
     #[test]
     fn functions_and_packages_are_ranked_by_weighted_value_and_count_their_services() {
         let shop =
@@ -187,8 +193,8 @@ mod tests {
         let bank = part(&[("bank", "json.Encode", 0, 2), ("bank", "main.run", 8, 10), ("bank", "memcpy", 2, 2)]);
         let mut table = FunctionTable::default();
         let total = cores(2.0);
-        table.add(&(&shop).into(), 1.0 / 30.0);
-        table.add(&(&bank).into(), 0.1);
+        table.add(&sums(&shop), 1.0 / 30.0);
+        table.add(&sums(&bank), 0.1);
         let mut functions = table.functions(&FunctionMatch::All, FunctionValue::Own, 3, &total);
         let mut packages = table.packages(9, &total);
         for service in [shop, bank] {

@@ -85,7 +85,8 @@ pub(super) struct FindTrace {
 impl ToolCall for FindTrace {
     const NAME: &'static str = "find_trace";
     const TITLE: &'static str = "Explain a slow request";
-    const ABOUT: &'static str = "The functions and lines in which one request spent its time, in all services, and what these waited for meanwhile.";
+    const ABOUT: &'static str = "\
+        The functions and lines in which one request spent its time, in all services, and what these waited for meanwhile.";
     const REQUIRED: &'static [&'static str] = &["id"];
 
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
