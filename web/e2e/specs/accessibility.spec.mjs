@@ -4,7 +4,7 @@ import { expect, test } from '../fixtures.mjs';
 import { drawn, expectAccessible, graph, moveGraph, nextFrame, settled, SHOP, state } from '../page.mjs';
 
 test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
-  for (const query of [SHOP, `${SHOP}&view=overview`, `${SHOP}&view=compare`, `${SHOP}&view=compare&pane=changes`, `${SHOP}&view=heatmap`, `${SHOP}&view=spans`, `${SHOP}&pane=sandwich`, `${SHOP}&pane=table`]) {
+  for (const query of [SHOP, `${SHOP}&view=compare`, `${SHOP}&view=compare&pane=changes`, `${SHOP}&view=heatmap`, `${SHOP}&view=spans`, `${SHOP}&pane=sandwich`, `${SHOP}&pane=table`]) {
     const page = await open(query, { viewport: { width: 360, height: 740 }, hasTouch: true });
     await settled(page, 'main canvas');
     const wide = await page.evaluate(() => document.documentElement.scrollWidth);
@@ -15,6 +15,9 @@ test('is usable at 360 px', { tag: '@chromium' }, async ({ open }) => {
     expect(head.y, `${query}: the table is at ${head.y}`).toBeGreaterThan(120);
     await page.context().close();
   }
+  const overview = await open(`${SHOP}&view=overview`, { viewport: { width: 360, height: 740 } });
+  await settled(overview, '.kind');
+  expect(await overview.evaluate(() => document.documentElement.scrollWidth)).toBeLessThanOrEqual(360);
   const page = await open(SHOP, { viewport: { width: 360, height: 740 }, hasTouch: true });
   await drawn(page);
   // Two fingers zoom, as a hand does it.
