@@ -142,8 +142,8 @@ pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) 
 
 impl World {
     pub(crate) fn new(memory_bytes_max: u64) -> Self {
-        let faults: _ = Faults::default();
-        let clock: _ = OffsetClock { by: Arc::default(), system: SystemClock::shared() };
+        let faults = Faults::default();
+        let clock = OffsetClock { by: Arc::default(), system: SystemClock::shared() };
         let ingester: Arc<FakeIngester> = Arc::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let registry = Registry::new();

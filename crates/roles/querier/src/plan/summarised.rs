@@ -96,7 +96,7 @@ impl Plan {
     /// range.
     fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
         let mut inside: BTreeMap<&str, Vec<Ulid>> = BTreeMap::new();
-        let mut cut: _ = Vec::new();
+        let mut cut = Vec::new();
         for block in &self.summarised {
             match &block.summary {
                 Some(summary) if filter.from.0 <= block.min_time_ns && block.max_time_ns <= filter.to.0 => {

@@ -158,7 +158,7 @@ impl Pushes<'_> {
     fn find_processes(&self) -> impl Iterator<Item = Vec<u32>> {
         // A union-find structure, in which the root of each set is its lowest series.
         let mut roots: Vec<u32> = (0..self.series.len() as u32).collect();
-        let mut by_labels: _ = BTreeMap::new();
+        let mut by_labels = BTreeMap::new();
         let find = |roots: &mut [u32], mut at: u32| {
             while roots[at as usize] != at {
                 roots[at as usize] = roots[roots[at as usize] as usize];
