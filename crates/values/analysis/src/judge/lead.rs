@@ -25,6 +25,8 @@ const ALIKE: f64 = 0.9;
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
+/// An own caller is responsible if it has this fraction of the growth. Of two callers that grew alike, one has more than half by chance.
+const CALLER_SHARE_MIN: f64 = 2.0 / 3.0;
 /// A caller is *large* if its expected cost exceeds its additional cost by this factor. Its name then says little about the change.
 const CALLER_SIZE_MAX: f64 = 3.0;
 /// Own code that adds this fraction of what the runtime adds is named first. Allocating more also makes the runtime busier.
@@ -238,7 +240,7 @@ impl<'a> LeadFinder<'a, '_> {
         candidates.max_by_key(|(depth, _)| *depth).map(|(_, function)| function)
     }
 
-    /// Charges the growth of each node to its nearest caller in own code, and returns the caller that gets most of it.
+    /// Charges the growth of each node to its nearest caller in own code, and returns the caller that gets clearly most of it.
     ///
     /// If a library became slower for all its callers, there is no such caller.
     fn find_own_caller(&self, excess: &Column) -> Option<&'a Function> {
@@ -256,11 +258,11 @@ impl<'a> LeadFinder<'a, '_> {
             }
         }
         let charges = owners.iter().enumerate().map(|(node, owner)| (*owner, excess.own(node)));
-        self.find_majority(charges, excess.total())
+        self.find_largest_above(charges, CALLER_SHARE_MIN * excess.total())
     }
 
-    /// Adds up amounts by the function of their node, and returns the function that has most of `whole`.
-    fn find_majority(&self, amounts: impl Iterator<Item = (usize, f64)>, whole: f64) -> Option<&'a Function> {
+    /// Adds up amounts by the function of their node, and returns the function with the largest sum if that exceeds `least`.
+    fn find_largest_above(&self, amounts: impl Iterator<Item = (usize, f64)>, least: f64) -> Option<&'a Function> {
         let mut sums: BTreeMap<&str, (&'a Function, f64)> = BTreeMap::new();
         for (node, amount) in amounts.filter(|(_, amount)| *amount != 0.0) {
             if let Some(function) = self.call_paths.function_of(node) {
@@ -268,7 +270,7 @@ impl<'a> LeadFinder<'a, '_> {
             }
         }
         let (function, sum) = sums.into_values().max_by(|left, right| left.1.total_cmp(&right.1))?;
-        (sum > MOST * whole).then_some(function)
+        (sum > least).then_some(function)
     }
 
     fn explain(&self, function: &Function, measured: &Suspect<'_>, excess: &Column) -> Explanation {
@@ -298,7 +300,7 @@ impl<'a> LeadFinder<'a, '_> {
         };
         let library_calls = (1..call_paths.count_nodes()).filter(is_library_call);
         let growths = library_calls.map(|node| (node, excess.of(&call_paths.below(node))));
-        let library = self.find_majority(growths, measured.growth.excess());
+        let library = self.find_largest_above(growths, MOST * measured.growth.excess());
 
         Explanation {
             cause,

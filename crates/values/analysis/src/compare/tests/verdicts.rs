@@ -357,3 +357,23 @@ fn a_large_caller_leads_if_its_whole_library_call_grew_and_not_if_an_inner_part_
     assert_eq!(blame(inner.find_regression(BOUND)), "crypto/sha1.part0", "{}", inner.summary);
     assert!(inner.summary.contains("a small part of a library call in main.order"), "{}", inner.summary);
 }
+
+#[test]
+fn a_library_function_that_grew_for_two_similar_callers_is_named_itself() {
+    let build = |version: u64| {
+        let cost = |_, _, stack: usize| match stack {
+            0 => 2.2 * version as f64,
+            1 => 1.8 * version as f64,
+            _ => 1.0,
+        };
+        let mut fleet = Fleet::flat(version, &[""; 60], [3, 40], cost);
+        for (at, stack) in fleet.stacks.iter_mut().enumerate() {
+            let caller = ["main.read", "main.write"][at % 2];
+            let callee = if at < 2 { "crypto/aes.encrypt".to_owned() } else { format!("strings.f{at}") };
+            *stack = vec![caller.to_owned(), callee];
+        }
+        fleet
+    };
+    let found = compare_fleets([&build(1), &build(2)], &SAME_LOAD);
+    assert_eq!(blame(found.find_regression(BOUND)), "crypto/aes.encrypt", "{}", found.summary);
+}
