@@ -20,7 +20,7 @@ use futures::future::{BoxFuture, try_join_all};
 
 use self::source::{Measured, Source, service_of};
 use crate::Querier;
-use crate::selection::missing_data;
+use crate::selection::{missing_data, some_of};
 use crate::service::Caller;
 
 /// The maximum number of kinds in an overview, and the number that are read at once.
@@ -73,7 +73,7 @@ impl Querier {
         }
 
         let (mut sources, missing) = self.list_sources(caller, &selection).await?;
-        sources.truncate(KINDS_MAX);
+        overview.notes.extend(limit_kinds(&mut sources, |source| source.title()));
         overview.missing = missing;
         let mut sections = Vec::new();
         for some in sources.chunks(KINDS_AT_ONCE) {
@@ -112,6 +112,21 @@ impl Querier {
         overview.notes.extend(missing_data(None, &caller.list_excluded()));
         Ok(overview)
     }
+}
+
+/// Keeps the first [`KINDS_MAX`] kinds of measurement. If that drops any, it returns a note that names them by `title`.
+fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<Note> {
+    let found = kinds.len();
+    if found <= KINDS_MAX {
+        return None;
+    }
+    let dropped: Vec<String> = kinds[KINDS_MAX..].iter().map(title).collect();
+    kinds.truncate(KINDS_MAX);
+    let text = format!(
+        "The overview shows only {KINDS_MAX} of the {found} kinds of measurement of this service. Query the others separately: {}.",
+        some_of(&dropped)
+    );
+    Some(Note::new("kinds_left_out", text))
 }
 
 async fn read_section(source: &Source<'_>) -> Result<Section, StatusError> {
@@ -195,4 +210,25 @@ fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, KindCost)>) -> Vec<L
     rows.sort_by(|one, other| largest_share(other).total_cmp(&largest_share(one)));
     rows.truncate(ROWS);
     rows
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_note_names_the_kinds_beyond_the_limit() {
+        let title = |number: &usize| format!("kind {number}");
+        let mut kinds: Vec<usize> = (1..=11).collect();
+        let note = limit_kinds(&mut kinds, title).unwrap();
+        assert_eq!(kinds, [1, 2, 3, 4, 5, 6, 7, 8, 9]);
+        assert_eq!(note.kind, "kinds_left_out");
+        assert_eq!(
+            note.text,
+            "The overview shows only 9 of the 11 kinds of measurement of this service. Query the others separately: kind 10, kind 11."
+        );
+
+        assert_eq!(limit_kinds(&mut kinds, title), None, "exactly nine kinds need no note");
+        assert_eq!(kinds.len(), 9);
+    }
 }

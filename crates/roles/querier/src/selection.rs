@@ -1,6 +1,9 @@
 //! Reads weighted samples for reports, comparisons and recording rules. To turn samples into a rate or an average, each profile gets a
 //! weight: one that lasts 10 s of every minute counts six times. A selection is resolved once into *weight groups*, which are sets of
 //! profiles of one stored type with about the same weight. Each tree, table and series is then the weighted sum of one query per group.
+//!
+//! PromQL and the routes below `/api/v1/functions` need the stored sums of functions, without weights. They read those here too, with
+//! [`Querier::read_unweighted_series`].
 
 mod types;
 
@@ -12,8 +15,9 @@ use flamelake_analysis::goroutines::leaf_skips;
 use flamelake_analysis::reading::{Measure, Readings, Steps};
 use flamelake_analysis::report::ScaledTree;
 use flamelake_analysis::step_costs::StepCosts;
+use flamelake_analysis::totals::Samples;
 use flamelake_analysis::weighted_tree::{WeightedTree, draw_view, reduce_ticks, to_whole_weights};
-use flamelake_model::function_series::{FunctionMatch, FunctionSeries, FunctionSeriesQuery};
+use flamelake_model::function_series::{FunctionMatch, FunctionRegex, FunctionSeries, FunctionSeriesQuery};
 use flamelake_model::function_sums::FunctionSums;
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
@@ -22,7 +26,7 @@ use flamelake_model::top_k::{Demand, GlobalTopK, TreeSet};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_runtime::query_memory::Charge;
 
-pub(crate) use self::types::{ANY_TYPE, StoredSelections, missing_data, presumed_type};
+pub(crate) use self::types::{ANY_TYPE, StoredSelections, missing_data, presumed_type, some_of};
 use crate::Querier;
 use crate::coverage::CoverageInput;
 use crate::merge::off_reactor;
@@ -35,6 +39,35 @@ pub(crate) enum Detail {
     Totals,
     Samples,
     Processes,
+}
+
+/// Chooses the function of a stack that gets the stack's value as its self value.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SelfValueOwner {
+    /// The innermost function, whichever it is.
+    Innermost,
+    /// The innermost function, except that goroutine profiles skip the functions of Go's runtime. Reports use this rule.
+    OutsideRuntime,
+}
+
+impl Querier {
+    /// Reads the exact sums of functions in the time buckets of `query`. Every profile counts once, whatever its duration.
+    pub(crate) async fn read_unweighted_series(
+        &self,
+        caller: &Caller,
+        mut query: FunctionSeriesQuery,
+        owner: SelfValueOwner,
+    ) -> Result<FunctionSeries, StatusError> {
+        if owner == SelfValueOwner::OutsideRuntime {
+            query.filter.leaf_skips = runtime_leaf_skips(&query.selection);
+        }
+        self.execute(caller, PartialQuery::FunctionSeries(query)).await
+    }
+}
+
+/// Returns the patterns of the runtime functions that get no self value in the profile type of `selection`.
+fn runtime_leaf_skips(selection: &Selection) -> Vec<FunctionRegex> {
+    selection.profile_type.as_ref().map(|id| leaf_skips(&id.to_string())).unwrap_or_default()
 }
 
 /// Profiles with about the same weight. A function's value is its sum in each weight group times the group's factor, added over all groups.
@@ -79,9 +112,8 @@ impl<'a> ResolvedSelection<'a> {
                 input.may_pool = false;
                 continue;
             }
-            let id = selections[0].profile_type.as_ref();
             let labels = readings.sample_labels();
-            let skips = id.map(|id| leaf_skips(&id.to_string())).unwrap_or_default();
+            let skips = runtime_leaf_skips(&selections[0]);
             let groups = weights.into_iter().map(|group| {
                 let processes =
                     group.ranges.map(|ranges| Arc::new(ProcessFilter { sample_labels: labels.clone(), ranges }));
@@ -102,8 +134,7 @@ impl<'a> ResolvedSelection<'a> {
         filter: &SampleFilter,
     ) -> Self {
         let group = |selection: &Selection| {
-            let skips = selection.profile_type.as_ref().map(|id| leaf_skips(&id.to_string()));
-            let filter = SampleFilter { leaf_skips: skips.unwrap_or_default(), ..filter.clone() };
+            let filter = SampleFilter { leaf_skips: runtime_leaf_skips(selection), ..filter.clone() };
             WeightGroup { selection: selection.clone(), filter, factor: 1.0, sample_labels: SampleLabels::default() }
         };
         Self { querier, caller, groups: selections.iter().map(group).collect() }
@@ -214,6 +245,28 @@ impl<'a> ResolvedSelection<'a> {
             costs.memory_bytes()
         };
         self.fold_series(FunctionMatch::Names(functions), group_by, steps, StepCosts::new(steps), add).await
+    }
+
+    /// Reads the costs of the stacks that pass the filter, and of all stacks. Their ratio turns a reading of whole profiles into a reading
+    /// of the filtered stacks. If the caller already has the costs of the filtered stacks, it passes them as `known` to save a query.
+    ///
+    /// The caller must keep the returned charges for as long as it keeps the samples.
+    pub(crate) async fn read_filtered_stacks(
+        &self,
+        known: Option<StepCosts>,
+        group_by: &[String],
+        steps: Option<Steps>,
+    ) -> Result<(Samples, Vec<Charge>), StatusError> {
+        let (kept, kept_charge) = match known {
+            Some(kept) => (kept, Charge::empty()),
+            None => self.step_costs(BTreeSet::new(), group_by, steps).await?,
+        };
+        let unfiltered = self.refilter(|filter| {
+            filter.call_site = Vec::new();
+            filter.stacks = None;
+        });
+        let (all, all_charge) = unfiltered.step_costs(BTreeSet::new(), group_by, steps).await?;
+        Ok((Samples::Stacks { kept, all }, vec![kept_charge, all_charge]))
     }
 
     /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.

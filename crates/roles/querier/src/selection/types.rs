@@ -234,7 +234,7 @@ fn choices(kinds: &[Kind]) -> String {
 }
 
 /// Joins the first few names, and says how many more there are.
-fn some_of(names: &[impl AsRef<str>]) -> String {
+pub(crate) fn some_of(names: &[impl AsRef<str>]) -> String {
     const LISTED_MAX: usize = 12;
     let listed = names.iter().take(LISTED_MAX).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
     match names.len().saturating_sub(LISTED_MAX) {
