@@ -6,12 +6,12 @@ mod index;
 
 use flamelake_model::StatusError;
 use flamelake_model::function_series::{FunctionSeries, FunctionSeriesQuery};
-use flamelake_model::query::PartialQuery;
 
 pub(crate) use self::grid::{Grid, check_points, check_values};
 pub(crate) use self::top::TopFunctions;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
+use crate::selection::SelfValueOwner;
 use crate::service::Caller;
 
 impl Querier {
@@ -22,7 +22,7 @@ impl Querier {
         input: &FunctionSeriesInput,
     ) -> Result<FunctionSeries, StatusError> {
         let Some(query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
-        self.execute(caller, PartialQuery::FunctionSeries(query)).await
+        self.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await
     }
 
     /// Validates the request. Returns `None` if its range is older than the look-back limit.

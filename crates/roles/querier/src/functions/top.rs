@@ -11,11 +11,11 @@ use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionSeries, FunctionSeriesQuery, FunctionTotals, FunctionValue,
     PartialFunctionSeries,
 };
-use flamelake_model::query::PartialQuery;
 
 use super::Grid;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
+use crate::selection::SelfValueOwner;
 use crate::service::Caller;
 
 /// The time series of the costliest functions, and the totals to compare them with.
@@ -46,14 +46,14 @@ impl Querier {
         let shift_ms = self.known_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
         let query = query.covering_range();
         let grid = Grid::of(&query)?;
-        let sums: FunctionSeries = self.execute(caller, PartialQuery::FunctionSeries(query.in_one_bucket())).await?;
+        let sums = self.read_unweighted_series(caller, query.in_one_bucket(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
         grid.check(top.len())?;
         let names = top.iter().map(|series| series.function.clone()).collect();
         let over_time = FunctionSeriesQuery { functions: FunctionMatch::Names(names), ..query.clone() };
         let FunctionSeries { functions, totals } =
-            self.execute(caller, PartialQuery::FunctionSeries(over_time)).await?;
+            self.read_unweighted_series(caller, over_time, SelfValueOwner::Innermost).await?;
         let functions = in_order_of(&top, functions);
         Ok(Some(TopFunctions { query, functions, totals, found, shift_ms }))
     }

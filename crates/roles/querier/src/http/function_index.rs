@@ -7,7 +7,6 @@ use axum::extract::{RawQuery, State};
 use axum::response::Response;
 use flamelake_model::function_index::{FunctionIndex, FunctionOccurrence};
 use flamelake_model::function_series::{FunctionPoint, FunctionSeries, FunctionValue};
-use flamelake_model::query::PartialQuery;
 use flamelake_model::{HOUR_MS, StatusError, label_name};
 use flamelake_rpc::HttpError;
 use flamelake_wire::functions::{FunctionList, IndexedFunction, IndexedService};
@@ -20,6 +19,7 @@ use super::{Params, Routes, json, parse_range};
 use crate::Querier;
 use crate::check::{FunctionIndexInput, FunctionSeriesInput, FunctionsInput, NameInput, SampleFilterInput};
 use crate::functions::Grid;
+use crate::selection::SelfValueOwner;
 use crate::service::Caller;
 
 /// The length of the range if the request gives no start.
@@ -124,7 +124,7 @@ async fn shares(
     let query = query.covering_range();
     let grid = Grid::of(&query)?;
     grid.check(index.count_occurrences())?;
-    let series = querier.execute(caller, PartialQuery::FunctionSeries(query)).await?;
+    let series = querier.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await?;
     Ok(Some(Shares::of(grid, series)))
 }
 

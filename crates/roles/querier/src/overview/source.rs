@@ -16,6 +16,7 @@ use flamelake_model::sample_ids::IdMatcher;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::stack_filter::{Granularity, StackFilter};
 use flamelake_model::{Labels, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
+use flamelake_runtime::query_memory::Charge;
 
 use crate::Querier;
 use crate::budget::in_budget;
@@ -51,6 +52,8 @@ pub(super) struct Measured {
     pub(super) functions: Vec<PlacedFunction>,
     /// The filter of stacks that was applied.
     pub(super) stacks: String,
+    /// Keeps the memory of `totals` charged to the query.
+    _charges: Vec<Charge>,
 }
 
 impl Measured {
@@ -230,9 +233,9 @@ impl<'a> Source<'a> {
     /// Reads the series, its groups, and the own functions.
     pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measured, StatusError> {
         in_budget(|| async {
-            let (weighted, totals) = Box::pin(self.read_totals(group_by, Detail::Samples)).await?;
+            let (weighted, totals, charges) = Box::pin(self.read_totals(group_by, Detail::Samples)).await?;
             let functions = Box::pin(rank_functions(&weighted, &totals.total())).await?;
-            Ok(Measured { totals, functions, stacks: self.stacks.clone() })
+            Ok(Measured { totals, functions, stacks: self.stacks.clone(), _charges: charges })
         })
         .await
     }
@@ -245,21 +248,22 @@ impl<'a> Source<'a> {
     }
 
     pub(super) async fn read_points(&self) -> Result<Vec<(i64, f64)>, StatusError> {
-        let (_, totals) = in_budget(|| Box::pin(self.read_totals(None, Detail::Totals))).await?;
+        let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(None, Detail::Totals))).await?;
         Ok(points_of(&totals))
     }
 
     /// Reads the cost of each value of a label, the largest first.
     pub(super) async fn read_groups(&self, label: &str) -> Result<Vec<GroupRow>, StatusError> {
-        let (_, totals) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
+        let (_, totals, _charges) = in_budget(|| Box::pin(self.read_totals(Some(label), Detail::Totals))).await?;
         Ok(groups_of(&totals, label))
     }
 
+    /// Resolves the weights of the profiles and reads their totals. The caller must keep the charges for as long as it keeps the totals.
     async fn read_totals(
         &self,
         group_by: Option<&str>,
         detail: Detail,
-    ) -> Result<(ResolvedSelection<'a>, Totals), StatusError> {
+    ) -> Result<(ResolvedSelection<'a>, Totals, Vec<Charge>), StatusError> {
         let stacks = StackFilter::parse(&self.stacks)?;
         let filter = SampleFilter { stacks: (!stacks.is_empty()).then(|| Arc::new(stacks)), ..SampleFilter::default() };
         let detail = if filter.drops_stacks() { Detail::Samples } else { detail };
@@ -270,15 +274,12 @@ impl<'a> Source<'a> {
         let selections = self.selections();
         let resolve = ResolvedSelection::resolve(self.querier, self.caller, &selections, &query, Some(step_ms), detail);
         let (weighted, readings) = Box::pin(resolve).await?;
-        let mut samples = Samples::All;
-        if query.filter.drops_stacks() && readings.total().profiles > 0 {
-            let steps = Some(readings.steps());
-            let (kept, _charge) = weighted.step_costs(BTreeSet::new(), &query.group_by, steps).await?;
-            let everywhere = weighted.refilter(|filter| filter.stacks = None);
-            let (all, _charge) = everywhere.step_costs(BTreeSet::new(), &query.group_by, steps).await?;
-            samples = Samples::Stacks { kept, all };
-        }
-        Ok((weighted, Totals { readings, samples }))
+        let (samples, charges) = if query.filter.drops_stacks() && readings.total().profiles > 0 {
+            weighted.read_filtered_stacks(None, &query.group_by, Some(readings.steps())).await?
+        } else {
+            (Samples::All, Vec::new())
+        };
+        Ok((weighted, Totals { readings, samples }, charges))
     }
 }
 

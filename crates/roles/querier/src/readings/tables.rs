@@ -77,19 +77,20 @@ impl<'a> TableReader<'a> {
         let has_all =
             (input.has(Part::Functions) && query.functions == FunctionMatch::All) || input.has(Part::Packages);
         let complete = has_all.then_some(Rows::Functions).or(input.has(Part::Places).then_some(Rows::Positions));
-        let (kept, charge) = match complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
-            Some(rows) => {
-                let table = self.read_table(rows, &FunctionMatch::All).await?;
-                (StepCosts::of_total(self.table.insert((rows, table)).1.0.own_cost()), Charge::empty())
-            }
+        let mut known = None;
+        if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
+            let (table, charge) = self.read_table(rows, &FunctionMatch::All).await?;
+            known = Some(StepCosts::of_total(table.own_cost()));
+            self.table = Some((rows, (table, charge)));
+        }
+        if !self.is_of_spans {
+            return self.selection.read_filtered_stacks(known, &query.group_by, self.steps).await;
+        }
+        let (kept, charge) = match known {
+            Some(kept) => (kept, Charge::empty()),
             None => self.selection.step_costs(BTreeSet::new(), &query.group_by, self.steps).await?,
         };
-        if self.is_of_spans {
-            return Ok((Samples::Spans { kept, unit: unit.to_owned() }, vec![charge]));
-        }
-        let everywhere = self.selection.refilter(|filter| (filter.call_site, filter.stacks) = (Vec::new(), None));
-        let (all, more) = everywhere.step_costs(BTreeSet::new(), &query.group_by, self.steps).await?;
-        Ok((Samples::Stacks { kept, all }, vec![charge, more]))
+        Ok((Samples::Spans { kept, unit: unit.to_owned() }, vec![charge]))
     }
 
     async fn read_table(&mut self, rows: Rows, which: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {

@@ -4,17 +4,17 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::goroutines;
 use flamelake_model::function_series::{
     FunctionMatch, FunctionPoint, FunctionRegex, FunctionSeries, FunctionSeriesQuery, PartialFunctionSeries,
 };
-use flamelake_model::query::{PartialQuery, SampleFilter, Selection};
+use flamelake_model::query::{SampleFilter, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
 use flamelake_promql::{LabelProjection, Layout, LoadRequest, RangeSeries};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
+use crate::selection::SelfValueOwner;
 
 impl ProfileSource<'_> {
     /// Loads the series of the selected functions. `names` has the stored and the exposed name of each label to group by.
@@ -27,16 +27,18 @@ impl ProfileSource<'_> {
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let first = selection.range.start();
         // As in tables, a goroutine belongs to the innermost function outside the runtime. Totals keep the runtime's functions.
-        let own_type = selection.profile_type.as_ref().filter(|_| selected.metric == Metric::FunctionSelf);
-        let leaf_skips = own_type.map(|kind| goroutines::leaf_skips(&kind.to_string())).unwrap_or_default();
+        let owner = match selected.metric {
+            Metric::FunctionSelf => SelfValueOwner::OutsideRuntime,
+            Metric::Function | Metric::Profile => SelfValueOwner::Innermost,
+        };
         let query = FunctionSeriesQuery {
             selection,
-            filter: SampleFilter { leaf_skips, ..SampleFilter::default() },
+            filter: SampleFilter::default(),
             functions: function_match(&selected.function)?,
             group_by: names.iter().map(|(stored, _)| stored.clone()).collect(),
             step_ms: load.bucket_ms,
         };
-        let answer = self.querier.execute(self.caller, PartialQuery::FunctionSeries(query)).await?;
+        let answer = self.querier.read_unweighted_series(self.caller, query, owner).await?;
         Ok(series(selected, &load.labels, names, answer, first))
     }
 }
