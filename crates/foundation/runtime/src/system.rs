@@ -1,4 +1,4 @@
-//! Facts about the machine and this process that only the operating system knows.
+//! Facts about the machine and this process, as the operating system reports them.
 //!
 //! Each system has one module with the same functions. A fact that the system does not report is `None`.
 

@@ -3,10 +3,9 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-use super::usage::Usage;
+use procfs::process::{LimitValue, Process};
 
-/// Clock ticks per second for the times in `/proc`. Linux fixes this for user space, whatever the kernel's own tick rate is.
-const TICKS_PER_SECOND: f64 = 100.0;
+use super::usage::Usage;
 
 /// The memory limit of the container or service, or else the machine's memory. `None` if the system reports neither.
 pub fn available_bytes() -> Option<u64> {
@@ -19,6 +18,8 @@ fn machine_bytes() -> Option<u64> {
 }
 
 /// The resident memory of the process that is not backed by files. `None` if the system does not report it.
+///
+/// The memory guard calls this often, so it looks for one line and does not parse the whole file.
 pub fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     kib(&status, "RssAnon:").or_else(|| kib(&status, "VmRSS:"))
@@ -26,7 +27,15 @@ pub fn resident_bytes() -> Option<u64> {
 
 /// The soft limit of open files. `None` if it is unlimited or not reported.
 pub fn open_files_limit() -> Option<usize> {
-    field(&fs::read_to_string("/proc/self/limits").ok()?, "Max open files")
+    let limits = Process::myself().ok()?.limits().ok()?;
+    finite_limit(limits.max_open_files.soft_limit)
+}
+
+fn finite_limit(limit: LimitValue) -> Option<usize> {
+    match limit {
+        LimitValue::Value(count) => usize::try_from(count).ok(),
+        LimitValue::Unlimited => None,
+    }
 }
 
 /// The name of this machine.
@@ -37,41 +46,18 @@ pub fn host_name() -> io::Result<String> {
 
 /// Measures this process.
 pub fn usage() -> Usage {
-    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let Ok(process) = Process::myself() else { return Usage::default() };
+    let Ok(stat) = process.stat() else { return Usage::default() };
+    let to_seconds = |ticks: u64| ticks as f64 / procfs::ticks_per_second() as f64;
+    let boot_seconds = procfs::boot_time_secs().ok();
     Usage {
-        cpu_seconds: cpu_seconds(),
-        start_seconds: start_seconds(),
-        resident_bytes: kib(&status, "VmRSS:"),
-        virtual_bytes: kib(&status, "VmSize:"),
-        open_files: fs::read_dir("/proc/self/fd").ok().map(Iterator::count),
-        threads: field(&status, "Threads:"),
+        cpu_seconds: Some(to_seconds(stat.utime + stat.stime)),
+        start_seconds: boot_seconds.map(|boot| boot as f64 + to_seconds(stat.starttime)),
+        resident_bytes: Some(stat.rss * procfs::page_size()),
+        virtual_bytes: Some(stat.vsize),
+        open_files: process.fd_count().ok(),
+        threads: usize::try_from(stat.num_threads).ok(),
     }
-}
-
-fn cpu_seconds() -> Option<f64> {
-    let user_ticks = stat_field(14)?;
-    let system_ticks = stat_field(15)?;
-    Some((user_ticks + system_ticks) / TICKS_PER_SECOND)
-}
-
-fn start_seconds() -> Option<f64> {
-    let boot_seconds = field(&fs::read_to_string("/proc/stat").ok()?, "btime ")?;
-    let ticks_since_boot = stat_field(22)?;
-    Some(boot_seconds as f64 + ticks_since_boot / TICKS_PER_SECOND)
-}
-
-/// Reads a field of `/proc/self/stat` by its number. Splitting starts after the program's name, at field 3, because the name can contain
-/// spaces.
-fn stat_field(number: usize) -> Option<f64> {
-    let stat = fs::read_to_string("/proc/self/stat").ok()?;
-    let (_, fields) = stat.rsplit_once(") ")?;
-    fields.split(' ').nth(number - 3)?.parse().ok()
-}
-
-/// The first number after `name` in a file with one entry per line.
-fn field(table: &str, name: &str) -> Option<usize> {
-    let line = table.lines().find_map(|line| line.strip_prefix(name))?;
-    line.split_whitespace().next()?.parse().ok()
 }
 
 /// Parses a line such as `MemTotal:       24683136 kB` and returns bytes.
@@ -109,6 +95,9 @@ fn cgroup_limits(groups: &Path, mounted: &Path) -> Vec<u64> {
 
 #[cfg(test)]
 mod tests {
+    use procfs::FromRead as _;
+    use procfs::process::Limits;
+
     use super::*;
 
     fn file(path: PathBuf, text: &str) {
@@ -141,13 +130,14 @@ mod tests {
 
     #[test]
     fn the_soft_limit_is_read() {
+        let table = fs::read_to_string("/proc/self/limits").unwrap();
         let limit = |soft: &str| {
-            let table =
-                format!("Limit  Soft  Hard\nMax processes 5 6 processes\nMax open files  {soft}  4096  files\n");
-            field(&table, "Max open files")
+            let old_row = table.lines().find(|row| row.starts_with("Max open files")).unwrap();
+            let table = table.replace(old_row, &format!("Max open files  {soft}  4096  files"));
+            finite_limit(Limits::from_read(table.as_bytes()).unwrap().max_open_files.soft_limit)
         };
         assert_eq!(limit("1024"), Some(1024));
         assert_eq!(limit("unlimited"), None);
-        assert_eq!(field("nothing", "Max open files"), None);
+        assert!(Limits::from_read(&b"nothing"[..]).is_err());
     }
 }
