@@ -1,4 +1,5 @@
-//! Arguments that several commands share: which series, the baseline of a comparison, numbers of rows and percentages.
+//! Arguments that several commands share: the series selection, the baseline of a comparison, row counts and
+//! percentages.
 
 pub(crate) mod against;
 pub(crate) mod gate;
@@ -10,7 +11,7 @@ use flamelake_model::label_name::SERVICE_NAME;
 
 use crate::exit::Exit;
 
-/// The words after a command that select series.
+/// The positional arguments of a command that select series.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct SeriesArgs {
     /// Service, or LABEL=VALUE. Several words must all match: shop pod=shop-1
@@ -19,7 +20,7 @@ pub(crate) struct SeriesArgs {
 }
 
 impl SeriesArgs {
-    /// Combines the words with the selector of `--query`.
+    /// Combines the positional arguments with the `--query` selector into one selector.
     pub(crate) fn selector(&self, query: &str) -> anyhow::Result<String> {
         let words = std::iter::once(query).chain(self.words.iter().map(String::as_str));
         selector(words).map_err(Exit::usage)
@@ -28,12 +29,14 @@ impl SeriesArgs {
 
 /// Parses a number of rows. 0 is rejected, because the output would look as if nothing had been found.
 pub(crate) fn rows(text: &str) -> Result<usize, String> {
-    text.parse().ok().filter(|rows| *rows > 0).ok_or_else(|| "write a number from 1".to_owned())
+    text.parse().ok().filter(|rows| *rows > 0).ok_or_else(|| "expected a whole number of at least 1".to_owned())
 }
 
 pub(crate) fn percent(text: &str) -> Result<f64, String> {
     let number = text.strip_suffix('%').unwrap_or(text).parse::<f64>().ok();
-    number.filter(|percent| percent.is_finite() && *percent >= 0.0).ok_or_else(|| "write 2 or 2%".to_owned())
+    number
+        .filter(|percent| percent.is_finite() && *percent >= 0.0)
+        .ok_or_else(|| "expected a percentage, such as 2 or 2%".to_owned())
 }
 
 /// Accepts `service` as a short form of the label `service_name`.

@@ -1,16 +1,17 @@
 //! Finds the source file of a function in the user's checkout.
 //!
-//! The path comes from a profile, which anybody with a token can push. So only files within the checkout or Go's cache of modules are read,
-//! and only if they fit.
+//! The file path comes from a profile and is untrusted, because anyone with a token can push profiles. Only files
+//! inside the checkout or Go's module cache are read, and they are shown only if their contents match the profile.
 
 use std::path::{Path, PathBuf};
 
 use flamelake_analysis::report::LineRow;
 use flamelake_config::read_text;
 
-/// A declaration can follow the line that a profile states, because decorators and attributes come first.
+/// Number of lines to search for a function's declaration, from the start line in the profile. Decorators and
+/// attributes can precede the declaration.
 const DECLARATION_LINES: usize = 4;
-/// The search for a class ends after this many folders.
+/// Maximum number of folders to search for the source file of a JVM class.
 const FOLDERS_MAX: usize = 100_000;
 
 /// Returns the lines of the file that `rows` are in, or a sentence that says why they cannot be shown.
@@ -33,7 +34,7 @@ pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Re
             .or_else(|_| std::fs::read(&path).map(|bytes| String::from_utf8_lossy(&bytes).into_owned()));
         let text = text.map_err(|error| format!("{}: {error}", path.display()))?;
         let lines: Vec<String> = text.lines().map(str::to_owned).collect();
-        let Some(why) = find_misfit(&lines, function, rows) else { return Ok(lines) };
+        let Some(why) = find_mismatch(&lines, function, rows) else { return Ok(lines) };
         problem.get_or_insert(format!(
             "{} does not fit the profile: {why}. Check out the version that ran.",
             path.display()
@@ -44,7 +45,8 @@ pub(crate) fn read_source(folder: &Path, function: &str, rows: &[LineRow]) -> Re
     }))
 }
 
-/// Lists the files whose path is an end of `file`, the longest first, from this folder or one above it within the repository.
+/// Lists the existing files whose relative path is a suffix of `file`, longest suffix first. Searches `folder` and its
+/// parents up to `root`.
 fn find_by_path(root: &Path, folder: &Path, file: &str) -> Vec<PathBuf> {
     // With `-trimpath`, Go adds a version to the folder of each module of the repository.
     let parts = split_path(file).map(|part| part.split_once("@v").map_or(part, |(folder, _)| folder));
@@ -70,7 +72,8 @@ fn find_module_file(file: &str) -> Option<PathBuf> {
     find_in_modules(&variable("GOMODCACHE").map(PathBuf::from).or_else(|| Some(workspace()?.join("pkg/mod")))?, file)
 }
 
-/// Finds a file of a module that Go has downloaded. The cache writes each capital of a module's path as `!` and the small letter.
+/// Finds a file in Go's module cache. The cache escapes each uppercase letter of a module path as `!` followed by the
+/// lowercase letter.
 fn find_in_modules(cache: &Path, file: &str) -> Option<PathBuf> {
     let (module, rest) = file.rsplit_once("/pkg/mod/").map_or(file, |(_, inside)| inside).split_once("@v")?;
     let escape =
@@ -81,7 +84,8 @@ fn find_in_modules(cache: &Path, file: &str) -> Option<PathBuf> {
     (path.starts_with(&cache) && path.extension()? == "go" && path.is_file()).then_some(path)
 }
 
-/// Recordings of the JVM name no files. Returns the path of a method's outermost class: `com/acme/Cart` for `com.acme.Cart$Item.add`.
+/// Returns the path of a JVM method's outermost class: `com/acme/Cart` for `com.acme.Cart$Item.add`. JVM profiles
+/// contain no file paths.
 fn class_path(function: &str) -> Option<String> {
     let (class, _) = function.split('(').next()?.rsplit_once('.')?;
     let path = class.split('$').next()?.replace('.', "/");
@@ -92,7 +96,8 @@ fn is_jvm_source(path: &Path) -> bool {
     path.extension().is_some_and(|own| ["java", "kt", "scala", "groovy"].iter().any(|known| own == *known))
 }
 
-/// Searches the repository, because each build tool has its own folders for sources. Links are not followed.
+/// Finds the source files of a JVM class. Searches the whole repository, because source layouts differ between build
+/// tools. Symbolic links are not followed.
 fn find_class(root: &Path, class: &str) -> Vec<PathBuf> {
     // Kotlin puts the functions of `Cart.kt` into the class `CartKt`.
     let ends = [class, class.strip_suffix("Kt").unwrap_or(class)];
@@ -117,7 +122,8 @@ fn find_class(root: &Path, class: &str) -> Vec<PathBuf> {
     found
 }
 
-fn find_misfit(lines: &[String], function: &str, rows: &[LineRow]) -> Option<String> {
+/// Checks that a source file matches the lines in the profile. Returns the reason if it does not.
+fn find_mismatch(lines: &[String], function: &str, rows: &[LineRow]) -> Option<String> {
     for number in rows.iter().map(|row| row.place.line).filter(|line| *line > 0) {
         match lines.get(number as usize - 1).map(|line| line.trim()) {
             None => return Some(format!("it ends before line {number}")),
@@ -132,13 +138,14 @@ fn find_misfit(lines: &[String], function: &str, rows: &[LineRow]) -> Option<Str
     if start == 0 {
         return (!lines.iter().any(|line| line.contains(name))).then(|| format!("it has no {name}"));
     }
-    // The compiler of Go states the very line of the declaration.
+    // Go profiles give the exact line of the declaration.
     let count = if rows.last()?.place.file.ends_with(".go") { 1 } else { DECLARATION_LINES };
     let is_declared = lines.iter().skip(start - 1).take(count).any(|line| line.contains(name));
     (!is_declared).then(|| format!("{name} does not begin at line {start}"))
 }
 
-/// The word that the source has for a function. Closures and generated functions have none.
+/// Returns the identifier under which a function is declared in the source, or `None` for closures and generated
+/// functions.
 fn declared_name(function: &str) -> Option<&str> {
     let name = function.trim_end_matches("[...]").rsplit(['.', ':', '#', ' ']).next()?;
     let is_word = name.chars().all(|char| char.is_alphanumeric() || char == '_');

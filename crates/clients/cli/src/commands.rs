@@ -1,4 +1,4 @@
-//! The list of commands. Each one is implemented in the module of its name.
+//! The list of CLI commands. Each command is implemented in the module of the same name.
 
 mod admin;
 mod callers;
@@ -89,7 +89,7 @@ enum Command {
         /// The shell.
         shell: clap_complete::Shell,
     },
-    /// Called by those scripts.
+    /// Print completion candidates. Called by the shell completion scripts.
     #[command(hide = true)]
     Complete(complete::Complete),
     /// Upload symbols of native programs, or source maps, which give frames their function names.
@@ -118,7 +118,7 @@ impl Commands {
         Self::command().get_subcommands().map(|command| command.get_name().to_owned()).collect()
     }
 
-    /// Whether this is one of the commands of `flamelake admin` that use a server.
+    /// Whether `name` is a subcommand of `flamelake admin` that talks to a server.
     pub fn is_admin_command(name: &str) -> bool {
         use clap::CommandFactory as _;
         Self::command().find_subcommand("admin").is_some_and(|admin| admin.find_subcommand(name).is_some())

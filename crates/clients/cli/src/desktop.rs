@@ -1,4 +1,4 @@
-//! What commands that keep running need from their surroundings: the signals that stop them, and a browser.
+//! Helpers for long-running commands: waiting for a stop signal, and opening a browser.
 
 use std::process::Stdio;
 

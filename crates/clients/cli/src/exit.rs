@@ -1,5 +1,5 @@
-//! The exit codes of the commands: 0 success, 1 failure, 2 wrong usage (as in clap), 3 nothing found, 4 a check failed, 5 a delete
-//! has kept profiles, and 128 plus the number of a signal.
+//! The exit codes of the commands: 0 success, 1 failure, 2 wrong usage (as in clap), 3 nothing found, 4 a check failed,
+//! 5 a delete left profiles behind, and 128 plus the number of a signal.
 
 use std::process::ExitCode;
 
@@ -17,7 +17,7 @@ pub enum Exit {
     /// The check of `--fail-over` failed, or a release has a regression.
     #[error("{0}")]
     Check(String),
-    /// A delete has ended, but profiles that can match it are still stored.
+    /// A delete has finished, but some profiles that may match its selector are still stored.
     #[error("{0}")]
     Kept(String),
     /// The signal with this number ended the command.
@@ -33,7 +33,7 @@ impl Exit {
             Some(Self::Empty(_)) => ExitCode::from(3),
             Some(Self::Check(_)) => ExitCode::from(4),
             Some(Self::Kept(_)) => ExitCode::from(5),
-            // This is the convention of shells.
+            // Shells report an exit by signal as 128 plus the signal number.
             Some(Self::Signal(number)) => ExitCode::from(128 + number),
             None if error.is::<UsageError>() => ExitCode::from(2),
             None => ExitCode::FAILURE,

@@ -1,4 +1,4 @@
-//! The words of a command that is about one function.
+//! Resolves the function argument of `flamelake callers` and `flamelake list` to one function name.
 
 use anyhow::{Context as _, bail, ensure};
 use clap::Args;
@@ -24,14 +24,15 @@ pub(crate) struct FunctionArgs {
 }
 
 impl FunctionArgs {
-    /// The words that select series, which are all but the last one.
-    pub(crate) fn which(&self) -> SeriesArgs {
+    /// Returns the arguments that select series, which are all but the last one.
+    pub(crate) fn series_args(&self) -> SeriesArgs {
         SeriesArgs { words: self.words.split_last().map(|(_, words)| words.to_vec()).unwrap_or_default() }
     }
 
-    /// Returns the function that is meant, and a line that names other matches if there are any.
+    /// Returns the function that best matches the last argument, and a line that lists other matches. The line is empty
+    /// if nothing else matches.
     pub(crate) async fn find(&self, view: &View, queries: &QueryClient) -> anyhow::Result<(String, String)> {
-        let text = self.words.last().context("a function")?;
+        let text = self.words.last().context("the function name is missing")?;
         let mut others = find_functions(view, queries, text).await?;
         let function = others.remove(0);
         others.truncate(OTHERS);

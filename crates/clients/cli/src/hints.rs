@@ -1,4 +1,4 @@
-//! Tells the user why a query covers less than requested or finds nothing, and what to try instead.
+//! Messages that explain why a query covers less than requested or finds nothing, and what to try instead.
 
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::report::Report;
@@ -14,7 +14,8 @@ use flamelake_runtime::clock::SystemClock;
 use crate::output::terminal::{escape_line_breaks, remark};
 use crate::time::{show, show_range};
 
-/// Formats the server's notes about a report. The note about missing rows is included only `with_rows_left_out`.
+/// Formats the server's notes about a report. The note about omitted rows is included only if `with_rows_left_out` is
+/// set.
 pub(crate) fn note_lines(report: &Report, with_rows_left_out: bool) -> Vec<String> {
     let notes = report.notes.iter().filter(|note| with_rows_left_out || note.kind != "rows_left_out");
     notes.map(|note| format!("note: {}", note.text)).collect()
@@ -25,12 +26,13 @@ pub(crate) fn show_notes(report: &Report, with_rows_left_out: bool) {
     note_lines(report, with_rows_left_out).iter().for_each(|line| remark(line));
 }
 
-/// Writes to standard error what the headers of the responses so far have said about cut ranges and missing data.
+/// Prints the warnings about shortened time ranges and missing data that the server's responses have carried so far.
 pub(crate) fn show_warnings(client: &Client) {
     client.warnings().iter().for_each(|text| remark(&format!("note: {text}")));
 }
 
-/// Creates a [`QueryClient`]. If it cuts the range to the look-back in order to split it, the server cannot report that, so this warns.
+/// Creates a [`QueryClient`]. Prints a warning if the client shortens the range to the look-back limit before splitting
+/// it, because the server then cannot warn.
 pub(crate) async fn open_queries(
     client: Client,
     selector: String,
@@ -82,7 +84,7 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
             text += &format!("; did you mean {near}?");
         }
     }
-    if let Some(last) = tell_last_run(queries).await {
+    if let Some(last) = describe_last_run(queries).await {
         text += &format!("; {last}");
     }
     for service in misplaced_services(&queries.selector) {
@@ -104,15 +106,16 @@ pub(crate) async fn explain_empty(queries: &QueryClient) -> String {
     text
 }
 
-/// Returns the server's reason for an empty result, with the commands to try instead.
+/// Asks the server why a query found nothing. Returns the reason, with commands to try instead.
 pub(crate) async fn ask_why_empty(queries: &QueryClient) -> Option<String> {
     let kind = queries.wanted_type.as_deref().unwrap_or_default();
     let found = queries.client().why_empty(kind, &queries.selector, queries.range).await?;
     Some(write_reason(&found, |text| escape_line_breaks(text).into_owned()))
 }
 
-/// Says when a selection last had profiles in the 30 days before its range.
-pub(crate) async fn tell_last_run(queries: &QueryClient) -> Option<String> {
+/// Returns a sentence that states when the selected series last had profiles, searching the 30 days before the query's
+/// range.
+pub(crate) async fn describe_last_run(queries: &QueryClient) -> Option<String> {
     let [from, _] = queries.range;
     let length = fetch_limits(queries.client()).await.length_ms().min(30 * 24 * HOUR_MS);
     let request = ReadingsRequest::new(
@@ -124,11 +127,11 @@ pub(crate) async fn tell_last_run(queries: &QueryClient) -> Option<String> {
     (total.profiles > 0).then(|| format!("{} last ran at {}", queries.selector, show(total.last_ms)))
 }
 
-/// Says for each side of a comparison that has no profiles when it last ran.
+/// For each side of a comparison that has no profiles in its range, prints when it last had any.
 pub(crate) async fn show_last_runs(found: &Comparison, base: &QueryClient, candidate: &QueryClient) {
     for (side, queries) in [(&found.baseline, base), (&found.candidate, candidate)] {
         if side.profiles == 0
-            && let Some(last) = tell_last_run(queries).await
+            && let Some(last) = describe_last_run(queries).await
         {
             remark(&format!("note: {last}: choose an earlier --from"));
         }

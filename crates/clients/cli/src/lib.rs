@@ -1,7 +1,7 @@
-//! The commands that use a server from a terminal, such as `flamelake push` and `flamelake top`.
+//! The command-line client: `flamelake push`, `flamelake top` and the other commands that talk to a server.
 //!
-//! `commands` has one file per command, and `output` draws their results. The commands reach the server only through its public API, with
-//! `flamelake_client`. Nothing here knows the roles, the storage or the settings of a server.
+//! `commands` has one file per command, and `output` formats their results. The commands use only the server's public
+//! API, through `flamelake_client`. This crate does not depend on the server's roles, storage or configuration.
 
 mod exit;
 mod time;

@@ -1,6 +1,6 @@
 //! Fetches profiles from a program that serves `/debug/pprof`, for `flamelake scrape`, `ui` and `push`.
 //!
-//! A program has its own credentials. The token and tenant of the server are never sent to it.
+//! A profiled program has its own credentials. The Flamelake server's token and tenant are never sent to it.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -21,19 +21,19 @@ use crate::target::{secret, token_or_file};
 pub(crate) const RESPONSE_BYTES_MAX: usize = 256 << 20;
 /// How long a program may take to answer, in addition to the duration of a CPU profile.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Where Go serves its profiles.
+/// The default base path of Go's `net/http/pprof` handlers.
 const USUAL_FOLDER: &str = "/debug/pprof";
-/// How much of an error response is quoted.
+/// Maximum number of bytes of an error response to include in a message.
 const QUOTED_BYTES_MAX: usize = 200;
 
-/// The credentials for programs.
+/// The token and TLS files for connecting to a profiled program.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Profiled program")]
 pub(crate) struct Credentials {
     /// Bearer token for the profiled program. Prefer the variable: other users can see command lines.
     #[arg(long, env = "FLAMELAKE_TARGET_TOKEN", hide_env_values = true, value_parser = secret, value_name = "TOKEN")]
     pub(crate) target_token: Option<Secret>,
-    /// File that contains that token.
+    /// File that contains the bearer token for the profiled program.
     #[arg(long, value_name = "FILE")]
     pub(crate) target_token_file: Option<PathBuf>,
     /// PEM file with the CA certificates that signed the program's certificate. Default: the CA certificates of this machine.
@@ -42,12 +42,12 @@ pub(crate) struct Credentials {
     /// PEM file with a client certificate for the program. It may also contain the private key.
     #[arg(long, value_name = "FILE")]
     pub(crate) target_tls_cert: Option<PathBuf>,
-    /// PEM file with that private key.
+    /// PEM file with the private key of --target-tls-cert.
     #[arg(long, value_name = "FILE", requires = "target_tls_cert")]
     pub(crate) target_tls_key: Option<PathBuf>,
 }
 
-/// Why a program did not return a profile. The messages continue a sentence that begins with its address.
+/// Why a program did not return a profile. Each message is printed after the program's address.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum FetchError {
     #[error("cannot be reached: {0}")]
@@ -76,7 +76,8 @@ pub(crate) struct Endpoint {
     credentials: Credentials,
 }
 
-/// Whether an argument that can also be a file is an address: `http://shop:6060`, or `shop:6060` if no such file exists.
+/// Whether a command-line argument is a network address rather than a file: `http://shop:6060`, or `shop:6060` if no
+/// such file exists.
 pub(crate) fn is_address(argument: &std::path::Path) -> bool {
     let text = argument.to_string_lossy().to_ascii_lowercase();
     let host = text.split('/').next().unwrap_or_default();
@@ -103,18 +104,19 @@ impl Endpoint {
         Ok(endpoint)
     }
 
-    /// The file is read for each request, because tokens are rotated.
+    /// Returns the bearer token. The token file is reread for each request, because tokens may be rotated.
     fn token(&self) -> anyhow::Result<Option<Secret>> {
         let Credentials { target_token, target_token_file, .. } = &self.credentials;
         token_or_file(target_token.clone(), target_token_file.as_deref(), "the target's token file")
     }
 
-    /// The host and port, which is the label `instance`.
+    /// Returns `host:port`, which is the value of the `instance` label.
     pub(crate) fn instance(&self) -> String {
         format!("{}:{}", self.url.host_str().unwrap_or_default(), self.url.port_or_known_default().unwrap_or_default())
     }
 
-    /// The address of a path for messages. It has neither password nor parameters, which may be secret.
+    /// Formats the URL of a path for messages. The password and query parameters are omitted, because they may be
+    /// secret.
     pub(crate) fn show(&self, path: &str) -> String {
         format!("{}://{}{path}", self.url.scheme(), &self.url[Position::BeforeHost..Position::AfterPort])
     }
@@ -124,7 +126,7 @@ impl Endpoint {
         self.url.path().trim_end_matches('/')
     }
 
-    /// The folders in which the profiles may be, the most likely one first.
+    /// Lists the base paths under which the program may serve its profiles, the most likely one first.
     pub(crate) fn folders(&self) -> Vec<String> {
         match self.path() {
             "" => vec![USUAL_FOLDER.to_owned()],
@@ -135,24 +137,25 @@ impl Endpoint {
         }
     }
 
-    /// The value of the user's parameter `seconds`.
+    /// Returns the `seconds` parameter of the URL that the user gave, if any.
     pub(crate) fn seconds(&self) -> Option<u64> {
         self.url.query_pairs().find(|(name, _)| name == "seconds").and_then(|(_, value)| value.parse().ok())
     }
 
-    /// The file name of the program, or else its host and port.
+    /// Returns the program's executable name from its `cmdline` endpoint, or else its host and port.
     pub(crate) async fn program_name(&self, folder: &str) -> String {
         let line = self.fetch(&format!("{folder}/cmdline"), None, false).await.unwrap_or_default();
         let program = line.split(|byte| *byte == 0).next().and_then(|first| std::str::from_utf8(first).ok());
         let name =
             program.and_then(|path| path.rsplit(['/', '\\']).next()).unwrap_or_default().trim_end_matches(".exe");
-        // A server that answers every path with a page has no command line.
+        // Check that the result looks like a file name, because some servers return an HTML page for every path.
         let is_name =
             (1..=100).contains(&name.len()) && name.chars().all(|c| c.is_alphanumeric() || "._-+@ ".contains(c));
         if is_name { name.to_owned() } else { self.instance() }
     }
 
-    /// Fetches a path with the user's parameters. `seconds` replaces the user's, and `debug` is sent only if `keeps_debug`.
+    /// Fetches a path with the query parameters of the user's URL. `seconds` replaces the parameter of that name, and
+    /// `debug` is kept only if `keeps_debug` is set.
     pub(crate) async fn fetch(&self, path: &str, seconds: Option<u64>, keeps_debug: bool) -> Result<Bytes, FetchError> {
         let mut url = self.url.clone();
         url.set_path(path);
@@ -161,7 +164,9 @@ impl Endpoint {
         let timeout = TIMEOUT.saturating_add(Duration::from_secs(seconds.unwrap_or_default().min(86_400)));
         let target = url[..Position::AfterQuery].trim_end_matches('?');
         let mut request = self.client.get(target).timeout(timeout);
-        if let Some(token) = self.token().map_err(|error| FetchError::Failed(format!("was not asked: {error:#}")))? {
+        if let Some(token) = self.token().map_err(|error| {
+            FetchError::Failed(format!("was not contacted, because its token cannot be read: {error:#}"))
+        })? {
             request = request.bearer_auth(token.expose());
         }
         let failure = |error: reqwest::Error| match error.is_timeout() && !error.is_connect() {
@@ -211,7 +216,7 @@ fn refusal(status: StatusCode, body: &[u8]) -> FetchError {
         _ if text.contains("WriteTimeout") => FetchError::TooLong,
         404 | 405 | 501 => FetchError::Missing(status.to_string()),
         401 | 403 => FetchError::Denied(status),
-        // A proxy answers for a program that is down.
+        // These statuses usually come from a proxy in front of a program that is down.
         408 | 502..=504 | 524 => FetchError::Down(status.to_string()),
         _ => FetchError::Failed(format!("answered {status}: {}", escape_line_breaks(text.trim()))),
     }

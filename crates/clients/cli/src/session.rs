@@ -30,7 +30,7 @@ pub(crate) fn save(url: &str, session: Option<String>) -> anyhow::Result<PathBuf
     let mut sessions = read(&file);
     sessions.remove(url);
     sessions.extend(session.map(|session| (url.to_owned(), session)));
-    let folder = file.parent().context("the path has no folder")?;
+    let folder = file.parent().context("the session file's path has no parent folder")?;
     std::fs::DirBuilder::new().recursive(true).mode(0o700).create(folder)?;
     let new = file.with_extension("new");
     let mut options = std::fs::OpenOptions::new();

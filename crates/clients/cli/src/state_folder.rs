@@ -7,7 +7,8 @@ pub(crate) fn user_state_folder() -> Option<PathBuf> {
     state_folder(|name| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from))
 }
 
-/// The folder is below `XDG_STATE_HOME`, or else `~/.local/state`. `variable` reads the environment.
+/// Returns the `flamelake` folder below `XDG_STATE_HOME`, or else below `~/.local/state`. `variable` reads an
+/// environment variable.
 fn state_folder(variable: impl Fn(&str) -> Option<PathBuf>) -> Option<PathBuf> {
     let folder = variable("XDG_STATE_HOME").or_else(|| Some(variable("HOME")?.join(".local/state")));
     folder.map(|folder| folder.join("flamelake"))

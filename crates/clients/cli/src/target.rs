@@ -11,7 +11,7 @@ use url::form_urlencoded::Serializer;
 
 use crate::session;
 
-/// The server to use, and the identity to use it with.
+/// The flags that select the server and the credentials for it.
 #[derive(Clone, Debug, Default, Args)]
 #[command(next_help_heading = "Server")]
 pub(crate) struct Target {
@@ -51,7 +51,7 @@ pub(crate) fn secret_or_file(given: Option<Secret>, file: Option<&Path>, flag: &
     Ok(Some(Secret::new(text)))
 }
 
-/// Like [`secret_or_file`], for a token, which never has white space around it or several lines.
+/// Like [`secret_or_file`], for a token. Trims whitespace, and rejects a token with several lines.
 pub(crate) fn token_or_file(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
     let Some(secret) = secret_or_file(given, file, flag)? else { return Ok(None) };
     let token = secret.expose().trim();
@@ -68,11 +68,11 @@ impl Target {
     }
 
     /// The address of a service's flame graph in the web UI.
-    pub(crate) fn page_of(&self, client: &Client, service: &str) -> String {
+    pub(crate) fn service_link(&self, client: &Client, service: &str) -> String {
         self.link(client, &[("service", service)])
     }
 
-    /// The address of the web UI with these parameters.
+    /// Returns a link to the web UI with the given query parameters and the tenant.
     pub(crate) fn link(&self, client: &Client, parameters: &[(&str, &str)]) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(parameters).extend_pairs(self.tenant.iter().map(|tenant| ("tenant", tenant)));

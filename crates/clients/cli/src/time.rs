@@ -46,7 +46,7 @@ pub(crate) fn show_range(range: [i64; 2]) -> String {
 pub(crate) fn duration(text: &str) -> Result<std::time::Duration, String> {
     flamelake_config::parse_duration(text)
         .filter(|duration| !duration.is_zero())
-        .ok_or_else(|| "write a duration such as 15s or 1m".to_owned())
+        .ok_or_else(|| "expected a duration such as 15s or 1m".to_owned())
 }
 
 impl Zone {

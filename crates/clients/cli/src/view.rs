@@ -57,7 +57,8 @@ impl View {
         Ok(())
     }
 
-    /// Fetches a report. If the tenant has no profiles at all in the range, that is an error even without `--fail-if-empty`.
+    /// Fetches a report. If the tenant has no profiles at all in the range, that is an error even without
+    /// `--fail-if-empty`.
     pub(crate) async fn fetch_report(
         &self,
         queries: &QueryClient,
@@ -71,7 +72,8 @@ impl View {
         Ok(report)
     }
 
-    /// Like [`Self::show`] for a report, followed by the server's notes. Profiles without samples are a result: they cost nothing.
+    /// Like [`Self::show`] for a report, followed by the server's notes. Profiles without samples do not count as an
+    /// empty result, but as zero cost.
     pub(crate) async fn show_report(
         &self,
         queries: &QueryClient,
@@ -86,7 +88,8 @@ impl View {
             None if has_profiles => print_drawn(&table())?,
             None => {}
         }
-        // A table counts its missing rows itself, and a user who limits the rows expects some to be missing.
+        // Mention omitted rows only in JSON and CSV without `--rows`. A table reports them itself, and a user who sets
+        // a limit expects them.
         show_notes(report, self.format != Format::Table && request.limit == Some(ROWS_MAX));
         if has_profiles
             && report.total.sum == 0
@@ -104,7 +107,7 @@ impl View {
         note_lines(report, false).iter().map(|line| line.chars().count().div_ceil(columns)).sum()
     }
 
-    /// Returns the heading with the types and the range that the server has read.
+    /// Returns the heading of a report: its profile types, its selector and the range that the server read.
     pub(crate) fn report_head(&self, queries: &QueryClient, report: &Report) -> String {
         self.screen.fit_name(&title_of(queries, report), 0).into_owned()
     }
@@ -119,7 +122,7 @@ impl View {
     }
 }
 
-/// Names the types, the selection and the range of a report.
+/// Returns a title with the profile types, the selection and the time range of a report.
 pub(crate) fn title_of(queries: &QueryClient, report: &Report) -> String {
     let mut names: Vec<String> = report.profile_types.iter().map(|id| short_name(id)).collect();
     names.dedup();

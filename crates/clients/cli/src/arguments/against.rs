@@ -33,7 +33,7 @@ impl BaselineArgs {
     pub(crate) fn resolve(&self, query: &str, times: [i64; 2]) -> anyhow::Result<(String, [i64; 2])> {
         if let Some(text) = &self.against {
             let now_ms = SystemClock::shared().unix_nanos() / 1_000_000;
-            let found = read(text, query, times, now_ms, Zone::local());
+            let found = parse_against(text, query, times, now_ms, Zone::local());
             return found.map_err(|error| Exit::usage(format!("--against: {error}")));
         }
         let [start, end] = times;
@@ -50,7 +50,14 @@ impl BaselineArgs {
     }
 }
 
-fn read(text: &str, query: &str, times: [i64; 2], now_ms: i64, zone: Zone) -> Result<(String, [i64; 2]), String> {
+/// Parses the value of `--against` as a time offset, a start time or label matchers, in that order.
+fn parse_against(
+    text: &str,
+    query: &str,
+    times: [i64; 2],
+    now_ms: i64,
+    zone: Zone,
+) -> Result<(String, [i64; 2]), String> {
     let earlier = if text.trim() == "yesterday" { Some(DAY_MS) } else { span_ms(text) };
     if let Some(span) = earlier {
         return Ok((query.to_owned(), times.map(|ms| zone.earlier(ms, span))));
@@ -70,7 +77,7 @@ mod tests {
         const HOUR: i64 = 3_600_000;
         let now = 1_795_359_600_000;
         let times = [now - HOUR, now];
-        let of = |text| read(text, r#"{service_name="shop", version="2"}"#, times, now, Zone::UTC).unwrap();
+        let of = |text| parse_against(text, r#"{service_name="shop", version="2"}"#, times, now, Zone::UTC).unwrap();
         for (text, hours) in [("yesterday", 24), ("2h", 2), ("1 week ago", 168), ("yesterday 13:00", 25), ("12:00", 2)]
         {
             let (query, found) = of(text);
@@ -79,6 +86,6 @@ mod tests {
         }
         assert_eq!(of("version=1"), (r#"{service_name="shop",version="1"}"#.to_owned(), times));
         assert_eq!(of("cart").0, r#"{version="2",service_name="cart"}"#);
-        assert!(read("a~b", "{}", times, now, Zone::UTC).is_err());
+        assert!(parse_against("a~b", "{}", times, now, Zone::UTC).is_err());
     }
 }

@@ -1,4 +1,4 @@
-//! The flags with which `gate` and both `diff` commands decide whether a pipeline may go on.
+//! The flags that make `gate` and both `diff` commands fail a CI pipeline on a regression.
 
 use anyhow::bail;
 use clap::Args;
@@ -8,7 +8,7 @@ use super::percent;
 use crate::exit::Exit;
 use crate::output::terminal::{escape_line_breaks, remark};
 
-/// What counts as a regression.
+/// The flags that define which cost increase counts as a regression.
 #[derive(Clone, Debug, Default, Args)]
 pub(crate) struct GateArgs {
     /// End with exit code 4 if a function costs more for the same work, by more than this share of the baseline's total: 2 or 2%.
@@ -23,13 +23,14 @@ pub(crate) struct GateArgs {
 }
 
 impl GateArgs {
-    /// Fails if the candidate is slower, and otherwise states the outcome on standard error.
+    /// Returns an error if the candidate is slower than the baseline. Otherwise, prints the outcome to standard error.
     pub(crate) fn check(&self, found: &Comparison) -> anyhow::Result<()> {
         self.decide(found)?.iter().for_each(|line| remark(&escape_line_breaks(line)));
         Ok(())
     }
 
-    /// The error determines the exit code. The value has the lines for a gate that passes.
+    /// Applies `--fail-over` to a comparison. Returns the lines to print if the check passes, or an error that carries
+    /// the exit code.
     pub(crate) fn decide(&self, found: &Comparison) -> anyhow::Result<Vec<String>> {
         let Some(most) = self.fail_over else { return Ok(Vec::new()) };
         let outcome = found.state_outcome(most / 100.0, str::to_owned);
@@ -55,7 +56,7 @@ impl GateArgs {
                 format_change(work)
             )
         });
-        // An older server does not say what the noise allows.
+        // Older servers do not report `regressions`, without which the outcome cannot be stated.
         Ok(found.regressions.as_ref().map(|_| outcome).into_iter().chain(hint).collect())
     }
 }

@@ -1,4 +1,4 @@
-//! The flags that filter stacks. Each is a term of the server's filter.
+//! The flags that filter stacks. Each flag becomes one term of the stack filter that is sent to the server.
 
 use clap::Args;
 use flamelake_model::stack_filter::{StackFilter, write_term};

@@ -1,4 +1,5 @@
-//! The commands of `flamelake admin` that use a server. The others read the storage themselves, and are in the crate `flamelake`.
+//! The `flamelake admin` commands that talk to a server. The admin commands that access storage directly are in the
+//! `flamelake` crate.
 
 mod api;
 mod delete;
@@ -22,7 +23,7 @@ pub(crate) enum Admin {
     Tokens(tokens::Tokens),
     /// Show what each tenant has used in a month.
     Usage(usage::Usage),
-    /// Show who was refused in the last hour for their token or the state of their tenant.
+    /// List the clients whose requests were rejected in the last hour because of their token or their tenant's state.
     Refused(ApiArgs),
     /// Show who has changed tenants, limits and tokens, the newest 50 changes first.
     Changes {
@@ -32,7 +33,8 @@ pub(crate) enum Admin {
         #[command(flatten)]
         api: ApiArgs,
     },
-    /// After a loss in the bucket: store the tenants and tokens again, as far as the running processes know them.
+    /// Restore the stored tenants and tokens from the memory of the running processes, after data was lost from the
+    /// bucket.
     Repair(ApiArgs),
     /// Delete profiles permanently, with a receipt that says whether anything is left.
     #[command(subcommand)]

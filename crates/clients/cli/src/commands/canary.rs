@@ -31,10 +31,10 @@ use crate::target::Target;
 
 const QUERY: &str = "querier.v1.QuerierService/SelectMergeStacktraces";
 const PROFILE_TYPE: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
-/// The pause between two attempts within one round.
+/// Delay before a failed push or query is retried.
 const PAUSE: Duration = Duration::from_millis(250);
-/// Maximum number of profiles that wait for their second read. Only unusual flags exceed it, and the oldest profiles are then not read
-/// again.
+/// Maximum number of profiles that are queued for their second read. If the queue overflows, which needs unusual flags,
+/// the oldest profiles are dropped from it.
 const WAITING_MAX: usize = 10_000;
 
 #[derive(Debug, Args)]
@@ -92,7 +92,7 @@ impl Canary {
         }
         let outcome = tokio::select! {
             outcome = self.rounds(&prober) => outcome,
-            signal = stop_signal() => signal.map(|_| ()).context("signals cannot be received"),
+            signal = stop_signal() => signal.map(|_| ()).context("cannot install the signal handlers"),
         };
         if let Some(url) = &self.then_post {
             // The exit code reflects the check itself, so only report this failure.
@@ -168,9 +168,9 @@ impl Age {
 /// Why a profile could not be read back.
 #[derive(Debug, thiserror::Error)]
 enum Fault {
-    #[error("the push of a profile failed")]
+    #[error("the canary could not push its test profile")]
     Push(#[source] CallError),
-    #[error("the query for a profile failed")]
+    #[error("the canary's query for its test profile failed")]
     Query(#[source] CallError),
     #[error("the server acknowledged the {} profile of {}, but a query does not find it", .age.word(), crate::time::show(*.at_ms))]
     Missing { age: Age, at_ms: i64 },
@@ -269,8 +269,8 @@ impl Prober {
     }
 }
 
-/// Whether to retry. A deliberate rejection is final, but an unreachable server may come back, and the proxy of a service mesh may still be
-/// starting.
+/// Whether a failed call is worth retrying. A rejection by the server is final, but an unreachable server may come
+/// back, and a service mesh proxy may still be starting.
 fn may_recover(error: &CallError) -> bool {
     error.is_transient() || matches!(error, CallError::Other(_))
 }
@@ -329,7 +329,8 @@ async fn listen(address: &str) -> anyhow::Result<TcpListener> {
 }
 
 async fn post(url: &str) -> anyhow::Result<()> {
-    let (server, path) = url.rsplit_once('/').context("not a URL")?;
+    let (server, path) =
+        url.rsplit_once('/').context("expected a URL with a path, such as http://localhost:15020/quitquitquit")?;
     let client = Client::new(&ClientOptions { url: server.to_owned(), ..ClientOptions::default() })?;
     client.post_body(path, "text/plain", Bytes::new()).await?;
     Ok(())
@@ -337,12 +338,12 @@ async fn post(url: &str) -> anyhow::Result<()> {
 
 fn duration(text: &str) -> Result<Duration, String> {
     duration_or_zero(text).and_then(|found| {
-        if found.is_zero() { Err("write a duration such as 15s or 1m".to_owned()) } else { Ok(found) }
+        if found.is_zero() { Err("expected a duration such as 15s or 1m".to_owned()) } else { Ok(found) }
     })
 }
 
 fn duration_or_zero(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| "write a duration such as 15s or 1m".to_owned())
+    parse_duration(text).ok_or_else(|| "expected a duration such as 15s or 1m".to_owned())
 }
 
 #[cfg(test)]

@@ -28,13 +28,13 @@ pub(crate) struct Complete {
 /// The kind of word that is expected at the cursor.
 #[derive(Debug, PartialEq, Eq)]
 enum WordKind {
-    /// One of these fixed words.
+    /// One of a fixed list of words, such as subcommands or flags.
     Words(Vec<String>),
     /// A profile type.
     Type,
     /// A service, or a label with a value.
     Series,
-    /// A service.
+    /// A service name.
     Service,
     /// The name of a label.
     Label,

@@ -1,4 +1,5 @@
-//! `flamelake completions`: the completion script of a shell. Those of bash, zsh and fish call `flamelake complete`.
+//! `flamelake completions`: prints the completion script for a shell. The scripts for bash, zsh and fish call
+//! `flamelake complete`.
 
 use clap::CommandFactory as _;
 use clap_complete::Shell;
@@ -13,7 +14,7 @@ _flamelake() {
     current="${words[${#words[@]} - 1]}"
     IFS=$'\n'
     COMPREPLY=($("$1" complete -- "${words[@]:1}" 2>/dev/null))
-    # A word of bash ends at these signs: what stands before the last one is on the line already.
+    # Bash splits words at = and :, so remove the prefix that is already on the command line.
     breaks="${COMP_WORDBREAKS//[^=:]/}"
     if [[ -n $breaks && $current == *[$breaks]* ]]; then
         prefix="${current%"${current##*[$breaks]}"}"

@@ -89,7 +89,7 @@ impl Debuginfo {
     }
 }
 
-/// A file that an argument names or holds.
+/// A file that may be uploaded. It was named on the command line or found in a folder.
 #[derive(Debug)]
 struct Candidate {
     file: PathBuf,
@@ -101,7 +101,7 @@ enum Content {
     Binary,
     /// An ELF file that no process runs, such as a supplementary file of `dwz`.
     Part,
-    /// The source map of a script, whose name is its path from the argument's folder.
+    /// A source map. `script` is the path of its script, relative to the folder on the command line.
     Map {
         script: String,
     },
@@ -109,14 +109,14 @@ enum Content {
     Refused(String),
 }
 
-/// What became of a file that was not refused, with the words to print.
+/// The result of uploading one file, with the message to print.
 enum Outcome {
     Stored(String),
     Skipped(String),
 }
 
 impl Upload {
-    /// A file that is refused does not stop the others, but makes the command fail.
+    /// Uploads all files. A rejected file does not stop the other uploads, but makes the command fail at the end.
     async fn run(self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         let candidates = self.list_candidates();
@@ -159,8 +159,9 @@ impl Upload {
         for argument in &self.files {
             let refuse =
                 |error| vec![Candidate { file: argument.clone(), content: Content::Refused(format!("{error:#}")) }];
-            all.extend(self.look_into(argument).unwrap_or_else(refuse));
+            all.extend(self.find_candidates(argument).unwrap_or_else(refuse));
         }
+        // A source map is identified by its script name, so reject a second map for the same script.
         let mut files_by_script = BTreeMap::new();
         for Candidate { file, content } in &mut all {
             let Content::Map { script } = &*content else { continue };
@@ -173,25 +174,25 @@ impl Upload {
         all
     }
 
-    fn look_into(&self, argument: &Path) -> anyhow::Result<Vec<Candidate>> {
+    fn find_candidates(&self, argument: &Path) -> anyhow::Result<Vec<Candidate>> {
         let is_folder = std::fs::metadata(argument)?.is_dir();
         let files = if is_folder { list_files(argument)? } else { vec![argument.to_owned()] };
         if self.service.is_none() {
             let found = binaries::find(&files, is_folder);
-            ensure!(!found.is_empty(), "no ELF file; a source map needs --service and --service-version");
+            ensure!(!found.is_empty(), "found no ELF file; a source map needs --service and --service-version");
             return Ok(found);
         }
         let root = if is_folder { argument } else { argument.parent().unwrap_or(argument) };
         let found = source_maps::find(root, &files);
         let has_map = found.iter().any(|it| !matches!(it.content, Content::Skipped(_)));
-        // A pattern of the shell, such as dist/*, names other files too.
+        // A shell glob such as `dist/*` also matches unrelated files, so skip them instead of failing.
         if !has_map && !is_folder && self.files.len() > 1 {
             return Ok(vec![Candidate {
                 file: argument.to_owned(),
                 content: Content::Skipped("no source map of a script"),
             }]);
         }
-        ensure!(has_map, "no source map, such as main.js.map or one inside main.js");
+        ensure!(has_map, "found no source map, such as main.js.map or an inline map in main.js");
         Ok(found)
     }
 
@@ -289,7 +290,7 @@ impl List {
             let finished = finished_ms.map(show_time).unwrap_or_default();
             let bytes = object.size_bytes;
             let note = object.note;
-            // A server of an earlier release reports neither a use nor a reason.
+            // Older servers report neither `is_used` nor a note, so it is unknown whether the file is used.
             let is_used = (object.is_used || !note.is_empty()).then_some(object.is_used);
             let used = is_used.map_or("?", |is_used| if is_used { "yes" } else { "no" });
             let text = if note.is_empty() { name.clone() } else { format!("{name}: {note}") };

@@ -1,4 +1,5 @@
-//! `flamelake demo`: a temporary server with three days of a generated fleet. The server finds its faults as it would in real profiles.
+//! `flamelake demo`: starts a temporary server with three days of generated profiles. The profiles contain performance
+//! problems, which the server detects as it would in real data.
 
 mod fleet;
 mod profiles;
@@ -21,7 +22,8 @@ use crate::desktop::{open_browser, wait_for_stop_signal};
 use crate::output::terminal::print;
 
 const HISTORY_MS: i64 = 3 * DAY_MS;
-/// Profiles of this last part of the history take a minute. Earlier ones take five, so that the demo starts sooner.
+/// Length of the most recent part of the history, which has one profile per minute. Older data has one profile per five
+/// minutes, so that the demo starts faster.
 const DETAILED_MS: i64 = 6 * HOUR_MS;
 const BANNER: &str = "This is generated example data. It is removed when flamelake demo ends.";
 
@@ -70,7 +72,7 @@ impl Demo {
                 () = clock.sleep(Duration::from_secs(20)) => {}
                 status = server.process.wait() => bail!("the server stopped unexpectedly: {}", status?),
             }
-            // The machine may have slept for long.
+            // Fill the gap since the last push, but at most a day, because the machine may have been suspended.
             let from_ms = std::mem::replace(&mut end_ms, this_minute());
             push(&client, &generator, [from_ms.max(end_ms - DAY_MS), end_ms], MINUTE_MS).await?;
         }

@@ -1,5 +1,5 @@
-//! `flamelake diff`: shows the change of the total and of the work, and the functions whose cost changed for the same work. Its exit code
-//! can gate a pipeline.
+//! `flamelake diff`: compares a baseline with a candidate. Shows how the total cost and the amount of work changed, and
+//! which functions cost more or less for the same work. Its exit code can fail a CI pipeline.
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
@@ -25,7 +25,7 @@ const LIMIT: usize = 1_000;
 /// Maximum number of untested functions to list.
 const UNJUDGED: usize = 10;
 
-/// Lines of the terminal that are needed besides the rows of functions.
+/// Number of terminal lines to reserve for output other than the function rows.
 const LINES: usize = 13;
 const ROWS: usize = 30;
 
@@ -126,7 +126,7 @@ impl Diff {
             ensure!(self.gate.fail_over.is_none() || self.fail_if_empty, "--fail-over was not checked: {nothing}");
             bail!(Exit::Empty(nothing));
         };
-        let screen = Screen::of_stdout();
+        let screen = Screen::for_stdout();
         let text = self.text(found.clone(), &screen)?;
         match self.output {
             DiffFormat::Table if screen.is_terminal => {
@@ -135,7 +135,8 @@ impl Diff {
             DiffFormat::Table => print_drawn(&text)?,
             _ => print(&text)?,
         }
-        // The log of a pipeline shows the result even if the output goes to a file.
+        // Print the summary to standard error, so that it appears in a CI log even if the output is redirected to a
+        // file.
         if !matches!(self.output, DiffFormat::Table | DiffFormat::Markdown) {
             remark(summary(&found, &screen).trim_end());
         }
@@ -159,7 +160,8 @@ impl Diff {
         })
     }
 
-    /// A gate must not pass if nothing could be tested. The error determines the exit code.
+    /// Fails if no function could be tested and `--fail-if-empty` or `--fail-over` is set, so that a CI check cannot
+    /// pass without data.
     fn check_tested(&self, found: &Comparison) -> anyhow::Result<()> {
         if found.tested == 0 && self.fail_if_empty {
             bail!(Exit::Empty(

@@ -1,4 +1,5 @@
-//! `flamelake findings`: lists what the server has found, dismisses a finding, or has a range judged again.
+//! `flamelake findings`: lists the problems that the server has detected, dismisses a finding, or has a time range
+//! analysed again.
 
 use anyhow::bail;
 use clap::Args;
@@ -16,7 +17,7 @@ use crate::output::terminal::{Screen, print, print_drawn};
 use crate::target::Target;
 use crate::time::{self, Zone};
 
-/// The default number of findings for people.
+/// Default maximum number of findings in table output.
 const ROWS: usize = 30;
 
 #[derive(Debug, Args)]
@@ -36,7 +37,7 @@ pub(crate) struct Findings {
     /// Maximum number of findings. Default: 30, and all in JSON and CSV.
     #[arg(long, short = 'n', value_parser = rows)]
     rows: Option<usize>,
-    /// First have the server judge the profiles since this time, such as 5d or yesterday.
+    /// Before listing, analyse the profiles since this time again, such as 5d or yesterday.
     #[arg(long, value_name = "FROM", allow_hyphen_values = true)]
     refresh: Option<String>,
     /// Hide the finding with this ID, which is the parameter `finding` of its address.
@@ -62,7 +63,7 @@ impl Findings {
             Some(id) => {
                 let changed = client.set_dismissed(id.trim(), self.dismiss.is_some()).await?;
                 let request = FindingsRequest { service: changed.service.clone(), ..FindingsRequest::default() };
-                // The list states the prices.
+                // Fetch the service's list too, because only a list response includes the price information.
                 FindingList { findings: vec![changed], total: 1, ..client.findings(&request).await? }
             }
             None => self.list(&client).await?,
@@ -91,7 +92,7 @@ impl Findings {
     }
 
     fn draw(&self, list: &FindingList, client: &Client) -> String {
-        let screen = Screen::of_stdout();
+        let screen = Screen::for_stdout();
         let zone = Zone::local();
         let draw = |one| finding(one, &self.target.link(client, &evidence_parameters(one)), zone, &screen);
         let mut parts: Vec<String> = list.findings.iter().map(draw).collect();

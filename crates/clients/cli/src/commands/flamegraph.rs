@@ -41,7 +41,7 @@ impl Flamegraph {
             if report.total.profiles == 0 {
                 return view.report_empty(queries).await;
             }
-            let mut page = HtmlPage::of_calls(&report.callees, &report.total.value_unit);
+            let mut page = HtmlPage::from_calls(&report.callees, &report.total.value_unit);
             page.title = title_of(queries, &report);
             page.notes = report.notes.iter().map(|note| note.text.clone()).collect();
             return std::fs::write(file, page.to_html()?).with_context(|| format!("write {}", file.display()));

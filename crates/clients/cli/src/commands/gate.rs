@@ -39,7 +39,7 @@ pub(crate) struct Gate {
     /// Folder with the profiles of the old build, in any format that flamelake push supports, or one such file.
     #[arg(value_name = "OLD")]
     baseline: PathBuf,
-    /// The same for the new build.
+    /// Folder or file with the profiles of the new build.
     #[arg(value_name = "NEW")]
     candidate: PathBuf,
     /// End with exit code 4 if a benchmark or one of its functions costs more, by more than this share of the benchmark's old total.
@@ -75,7 +75,7 @@ enum GateFormat {
     Json,
 }
 
-/// The output in JSON.
+/// The document that `flamelake gate --output json` prints.
 #[derive(Serialize)]
 struct GateDocument<'a> {
     #[serde(flatten)]
@@ -98,12 +98,13 @@ impl Gate {
             remark(&outcome);
             return Ok(());
         };
-        show_notes(deciding, &Screen::of_stdout());
+        show_notes(deciding, &Screen::for_stdout());
         let gate = GateArgs { fail_over: Some(self.fail_over), fail_undecided: self.fail_undecided, same_load: true };
         if !report.has_several_benchmarks() {
             return gate.check(deciding);
         }
-        // The log of the job names the benchmark, even if the output goes to a file.
+        // Print the outcome to standard error, so that the CI log names the benchmark even if the output is redirected
+        // to a file.
         remark(&escape_line_breaks(&report.state_outcome(str::to_owned)));
         gate.decide(deciding).map(drop)
     }
@@ -116,7 +117,7 @@ impl Gate {
                 let document = GateDocument { deciding: report.find_deciding().unwrap_or(&nothing), report: &report };
                 print(&(serde_json::to_string_pretty(&document)? + "\n"))
             }
-            GateFormat::Table => print_drawn(&draw_gate(&report, ROWS, &Screen::of_stdout())),
+            GateFormat::Table => print_drawn(&draw_gate(&report, ROWS, &Screen::for_stdout())),
             GateFormat::Markdown => {
                 for benchmark in &mut report.benchmarks {
                     benchmark.comparison.changed.truncate(ROWS);
@@ -136,7 +137,7 @@ impl Gate {
         let runs = StoredRuns::store(folders, self.kind.as_deref(), self.profile_type.clone(), &target).await?;
         let profile_type = runs.choose_profile_type().await?;
         let builds = runs.read(&profile_type, &filter, bound).await?;
-        let html = self.html.as_ref().map(|file| (file, HtmlPage::of_builds(&builds.runs, &builds.setup.unit)));
+        let html = self.html.as_ref().map(|file| (file, HtmlPage::from_builds(&builds.runs, &builds.setup.unit)));
         let mut report = builds.judge();
         if let Some((file, mut page)) = html {
             page.title =
@@ -150,7 +151,8 @@ impl Gate {
             runs.find_place(&profile_type, function, explanation).await?;
             worst.comparison.summary = worst.comparison.summarise(str::to_owned);
         }
-        // Most files have no allocations, and the verdict stands without them.
+        // If garbage collection grew, try to explain it with allocation profiles. Errors are ignored, because most
+        // files have no allocation data.
         if worst.comparison.blames_collector()
             && let Ok(allocations) = runs.read("alloc", &filter, bound).await.map(Builds::judge)
             && let Some(same) = allocations.benchmarks.iter().find(|benchmark| benchmark.name == worst.name)

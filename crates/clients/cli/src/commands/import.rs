@@ -1,8 +1,9 @@
 //! `flamelake import`: copies profiles from another server that supports the Pyroscope API, such as Grafana Pyroscope.
 //!
-//! The source server only returns merged profiles, so each series is fetched step by step. Each step of a process becomes one profile with
-//! the time of its first push and the duration of all. Amounts keep their sums, and states their averages. Span IDs and single profiles are
-//! not available through that API.
+//! The source server only returns merged profiles, so each series is fetched in time steps. Each step of a process
+//! becomes one profile, with the time of the step's first push and the total duration of its pushes. Values such as CPU
+//! time are summed, and values such as memory in use are averaged. Span IDs and individual profiles are not available
+//! through that API.
 //!
 //! A state file records the progress, so that an interrupted import continues where it stopped.
 
@@ -80,7 +81,9 @@ pub(crate) struct Import {
 /// Parses a step of whole seconds. Responses have only millisecond precision, and the purpose of steps is to produce fewer profiles.
 fn step(text: &str) -> Result<Duration, String> {
     let whole = |step: &Duration| step.as_secs() > 0 && step.subsec_nanos() == 0;
-    parse_duration(text).filter(whole).ok_or_else(|| "write whole seconds: 15s or 1m".to_owned())
+    parse_duration(text)
+        .filter(whole)
+        .ok_or_else(|| "expected a duration in whole seconds, such as 15s or 1m".to_owned())
 }
 
 impl Import {

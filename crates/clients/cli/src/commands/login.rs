@@ -51,7 +51,7 @@ impl Login {
         }
         let code = tokio::time::timeout(SIGN_IN_WITHIN, receive_code(&listener))
             .await
-            .context("no sign-in within 15 minutes")??;
+            .context("timed out after 15 minutes of waiting for the sign-in in the browser")??;
         let body = json!(SessionRequest { code, verifier }).to_string();
         let answer = self.target.client()?.post_json("auth/token", body).await?;
         let session: Session = serde_json::from_str(&answer).context("cannot read the server's response")?;

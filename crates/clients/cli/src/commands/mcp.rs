@@ -19,7 +19,8 @@ const FROM_OF_FILES: &str = "now-7d";
   flamelake mcp --url https://profiles.example.org --token-file ~/.flamelake-token
   flamelake mcp before.pb.gz after.pb.gz      without a server")]
 pub(crate) struct Mcp {
-    /// Answers from these files, which flamelake push takes, and not from a server. Each becomes a service with the file's name.
+    /// Serve these profile files instead of a server's data. Accepts the formats of flamelake push. Each file becomes a
+    /// service with the file's name.
     #[arg(value_name = "FILE")]
     files: Vec<PathBuf>,
     #[command(flatten)]

@@ -1,4 +1,5 @@
-//! `flamelake overview` and `flamelake trace`: the first look at a service or at a request. Each is one request to the server.
+//! `flamelake overview` and `flamelake trace`: summarise the profiles of one service or one traced request. Each
+//! command sends one request to the server.
 
 use anyhow::{bail, ensure};
 use clap::{Args, ValueEnum};
@@ -53,17 +54,17 @@ struct CommonArgs {
 
 #[derive(Clone, Copy, Debug, Default, ValueEnum)]
 enum DocumentFormat {
-    /// Text for people.
+    /// Text for the terminal.
     #[default]
     Table,
-    /// The server's whole answer, as one object.
+    /// The server's whole response, as one object.
     Json,
 }
 
 impl CommonArgs {
     fn print(&self, document: &impl Serialize, draw: impl FnOnce(&Screen) -> String) -> anyhow::Result<()> {
         match self.output {
-            DocumentFormat::Table => print_drawn(&draw(&Screen::of_stdout())),
+            DocumentFormat::Table => print_drawn(&draw(&Screen::for_stdout())),
             DocumentFormat::Json => print(&(serde_json::to_string_pretty(document)? + "\n")),
         }
     }

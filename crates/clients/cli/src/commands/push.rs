@@ -88,23 +88,23 @@ pub(crate) struct Push {
 
 /// A file to push, with the labels and kind from the command line or from its path.
 #[derive(Debug)]
-struct RequestParams {
+struct PushInput {
     path: PathBuf,
     push: Push,
     /// Whether the file was found in a folder. Such a file is skipped if it is not a profile.
     is_found: bool,
-    /// What happens to the file's cumulative values, if it has any.
+    /// How the file's cumulative values are handled, if it has any.
     treatment: Treatment,
-    /// The earlier file of the same process that the treatment refers to.
+    /// The previous file of the same process, which `treatment` refers to.
     earlier: Option<PathBuf>,
-    /// The body, if `path` is an address.
+    /// The downloaded profile, if `path` is a URL.
     fetched: Option<Bytes>,
 }
 
-/// The files of [`Push::send_runs`].
+/// The files that [`Push::send_runs`] pushed or skipped.
 #[derive(Debug, Default)]
 pub(crate) struct SentRuns {
-    /// The position of a file is the value of its label `run`.
+    /// The pushed files. The index of a file is the value of its `run` label.
     pub(crate) runs: Vec<PathBuf>,
     /// The files that are not profiles.
     pub(crate) skipped: Vec<PathBuf>,
@@ -120,16 +120,20 @@ type PushOutcome = (Format, Vec<String>);
 
 pub(super) fn label(text: &str) -> Result<(String, String), String> {
     let (name, value) = text.split_once('=').ok_or_else(|| format!("{text:?} is not NAME=VALUE"))?;
-    if name.is_empty() { Err("the name is empty".to_owned()) } else { Ok((name.to_owned(), value.to_owned())) }
+    if name.is_empty() {
+        Err("the label name before = is empty".to_owned())
+    } else {
+        Ok((name.to_owned(), value.to_owned()))
+    }
 }
 
-impl RequestParams {
+impl PushInput {
     fn new(path: PathBuf, push: Push, is_found: bool) -> Self {
         Self { path, push, is_found, treatment: Treatment::Whole, earlier: None, fetched: None }
     }
 
-    /// For an argument that is not a folder. An address is fetched.
-    async fn of_argument(argument: &Path, mut push: Push) -> anyhow::Result<Self> {
+    /// Creates the input for a file or URL argument. A URL is downloaded at once.
+    async fn from_argument(argument: &Path, mut push: Push) -> anyhow::Result<Self> {
         if !is_address(argument) {
             return Ok(Self::new(argument.to_owned(), push, false));
         }
@@ -142,7 +146,8 @@ impl RequestParams {
         self.fetched.clone().map_or_else(|| read(&self.path), unpack)
     }
 
-    /// Returns a decompressed file as a pprof that can be subtracted, with the path that its name is derived from.
+    /// Converts a decompressed file to a pprof for subtraction, if its format allows that. Also returns the path from
+    /// which the profile's name is derived.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
         match self.push.format.or_else(|| Format::of(&plain).ok())? {
             Format::Pprof => Some((path.to_owned(), plain)),
@@ -165,7 +170,8 @@ impl RequestParams {
         let format = self.push.format.map_or_else(|| detect_format(&plain), Ok)?;
         let (request, note) = match format {
             _ if format == Format::Pprof || self.treatment != Treatment::Whole => {
-                let (path, plain) = self.subtractable(&self.path, plain).context("the file has changed")?;
+                let (path, plain) =
+                    self.subtractable(&self.path, plain).context("the file changed while it was being pushed")?;
                 let (parts, note) = self.treat(&plain)?;
                 if let Some(warning) = warn_of_negatives(&decode(&plain)?) {
                     remark(&format!("warning: {}: {warning}", name(&self.path)));
@@ -200,7 +206,9 @@ impl RequestParams {
             return Ok((None, None));
         }
         let load = |path: &PathBuf| {
-            let (_, plain) = self.subtractable(path, read(path)?.1).context("the earlier file has changed")?;
+            let (_, plain) = self
+                .subtractable(path, read(path)?.1)
+                .context("the previous file of this process changed while it was being pushed")?;
             anyhow::Ok((name(path), decode(&plain)?))
         };
         let earlier = self.earlier.as_ref().map(load).transpose()?;
@@ -222,7 +230,8 @@ impl RequestParams {
         ))
     }
 
-    /// Whether the user, the name or the values say that the file holds differences already, as those of godeltaprof do.
+    /// Whether the file already contains deltas, as godeltaprof's files do. This is inferred from its labels, its name
+    /// or its values.
     fn has_deltas(&self, profile: &Profile) -> bool {
         let name = self
             .path
@@ -257,7 +266,7 @@ impl RequestParams {
 }
 
 /// Prints what would be pushed, for `--dry-run`.
-fn print_dry_run(sources: &[RequestParams]) -> anyhow::Result<()> {
+fn print_dry_run(sources: &[PushInput]) -> anyhow::Result<()> {
     let mut profiles = 0;
     for source in sources {
         let path = name(&source.path);
@@ -279,7 +288,7 @@ fn print_dry_run(sources: &[RequestParams]) -> anyhow::Result<()> {
     if sources.len() == 1 { Ok(()) } else { print(&format!("would push {profiles} profiles\n")) }
 }
 
-fn report(sources: &[RequestParams], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
+fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome>>>) -> anyhow::Result<()> {
     let mut all = 0;
     let mut failed = Vec::new();
     for (source, outcome) in sources.iter().zip(outcomes) {
@@ -308,7 +317,7 @@ fn report(sources: &[RequestParams], outcomes: Vec<anyhow::Result<Option<PushOut
 
 impl Push {
     /// Creates a push that stores one file as a current profile of `service`.
-    pub(crate) fn of_now(file: &Path, service: &str, target: Target) -> Self {
+    pub(crate) fn for_current_profile(file: &Path, service: &str, target: Target) -> Self {
         let labels = vec![("service_name".to_owned(), service.to_owned())];
         let files = vec![file.to_owned()];
         Self {
@@ -327,11 +336,11 @@ impl Push {
     }
 
     /// Lists the files to push, expanding folders, and finds the files that are subtracted from each other.
-    async fn sources(&self) -> anyhow::Result<Vec<RequestParams>> {
+    async fn sources(&self) -> anyhow::Result<Vec<PushInput>> {
         let mut sources = Vec::new();
         for path in &self.files {
             if !path.is_dir() {
-                sources.push(RequestParams::of_argument(path, self.clone()).await?);
+                sources.push(PushInput::from_argument(path, self.clone()).await?);
                 continue;
             }
             if path.extension().is_some_and(|own| own == "trace") && path.join("form.template").exists() {
@@ -343,7 +352,7 @@ impl Push {
                 push.labels.retain(|(name, _)| self.label(name).is_none());
                 push.labels.extend(self.labels.iter().cloned());
                 push.kind = self.kind.clone().or(found.kind);
-                sources.push(RequestParams::new(found.path, push, true));
+                sources.push(PushInput::new(found.path, push, true));
             }
         }
         if !self.no_subtract && sources.len() > 1 {
@@ -360,21 +369,25 @@ impl Push {
     pub(crate) async fn send(&self) -> anyhow::Result<()> {
         let client = self.target.client()?;
         for file in &self.files {
-            let source = RequestParams::of_argument(file, self.clone()).await?;
+            let source = PushInput::from_argument(file, self.clone()).await?;
             source.send_file(&client).await.with_context(|| format!("push {}", name(file)))?;
         }
         Ok(())
     }
 
-    /// Stores a file, or each profile in a folder, as a current process of its own with these labels and a label `run`.
+    /// Pushes a file, or each profile in a folder, with the current time and the given labels. Each file gets a
+    /// distinct `run` label, so that it counts as a separate process.
     pub(crate) async fn send_runs(
         path: &Path,
         labels: &[(&str, &str)],
         kind: Option<&str>,
         target: &Target,
     ) -> anyhow::Result<SentRuns> {
-        let mut push =
-            Self { no_subtract: true, kind: kind.map(str::to_owned), ..Self::of_now(path, "", target.clone()) };
+        let mut push = Self {
+            no_subtract: true,
+            kind: kind.map(str::to_owned),
+            ..Self::for_current_profile(path, "", target.clone())
+        };
         push.labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
         let client = target.client()?;
         let mut sent = SentRuns::default();
@@ -469,7 +482,8 @@ fn decode(plain: &[u8]) -> anyhow::Result<Profile> {
     Profile::decode(plain).context("this is not a pprof profile")
 }
 
-/// The response to a pprof has no room for warnings, and the sum of a difference would be wrong without any sign of it.
+/// Returns a warning if a profile has negative values, which the server stores as 0. The push response cannot carry
+/// warnings, so the client must check.
 fn warn_of_negatives(profile: &Profile) -> Option<String> {
     let negatives = profile.sample.iter().filter(|sample| sample.value.iter().any(|value| *value < 0)).count();
     (negatives > 0).then(|| {
@@ -643,7 +657,7 @@ mod tests {
         let once = gzip(&plain);
         for (file, expected) in [(&plain, &plain), (&once, &once), (&gzip(&once), &plain)] {
             assert_eq!(unpacked(file, 1000).unwrap(), plain);
-            let push = Push::of_now(Path::new("x"), "a", Target::default());
+            let push = Push::for_current_profile(Path::new("x"), "a", Target::default());
             let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain, None).unwrap();
             assert_eq!(request.series[0].samples[0].raw_profile, expected);
         }

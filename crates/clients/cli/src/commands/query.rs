@@ -99,7 +99,8 @@ pub(crate) enum QueryCommand {
         #[arg(long, short = 'n', alias = "limit", default_value_t = 100, value_parser = rows)]
         rows: usize,
     },
-    /// Show how all functions differ, by chance or not. By default, the range is compared with the one just before it.
+    /// Show the change of every function, significant or not. By default, the range is compared with the one just
+    /// before it.
     Diff {
         #[command(flatten)]
         which: SeriesArgs,
@@ -204,7 +205,7 @@ async fn execute(
     target: &Target,
     has_heading: bool,
 ) -> anyhow::Result<()> {
-    let screen = Screen::of_stdout();
+    let screen = Screen::for_stdout();
     let Selection { query, profile_type, from, until, output: format, fail_if_empty, stacks } = selection;
     let stacks = stacks.filter()?;
     let has_no_filter = matches!(
@@ -241,8 +242,8 @@ async fn execute(
         }
         QueryCommand::Flamegraph(flamegraph) => flamegraph.show(&view, &ask(&flamegraph.which).await?).await,
         QueryCommand::Top(top) => top.show(&view, &ask(&top.which).await?).await,
-        QueryCommand::Callers(callers) => callers.show(&view, &ask(&callers.function.which()).await?).await,
-        QueryCommand::List(list) => list.show(&view, &ask(&list.function.which()).await?).await,
+        QueryCommand::Callers(callers) => callers.show(&view, &ask(&callers.function.series_args()).await?).await,
+        QueryCommand::List(list) => list.show(&view, &ask(&list.function.series_args()).await?).await,
         QueryCommand::Functions { text, which, regex, rows } => {
             let queries = ask(&which).await?;
             let found = queries.functions(&text, regex, rows).await?;

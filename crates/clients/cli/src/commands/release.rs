@@ -1,4 +1,4 @@
-//! `flamelake release`: shows the server's verdict on a release. Its exit code can gate a pipeline.
+//! `flamelake release`: shows whether the server found a regression in a release. Its exit code can fail a CI pipeline.
 
 use std::time::Duration;
 
@@ -23,14 +23,14 @@ use crate::time::{Zone, duration};
 
 Exit codes with a version: 0 pass, 4 fail, 3 not judged or still pending")]
 pub(crate) struct Release {
-    /// The service.
+    /// Name of the service.
     service: String,
-    /// The value of its version label. Without it, all releases of the service are listed.
+    /// Value of the service's version label. Without it, all releases of the service are listed.
     version: Option<String>,
     /// Wait until the server has judged the release, which usually takes 70 to 90 minutes from its first profile.
     #[arg(long, requires = "version")]
     wait: bool,
-    /// How long --wait waits at most.
+    /// Maximum time that --wait waits for the verdict.
     #[arg(long, default_value = "3h", value_name = "DURATION", value_parser = duration, requires = "wait")]
     timeout: Duration,
     /// How often --wait queries the server.
@@ -64,10 +64,11 @@ enum ReleaseFormat {
 impl Release {
     pub(crate) async fn run(self) -> anyhow::Result<()> {
         let client = self.target.client()?;
-        let screen = Screen::of_stdout();
-        // An unset variable in a pipeline must not turn the gate into a list, which always succeeds.
+        let screen = Screen::for_stdout();
+        // Reject empty arguments. They usually come from an unset CI variable, and would make the command list releases
+        // and always succeed.
         if self.service.trim().is_empty() || self.version.as_ref().is_some_and(|version| version.trim().is_empty()) {
-            bail!(Exit::Usage("the service or the version is empty".to_owned()));
+            bail!(Exit::Usage("the service and version arguments must not be empty".to_owned()));
         }
         let Some(version) = &self.version else { return self.list(&client, &screen).await };
         let found = self.await_verdict(&client, version).await?;
@@ -111,7 +112,7 @@ impl Release {
         print_drawn(&(text + &self.price_note(client, &list.releases, screen).await?))
     }
 
-    /// Returns the line that states the prices, if one of the releases has a cost.
+    /// Returns the line that states the assumed resource prices, or an empty string if no release has a cost estimate.
     async fn price_note(
         &self,
         client: &Client,
@@ -125,16 +126,21 @@ impl Release {
         Ok(screen.paragraph(&client.findings(&request).await?.price_note, 0))
     }
 
-    /// Returns the release when it has a verdict, or when there is no time left to wait.
+    /// Fetches the release. With `--wait`, polls until it has a verdict or the timeout expires.
     async fn await_verdict(&self, client: &Client, version: &str) -> anyhow::Result<finding::Release> {
         let fetch = async || -> Result<finding::Release, CallError> {
             let list = client.releases(&self.service, version).await?;
-            Ok(list.releases.into_iter().next().context("the server's answer lacks the release")?)
+            Ok(list
+                .releases
+                .into_iter()
+                .next()
+                .context("the server's response does not contain the requested release")?)
         };
         let clock = SystemClock::shared();
         let mut told = String::new();
         let start_ns = clock.unix_nanos();
-        // A wrong address or token fails at once. Later, the wait outlasts a restart of the server.
+        // The first request is not retried, so that a wrong address or token fails at once. Later requests are, so that
+        // the wait survives a server restart.
         let mut latest: Result<_, CallError> = Ok(fetch().await?);
         loop {
             let left = self.timeout.saturating_sub(Duration::from_nanos((clock.unix_nanos() - start_ns).max(0) as u64));

@@ -21,7 +21,7 @@ pub(crate) struct Ring {
     /// Output format.
     #[arg(long, value_enum, ignore_case = true, default_value_t, value_name = "FORMAT")]
     output: Format,
-    /// The server's whole report, members among it.
+    /// Print the server's whole ring report as JSON.
     #[arg(long, hide = true, conflicts_with = "output")]
     json: bool,
     #[command(flatten)]
@@ -45,7 +45,7 @@ impl Ring {
     }
 }
 
-/// Explains the response for an unknown route: a server with an admin port does not serve the ring on its public port.
+/// Adds a hint to a 404 error: a server with an admin port does not serve the ring on its public port.
 fn suggest_admin_port(error: anyhow::Error) -> anyhow::Error {
     if error.to_string().starts_with("404 page not found") {
         error.context("this port does not list the members: give the admin port in --url, which is 4041 in Kubernetes")

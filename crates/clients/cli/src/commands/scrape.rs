@@ -1,7 +1,7 @@
 //! `flamelake scrape URL…`: fetches the profiles of running Go programs at an interval, and pushes them.
 //!
-//! Each program is watched by [`program`], and all of them put their profiles into one [`outbox`], so a server that is away does not stop
-//! the scraping. Only this command calls programs: the server never does.
+//! [`program`] scrapes one program. All programs queue their profiles in one [`outbox`], so scraping continues while
+//! the server is unavailable. Only this command connects to the profiled programs; the server never does.
 
 mod targets;
 mod kind;
@@ -30,10 +30,10 @@ use crate::target::Target;
 use crate::time::duration;
 
 const INTERVAL_DEFAULT: &str = "15s";
-/// How long the last requests to programs may outlast `--duration`.
+/// How long to wait after the end of `--duration` for requests to programs that are still running.
 const GRACE: Duration = Duration::from_secs(5);
-/// How long the command tries to send its last profiles when it ends.
-const DRAIN: Duration = Duration::from_secs(10);
+/// How long the command keeps trying to send queued profiles before it exits.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Args)]
 #[command(after_help = "Examples:
@@ -67,7 +67,7 @@ pub(crate) struct Scrape {
 
 impl Scrape {
     /// Creates a scrape of these programs with the default settings.
-    pub(crate) fn of(addresses: Vec<String>, credentials: Credentials, target: Target) -> Self {
+    pub(crate) fn with_defaults(addresses: Vec<String>, credentials: Credentials, target: Target) -> Self {
         let interval = duration(INTERVAL_DEFAULT).expect("the default is a duration");
         Self {
             addresses,
@@ -85,7 +85,8 @@ impl Scrape {
         self.run_until(wait_for_stop_signal(), false).await
     }
 
-    /// Scrapes until `stop` or the end of `--duration`. If `opens_browser`, the first flame graph is opened.
+    /// Scrapes until `stop` completes or `--duration` ends. If `opens_browser` is set, opens the first service's flame
+    /// graph in a browser.
     pub(crate) async fn run_until(self, stop: impl Future<Output = ()>, opens_browser: bool) -> anyhow::Result<()> {
         let is_usual = (Duration::from_secs(1)..=Duration::from_secs(600)).contains(&self.interval);
         ensure!(is_usual, Exit::Usage("--interval must be from 1s to 10m".to_owned()));
@@ -99,8 +100,8 @@ impl Scrape {
         let outbox = Outbox::new(clock);
         let opens_browser = Cell::new(opens_browser);
         let announce = |service: &str| {
-            let page = self.target.page_of(&client, service);
-            // The profiles matter more than a reader of the output.
+            let page = self.target.service_link(&client, service);
+            // Ignore print errors, so that a closed standard output does not stop the scraping.
             let _ = print(&format!("flame graph of {service}: {page}\n"));
             if opens_browser.take() {
                 open_browser(&page);
@@ -115,7 +116,7 @@ impl Scrape {
             error = &mut sending => return Err(error),
         };
         tokio::select! {
-            _ = tokio::time::timeout(DRAIN, outbox.wait_until_empty()) => {}
+            _ = tokio::time::timeout(DRAIN_TIMEOUT, outbox.wait_until_empty()) => {}
             () = wait_for_stop_signal() => {}
             error = &mut sending => return Err(error),
         }

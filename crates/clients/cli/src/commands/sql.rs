@@ -8,7 +8,7 @@ mod duckdb;
 pub use arguments::Arguments;
 pub use duckdb::DuckDb;
 
-/// Shown for `flamelake sql --help`.
+/// The help text of `flamelake sql --help`.
 pub const USAGE: &str = "\
 Usage: flamelake sql [STATEMENT] [FLAGS]
 

@@ -14,7 +14,7 @@ use crate::output::terminal::{Screen, remark};
 use crate::output::top;
 use crate::view::View;
 
-/// Lines of a terminal that are needed besides the rows and the notes.
+/// Number of terminal lines to reserve for output other than the rows and the notes.
 const FUNCTION_LINES: usize = 4;
 const GROUP_LINES: usize = 3;
 
@@ -51,12 +51,13 @@ fn limit(view: &View, rows: Option<usize>, other_lines: usize) -> Option<usize> 
     Some(if view.format == Format::Table { view.rows(rows, other_lines).max(1) } else { rows.unwrap_or(ROWS_MAX) })
 }
 
-/// The lines of the notes and of the prices.
+/// Counts the terminal lines that the report's notes and its price line take up.
 fn count_further_lines(view: &View, report: &Report) -> usize {
     view.count_note_lines(report) + usize::from(report.prices.is_some())
 }
 
-/// Only a terminal gets the column of costs, because scripts may take the columns of a piped table by their position.
+/// Removes the prices from a report unless the output is a terminal. Scripts may read a piped table's columns by
+/// position, so it must not gain a cost column.
 fn for_table(view: &View, report: &Report) -> Report {
     Report { prices: report.prices.clone().filter(|_| view.screen.is_terminal), ..report.clone() }
 }
@@ -111,7 +112,7 @@ async fn show_groups(view: &View, queries: &QueryClient, label: &str, rows: Opti
 
 /// Returns the table of `flamelake top` as text, for `flamelake watch`. The notes are part of it, because the screen is cleared each time.
 pub(crate) async fn draw_top(queries: &QueryClient, rows: Option<usize>, cumulative: bool) -> anyhow::Result<String> {
-    let view = View { screen: Screen::of_stdout(), format: Format::Table, fail_if_empty: false, has_heading: true };
+    let view = View { screen: Screen::for_stdout(), format: Format::Table, fail_if_empty: false, has_heading: true };
     let report = queries.report(&functions_request(&view, queries, rows, cumulative)).await?;
     ensure!(report.total.profiles > 0, explain_empty(queries).await);
     let notes = note_lines(&report, false).into_iter().map(|line| format!("{}\n", view.screen.escape_name(&line)));

@@ -18,7 +18,7 @@ use crate::output::terminal::print;
 use crate::pprof_endpoint::{Credentials, is_address};
 use crate::target::Target;
 
-/// A generous timeout: a server without data starts in about a second.
+/// Timeout for the start of the temporary server. It is generous: a server without data starts in about a second.
 const START_WITHIN: Duration = Duration::from_secs(60);
 
 /// Builds the command that starts a temporary server with its data in the given folder, on the given local port. Port 0 selects a free
@@ -67,8 +67,11 @@ impl Ui {
         print("Press Ctrl-C to stop.\n")?;
         if !addresses.is_empty() {
             let addresses = addresses.iter().map(|address| address.to_string_lossy().into_owned()).collect();
-            let scrape =
-                Scrape::of(addresses, self.credentials, Target { url: server.url.clone(), ..Target::default() });
+            let scrape = Scrape::with_defaults(
+                addresses,
+                self.credentials,
+                Target { url: server.url.clone(), ..Target::default() },
+            );
             tokio::select! {
                 ended = Box::pin(scrape.run_until(std::future::pending(), !self.no_browser)) => return ended,
                 _ = server.process.wait() => {}
@@ -98,7 +101,9 @@ impl FileServer {
             .kill_on_drop(true)
             .spawn()
             .context("start the server")?;
-        let mut greeting = BufReader::new(process.stdout.take().context("its output is piped")?).lines();
+        let mut greeting =
+            BufReader::new(process.stdout.take().context("cannot capture the temporary server's standard output")?)
+                .lines();
         let line = tokio::time::timeout(START_WITHIN, greeting.next_line())
             .await
             .context("the server did not start within a minute")??;
@@ -113,7 +118,8 @@ impl FileServer {
     pub(crate) fn pushes(&self, files: &[PathBuf]) -> (Vec<Push>, Vec<String>) {
         let services = service_names(files);
         let target = || Target { url: self.url.clone(), ..Target::default() };
-        let pushes = files.iter().zip(&services).map(|(file, service)| Push::of_now(file, service, target()));
+        let pushes =
+            files.iter().zip(&services).map(|(file, service)| Push::for_current_profile(file, service, target()));
         (pushes.collect(), services)
     }
 }
@@ -130,6 +136,7 @@ fn service_names(files: &[PathBuf]) -> Vec<String> {
             *name = service_name(file, parts);
         }
     }
+    // Names that are still equal come from the same path, so number them.
     for at in 1..names.len() {
         let (before, rest) = names.split_at_mut(at);
         let own = rest[0].clone();

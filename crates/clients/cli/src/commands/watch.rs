@@ -63,9 +63,10 @@ impl Watch {
             let queries = open_queries(client.clone(), query.clone(), self.profile_type.clone(), [start, now])
                 .await
                 .with_stacks(self.stacks.filter()?);
-            // Show other errors and keep going, because the server may be unavailable only briefly.
+            // Only usage errors end the command. Other errors are shown, because the server may be unavailable only
+            // briefly.
             let text = draw_top(&queries, self.rows, self.cumulative).await;
-            let screen = Screen::of_stdout();
+            let screen = Screen::for_stdout();
             let text = match text {
                 Err(error) if error.is::<UsageError>() => return Err(error),
                 Err(error) => escape_controls(&format!("{error:#}\n")).into_owned(),

@@ -1,4 +1,4 @@
-//! What all drawings share: the text of values, and the colours of shares.
+//! Helpers that all tables and charts share: formatting values, and colouring percentages.
 
 use super::terminal::Screen;
 
@@ -7,7 +7,7 @@ const VALUE_COLUMNS_MIN: usize = 9;
 
 /// Adapts a value that the server has formatted to the screen. Its unit comes from a profile, so it is escaped like a name.
 pub(super) fn value_text(text: &str, screen: &Screen) -> String {
-    screen.escape_name(&text.replace('µ', screen.sign("µ", "u"))).into_owned()
+    screen.escape_name(&text.replace('µ', screen.symbol("µ", "u"))).into_owned()
 }
 
 /// The width of a column that holds these values.

@@ -1,4 +1,5 @@
-//! Draws the result of `flamelake diff` as a table or as rows, and the heading, summary and notes that `query diff` has too.
+//! Formats the result of `flamelake diff` as a table or as rows. `flamelake query diff` shares the heading, summary and
+//! notes.
 
 use flamelake_analysis::compare::{Change, Comparison, format_change};
 use flamelake_analysis::gate::GateReport;
@@ -11,13 +12,13 @@ use super::share_changes::colour;
 use super::terminal::{Screen, remark};
 use crate::time::show_range;
 
-/// Columns of a line before the name of the function, without and with the interval.
+/// Width of the part of a row that precedes the function name, without and with the confidence interval.
 const COLUMNS: usize = 50;
 const COLUMNS_WITH_INTERVAL: usize = 67;
-/// A narrower terminal shows no intervals, to leave room for the names.
+/// Minimum terminal width for showing confidence intervals. Narrower terminals need the room for function names.
 const INTERVAL_COLUMNS_MIN: usize = 100;
 
-/// Returns the two lines that say what is compared.
+/// Returns a two-line heading that names the candidate and the baseline.
 pub(crate) fn heading(types: &[String], base: &QueryClient, queries: &QueryClient, screen: &Screen) -> String {
     let mut names: Vec<String> = types.iter().map(|id| short_name(id)).collect();
     names.dedup();
@@ -26,7 +27,7 @@ pub(crate) fn heading(types: &[String], base: &QueryClient, queries: &QueryClien
     format!("{}\n{}\n", screen.fit_name(&first, 0), screen.fit_name(&second, 0))
 }
 
-/// Returns the server's summary.
+/// Formats the one-paragraph summary of a comparison.
 pub(crate) fn summary(found: &Comparison, screen: &Screen) -> String {
     screen.paragraph(&found.summarise(|name| screen.fit_name(name, 0).into_owned()), 0)
 }
@@ -81,7 +82,8 @@ pub(crate) fn table(found: &Comparison, rows: usize, screen: &Screen) -> String 
     format!("{out}\n{}\n", screen.escape_sentence(found.footer().trim_end()))
 }
 
-/// Draws the result of a gate: a line for each benchmark, what was read, and the table of the worst benchmark.
+/// Draws the result of `flamelake gate`: one line per benchmark, the function table of the worst benchmark, and notes
+/// about the input files.
 pub(crate) fn draw_gate(report: &GateReport, rows: usize, screen: &Screen) -> String {
     let quote = |name: &str| screen.fit_name(name, 0).into_owned();
     let mut out = String::new();
@@ -111,7 +113,7 @@ fn draw_changes(changes: &[Change], screen: &Screen) -> String {
     let mut out = format!("\nOF TOTAL{}FUNCTION\n", cells(["RELATIVE", "BEFORE", "AFTER", "INTERVAL"]));
     for Change { function, same_work, .. } in changes {
         let interval =
-            format!("{:+.2} {} {:+.2}", same_work.low * 100.0, screen.sign("…", ".."), same_work.high * 100.0);
+            format!("{:+.2} {} {:+.2}", same_work.low * 100.0, screen.symbol("…", ".."), same_work.high * 100.0);
         let points = same_work.change * 100.0;
         out += &screen.paint(colour(points), &format!("{points:>+7.2}%"));
         out += &cells([&same_work.format_relative(), &same_work.before, &same_work.after, &interval]);

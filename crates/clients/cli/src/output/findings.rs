@@ -1,4 +1,4 @@
-//! Draws findings and releases. The server has written every sentence.
+//! Formats findings and releases for the terminal. All sentences come from the server.
 
 use flamelake_analysis::finding::{Finding, FindingState, Release, Verdict};
 use serde_json::json;
@@ -10,7 +10,7 @@ use crate::time::Zone;
 const BOLD: &str = "\x1b[1m";
 const INDENT: usize = 2;
 
-/// Draws a finding: a heading, its sentence, the remedy, and the address of its evidence.
+/// Draws a finding: its heading, summary and remedy, and a link to its evidence.
 pub(crate) fn finding(finding: &Finding, link: &str, zone: Zone, screen: &Screen) -> String {
     let state = match finding.state {
         FindingState::Open => "",
@@ -49,7 +49,7 @@ pub(crate) fn finding_rows(findings: &[Finding]) -> Rows {
     rows
 }
 
-/// The verdict in a word or two.
+/// Returns the label of a release verdict for the terminal.
 pub(crate) fn verdict_text(verdict: Verdict) -> &'static str {
     match verdict {
         Verdict::Pending => "pending",
@@ -66,7 +66,8 @@ pub(crate) fn release(release: &Release, zone: Zone, screen: &Screen) -> String 
     facts.extend((!previous_version.is_empty()).then(|| format!("after {previous_version}")));
     facts.extend((*since_ms > 0).then(|| format!("since {}", zone.show_minute(*since_ms))));
     facts.extend(release.finding.iter().map(|finding| finding.cost_text.clone()).filter(|text| !text.is_empty()));
-    // The server measures a regression again later. Its cost belongs to that measurement, not to the one in the reason.
+    // Prefer the finding's summary to the release's reason. The server remeasures a regression later, and the cost
+    // shown above belongs to that newer measurement.
     let reason = release.finding.as_ref().map_or(&release.reason, |finding| &finding.summary);
     let title = screen.paint(BOLD, &screen.escape_name(&format!("{service} {version}")));
     format!("{title}: {}\n{}", screen.escape_sentence(&facts.join(", ")), screen.paragraph(reason, INDENT))

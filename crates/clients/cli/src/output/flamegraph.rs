@@ -24,10 +24,10 @@ const MIN_PERCENT: f64 = 0.5;
 const FLAMEGRAPH_COLUMNS: usize = 9;
 /// Minimum width of the column of values.
 const VALUE_COLUMNS_MIN: usize = 8;
-/// The name of a row that adds up the frames that the server has cut.
+/// The label of the row that sums up the small frames that the server omitted.
 const REST: &str = "(smaller frames together)";
 
-/// The limits on which frames of a flame graph are drawn.
+/// The limits that decide which frames of a flame graph are drawn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FrameLimits {
     /// Frames below this percentage of the total are omitted. If it is not set, a terminal shows as many frames as fit.
@@ -60,7 +60,7 @@ pub(crate) fn flamegraph(tree: &[CallRow], cut: FrameLimits, screen: &Screen, li
         let _ = writeln!(out, "{share:5.1}% {value:>width$} {bar} {:indent$}{deep}{name}", "");
     }
     if left_out > 0 {
-        let dots = screen.sign("…", "...");
+        let dots = screen.symbol("…", "...");
         let _ = writeln!(
             out,
             "{dots} and {left_out} smaller frames: a pipe (| less) or --min-percent {MIN_PERCENT} shows them"
@@ -85,7 +85,7 @@ fn visible_frames(tree: &[CallRow], cut: FrameLimits) -> Vec<&CallRow> {
     frames_within(tree, cut.depth_max, cut.min_percent.unwrap_or(MIN_PERCENT) / 100.0)
 }
 
-/// Returns the frames as rows for JSON and CSV. `whole` is the reading of the selection.
+/// Returns the frames as rows for JSON and CSV. `whole` is the total of the selection, which provides the unit.
 pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Reading) -> Rows {
     let mut rows = Rows::new(&[
         "depth",

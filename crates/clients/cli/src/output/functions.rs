@@ -45,7 +45,7 @@ pub(crate) fn table(index: &FunctionList, screen: &Screen, zone: Zone) -> String
         let _ = writeln!(out, "{first}  {last}  {service:<24}  {place}");
     }
     if index.more {
-        let dots = screen.sign("…", "...");
+        let dots = screen.symbol("…", "...");
         let _ = writeln!(out, "{dots} and more: write more of the name, or increase --rows");
     }
     out

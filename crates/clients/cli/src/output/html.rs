@@ -1,4 +1,5 @@
-//! Writes a flame graph and its table as one HTML file that needs no server. The web UI fills in the same page (`web/src/export`).
+//! Writes a flame graph and its table as one HTML file that needs no server. The web UI's export uses the same template
+//! (`web/src/export`).
 
 use std::collections::HashMap;
 
@@ -7,19 +8,20 @@ use flamelake_analysis::report::CallRow;
 use serde::Serialize;
 
 const TEMPLATE: &str = include_str!("../../../../../web/src/export/page.html");
-/// The text in the template that the data replaces.
+/// The placeholder in the HTML template that is replaced by the profile data.
 const PLACEHOLDER: &str = "\"PROFILE\"";
 
-/// The data of the page.
+/// The data that is embedded as JSON in an exported HTML flame graph.
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct HtmlPage {
     pub(crate) title: String,
     pub(crate) notes: Vec<String>,
     unit: String,
-    /// Whether nodes have a baseline.
+    /// Whether the page compares two profiles, so that each node has a baseline cost.
     compares: bool,
     names: Vec<String>,
-    /// The parent, the name, the own cost and the baseline's own cost. The root is 0, and is not listed.
+    /// The call tree nodes, each as (parent ID, name index, own cost, own cost in the baseline). The root has ID 0 and
+    /// is not listed.
     nodes: Vec<(usize, usize, f64, f64)>,
     #[serde(skip)]
     name_ids: HashMap<String, usize>,
@@ -28,8 +30,8 @@ pub(crate) struct HtmlPage {
 }
 
 impl HtmlPage {
-    /// The rows are in depth-first order, and the first is the root.
-    pub(crate) fn of_calls(rows: &[CallRow], unit: &str) -> Self {
+    /// Builds a page from call tree rows in depth-first order. The first row is the root.
+    pub(crate) fn from_calls(rows: &[CallRow], unit: &str) -> Self {
         let mut page = Self { unit: unit.to_owned(), ..Self::default() };
         let mut path = vec![0];
         for row in rows.iter().skip(1) {
@@ -40,8 +42,8 @@ impl HtmlPage {
         page
     }
 
-    /// Compares the average run of an old and of a new build.
-    pub(crate) fn of_builds(builds: &[Vec<Run>; 2], unit: &str) -> Self {
+    /// Builds a page that compares the average run of an old build with that of a new build.
+    pub(crate) fn from_builds(builds: &[Vec<Run>; 2], unit: &str) -> Self {
         let mut page = Self { unit: unit.to_owned(), compares: true, ..Self::default() };
         for (side, runs) in builds.iter().enumerate() {
             for run in runs {
@@ -66,11 +68,13 @@ impl HtmlPage {
             self.nodes.len()
         });
         let node = &mut self.nodes[id - 1];
-        (node.2, node.3) = (node.2 + own, node.3 + baseline);
+        node.2 += own;
+        node.3 += baseline;
         id
     }
 
-    /// Returns the whole file. Without `<`, no name can end the element that holds the data.
+    /// Renders the HTML file. Every `<` in the data is escaped, so that a function name cannot close the element that
+    /// holds the data.
     pub(crate) fn to_html(&self) -> serde_json::Result<String> {
         Ok(TEMPLATE.replacen(PLACEHOLDER, &serde_json::to_string(self)?.replace('<', "\\u003c"), 1))
     }
@@ -89,7 +93,7 @@ mod tests {
             tree.add(["main", "</script><!--"], value);
             Run { path: String::new(), whole: Tree::new(), filtered: tree }
         };
-        let page = HtmlPage::of_builds(&[vec![run(2), run(4)], vec![run(5)]], "count");
+        let page = HtmlPage::from_builds(&[vec![run(2), run(4)], vec![run(5)]], "count");
         assert_eq!(page.nodes, [(0, 0, 0.0, 0.0), (1, 1, 5.0, 3.0)]);
         let html = page.to_html().unwrap();
         assert_eq!(html.matches('<').count(), TEMPLATE.matches('<').count());

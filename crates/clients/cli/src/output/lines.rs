@@ -1,4 +1,4 @@
-//! Draws the lines of a function beside its source.
+//! Draws the source of a function with the cost of each line.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
@@ -14,10 +14,11 @@ use super::terminal::Screen;
 /// The number of lines of source around each line with a cost.
 const CONTEXT: i64 = 5;
 
-/// Returns the source for the rows of one file, or why it is missing.
+/// A callback that returns the source lines for the rows of one file, or a message that explains why they are
+/// unavailable.
 type ReadSource<'a> = dyn Fn(&[LineRow]) -> Result<Vec<String>, String> + 'a;
 
-/// The lines of one function, and those of a baseline.
+/// The per-line costs of one function, optionally with those of a baseline.
 pub(crate) struct Listing<'a> {
     pub(crate) function: &'a str,
     pub(crate) report: &'a Report,
@@ -55,7 +56,8 @@ impl Listing<'_> {
         rows
     }
 
-    /// The sides follow each other, because an edit moves the lines.
+    /// Draws the annotated source. The baseline and the candidate are listed one after the other, because line numbers
+    /// change between versions.
     pub(crate) fn draw(&self, screen: &Screen, read_source: &ReadSource<'_>) -> String {
         let mut out = String::new();
         for (side, report) in self.sides() {

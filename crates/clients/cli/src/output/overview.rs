@@ -1,4 +1,4 @@
-//! Draws the overview of a service and the samples of a trace. The server has written every sentence.
+//! Formats the overview of a service and the samples of a trace for the terminal. All sentences come from the server.
 
 use flamelake_analysis::amount::format_reading;
 use flamelake_analysis::overview::topic::title_of;
@@ -13,11 +13,11 @@ use super::terminal::Screen;
 use crate::time::{Zone, show_range};
 
 const BOLD: &str = "\x1b[1m";
-/// The number of functions of each kind, and the number of columns of its chart.
+/// Number of functions shown per profile kind, and the width of each kind's chart.
 const FUNCTIONS: usize = 3;
 const CHART_COLUMNS: usize = 40;
 
-/// `links` has the address of each finding.
+/// Draws the overview of a service. `links` has the web UI link of each finding, in the same order.
 pub(crate) fn draw_overview(overview: &Overview, links: &[String], zone: Zone, screen: &Screen) -> String {
     let range = show_range([overview.from_ms, overview.until_ms]);
     let mut parts = vec![heading(&format!("{}, {range}", overview.service), screen)];
@@ -75,9 +75,9 @@ fn draw_kind(kind: &KindOverview, zone: Zone, screen: &Screen) -> String {
     out + &draw_functions(&kind.functions, screen)
 }
 
-/// Each column has the highest of its steps, so that a spike stays visible.
+/// Draws a sparkline. Each column shows the maximum of the steps that it covers, so that a spike stays visible.
 fn draw_chart(series: &[Option<f64>], screen: &Screen) -> String {
-    let levels = Vec::from_iter(screen.sign("▁▂▃▄▅▆▇█", "_.-=*#").chars());
+    let levels = Vec::from_iter(screen.symbol("▁▂▃▄▅▆▇█", "_.-=*#").chars());
     let highest_of = |steps: &[Option<f64>]| steps.iter().flatten().copied().reduce(f64::max);
     let highest = highest_of(series).unwrap_or_default().max(f64::MIN_POSITIVE);
     let level_of = |value: f64| levels[(value / highest * (levels.len() - 1) as f64).round() as usize];

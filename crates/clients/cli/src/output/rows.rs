@@ -96,7 +96,8 @@ impl Rows {
     }
 }
 
-/// Whether a spreadsheet shows this text as it is. It would run other texts as formulas, so they need a leading `'`, which it hides.
+/// Whether a spreadsheet shows this text literally instead of evaluating it as a formula. Other texts need a leading
+/// `'`, which the spreadsheet hides.
 pub(crate) fn is_plain_cell(text: &str) -> bool {
     !text.starts_with(['=', '+', '-', '@', '\t', '\r', '\n', '＝', '＋', '－', '＠']) || text.parse::<f64>().is_ok()
 }

@@ -57,7 +57,7 @@ pub(crate) fn series(report: &Report, columns: usize, head: &str, screen: &Scree
     out
 }
 
-/// Returns one row per step with profiles, for JSON and CSV. The first and the last step end with the range.
+/// Returns one row per step with profiles, for JSON and CSV. The first and last steps are clipped to the query range.
 pub(crate) fn series_rows(report: &Report) -> Rows {
     let mut rows = Rows::new(&["timestamp_ms", "value", "labels", "from_ms", "reading", "reading_unit", "measure"]);
     for Line { labels, reading, values, sums } in lines(report) {
@@ -81,7 +81,7 @@ pub(crate) fn series_rows(report: &Report) -> Rows {
     rows
 }
 
-/// If there are more steps than columns, several steps share a bar, which shows the highest of their values.
+/// Draws a sparkline. If there are more steps than columns, several steps share a bar, which shows their maximum.
 fn spark(values: &[Option<f64>], columns: usize, peak: f64, screen: &Screen) -> String {
     let sparks = if screen.has_unicode { SPARKS } else { SPARKS_ASCII };
     let bar = |steps: &[Option<f64>]| {

@@ -1,4 +1,5 @@
-//! Draws the result of `flamelake query diff`: each function's change for the same work, and its shares.
+//! Draws the result of `flamelake query diff`: each function's cost change for the same work, and its share of the
+//! total before and after.
 
 use std::fmt::Write as _;
 
@@ -8,7 +9,7 @@ use serde_json::json;
 use super::rows::Rows;
 use super::terminal::Screen;
 
-/// Columns of a line before the name of the function.
+/// Width of the part of a row that precedes the function name.
 const COLUMNS: usize = 58;
 
 /// The colour of a change: red for an increase, green for a decrease, and none if it rounds to zero.

@@ -13,12 +13,12 @@ const NAME_COLUMNS_MIN: usize = 16;
 /// The capabilities of standard output.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Screen {
-    /// Whether it is a terminal. Output to files and pipes is not cut to fit a screen.
+    /// Whether standard output is a terminal. Output to files and pipes is not cut to fit a screen.
     pub(crate) is_terminal: bool,
     /// Columns and lines of the terminal, if they are known.
     pub(crate) size: Option<(usize, usize)>,
     pub(crate) has_colours: bool,
-    /// Whether it supports cursor movement.
+    /// Whether the terminal supports cursor movement.
     pub(crate) has_cursor: bool,
     /// Whether the locale supports characters beyond ASCII.
     pub(crate) has_unicode: bool,
@@ -31,13 +31,14 @@ impl Screen {
         Self { is_terminal: false, size: None, has_colours: false, has_cursor: false, has_unicode: true };
 
     /// Detects the capabilities of this process's standard output.
-    pub(crate) fn of_stdout() -> Self {
+    pub(crate) fn for_stdout() -> Self {
         let is_terminal = std::io::stdout().is_terminal();
         let size = if is_terminal { console::Term::stdout().size_checked() } else { None };
         Self::new(is_terminal, size, |name| std::env::var_os(name).map(|value| value.to_string_lossy().into_owned()))
     }
 
-    /// `size` is lines first and then columns, as terminals report it.
+    /// Derives the capabilities from the terminal size and the environment variables. `size` is (lines, columns), as
+    /// terminals report it.
     fn new(is_terminal: bool, size: Option<(u16, u16)>, variable: impl Fn(&str) -> Option<String>) -> Self {
         let is_dumb = variable("TERM").is_some_and(|name| name == "dumb");
         let locale = ["LC_ALL", "LC_CTYPE", "LANG"].into_iter().filter_map(&variable).find(|value| !value.is_empty());
@@ -56,7 +57,7 @@ impl Screen {
     }
 
     /// Chooses the Unicode or the ASCII form of a symbol, depending on the locale.
-    pub(crate) fn sign<'a>(&self, unicode: &'a str, ascii: &'a str) -> &'a str {
+    pub(crate) fn symbol<'a>(&self, unicode: &'a str, ascii: &'a str) -> &'a str {
         if self.has_unicode { unicode } else { ascii }
     }
 
@@ -86,15 +87,16 @@ impl Screen {
         if console::measure_text_width(&name) <= room {
             return name;
         }
-        Cow::Owned(shorten(&name, room, self.sign("…", "~")))
+        Cow::Owned(shorten(&name, room, self.symbol("…", "~")))
     }
 
-    /// Escapes a text of the server, which can hold a name or a unit from a profile, and writes its minus signs as the terminal can show them.
+    /// Escapes a sentence from the server, which may contain untrusted names. Replaces the Unicode minus sign if the
+    /// locale lacks it.
     pub(crate) fn escape_sentence(&self, text: &str) -> String {
-        self.escape_name(&text.replace('−', self.sign("−", "-"))).into_owned()
+        self.escape_name(&text.replace('−', self.symbol("−", "-"))).into_owned()
     }
 
-    /// Escapes and indents a text of the server. On a terminal, its lines break between words.
+    /// Escapes and indents a text from the server. On a terminal, the text is word-wrapped.
     pub(crate) fn paragraph(&self, text: &str, indent: usize) -> String {
         let text = self.escape_sentence(text);
         let margin = " ".repeat(indent);
@@ -102,7 +104,8 @@ impl Screen {
         let mut out = margin.clone();
         let mut used = 0;
         let line_break = format!("\n{margin}");
-        // A number stays on the line of its percent sign. The escaped text has no NUL of its own.
+        // Keep a number and its percent sign on one line by replacing " %" with NUL. The escaped text cannot contain
+        // NUL otherwise.
         for word in text.replace(" %", "\0").split(' ').map(|word| word.replace('\0', " %")) {
             let width = console::measure_text_width(&word);
             let (gap, start) = match used {
@@ -124,7 +127,7 @@ impl Screen {
 
     /// Returns the line that reports how many rows are not shown.
     pub(crate) fn more_rows(&self, rows: usize) -> String {
-        format!("{} and {rows} more\n", self.sign("…", "..."))
+        format!("{} and {rows} more\n", self.symbol("…", "..."))
     }
 }
 
@@ -148,7 +151,7 @@ fn first_columns(chars: impl Iterator<Item = char>, columns: usize) -> Vec<char>
 
 /// Writes to standard output. It is not an error if the reader closes the pipe early, as `| head` does.
 pub fn print(text: &str) -> anyhow::Result<()> {
-    let screen = Screen::of_stdout();
+    let screen = Screen::for_stdout();
     let text = if screen.is_terminal { escape_for_terminal(text, screen.has_unicode) } else { Cow::Borrowed(text) };
     print_drawn(&text)
 }

@@ -23,7 +23,7 @@ fn report(unit: &str, total: Reading) -> Report {
     Report::new(Vec::new(), unit.to_owned(), (0, 4000), total)
 }
 
-/// The stacks `a;b;c 1, a;b 2, a;d 300, e 4`, in which a value is the sum multiplied by `factor`.
+/// An example report with the stacks `a;b;c 1, a;b 2, a;d 300, e 4`. Each value is the sum multiplied by `factor`.
 fn example_in(measure: Measure, unit: &str, factor: f64, value_unit: &str) -> Report {
     let mut report = report(unit, reading(measure, 307, 307.0 * factor, value_unit));
     let whole = report.total.clone();
@@ -94,7 +94,7 @@ fn a_terminal_gets_the_frames_that_fit() {
 … and 2 smaller frames: a pipe (| less) or --min-percent 0.5 shows them
 ";
     assert_eq!(fitting(None), expected);
-    assert_eq!(fitting(Some(0.5)).lines().count(), 5, "who says which frames gets them");
+    assert_eq!(fitting(Some(0.5)).lines().count(), 5, "an explicit --min-percent overrides the terminal height");
     let mut ascii = terminal(40, 9);
     ascii.has_unicode = false;
     assert!(flamegraph(&example().callees, cut(0.5, 9), &ascii, 0).is_ascii());
@@ -103,7 +103,8 @@ fn a_terminal_gets_the_frames_that_fit() {
 #[test]
 fn the_rest_of_a_cut_tree_is_not_a_function() {
     let mut report = example();
-    (report.callees[5].function, report.callees[5].other) = ("other".to_owned(), true);
+    report.callees[5].function = "other".to_owned();
+    report.callees[5].other = true;
     assert!(flamegraph(&report.callees, cut(0.5, 9), &PIPE, 0).ends_with(" (smaller frames together)\n"));
     let rows = as_json(&flamegraph_rows(&report.callees, cut(0.5, 9), &report.total));
     assert_eq!((&rows[3]["other"], &rows[4]["other"], &rows[4]["total"]), (&json!(false), &json!(true), &json!(4)));
@@ -184,7 +185,9 @@ fn a_series_is_a_line() {
         let series = vec![Some(1.0), Some(8.0), None, Some(4.0)];
         let sums = vec![Some(2), Some(16), None, Some(8)];
         found.groups = vec![GroupRow { series, sums, ..group("pod", "a", whole, 1.0) }];
-        (found.step_ms, found.timestamps, found.from_ms) = (1000, vec![0, 1000, 2000, 3000], 500);
+        found.step_ms = 1000;
+        found.timestamps = vec![0, 1000, 2000, 3000];
+        found.from_ms = 500;
         found
     };
     let sums = of(reading(Measure::Sum, 13, 13.0, "count"));

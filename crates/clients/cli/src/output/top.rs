@@ -18,7 +18,7 @@ const TOP_COLUMNS: usize = 17;
 
 const YEAR: &str = "PER YEAR";
 
-/// The column of costs per year. It takes no room in a report without prices.
+/// The table column with the estimated cost per year. It is omitted if the report has no prices.
 struct CostColumn<'a> {
     width: Option<usize>,
     screen: &'a Screen,
@@ -38,7 +38,7 @@ impl<'a> CostColumn<'a> {
         self.cell(cost.map_or("-", |cost| &cost.text))
     }
 
-    /// The line below the table, which states the prices.
+    /// Returns the line below the table with the total yearly cost and the assumed prices.
     fn footer(&self, report: &Report) -> String {
         let (Some(prices), Some(total)) = (&report.prices, &report.total.cost) else { return String::new() };
         format!(

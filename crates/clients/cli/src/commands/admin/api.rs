@@ -1,4 +1,4 @@
-//! Calls the admin API, and prints its lists.
+//! Calls the admin API, and prints its responses as tables, CSV or JSON.
 
 use anyhow::bail;
 use axum::http::{Method, StatusCode};
@@ -25,7 +25,7 @@ impl ApiArgs {
         self.target.client().map(Api)
     }
 
-    /// Prints some fields of an object or of a list of objects. JSON has all fields.
+    /// Prints the given columns of a JSON object or list of objects. JSON output always includes all fields.
     pub(super) fn print(&self, answer: &Value, columns: &[&'static str]) -> anyhow::Result<()> {
         if self.output == Format::Json {
             return print(&format!("{answer:#}\n"));
@@ -43,7 +43,7 @@ impl ApiArgs {
 
 pub(super) struct Api(Client);
 
-/// A parameter without a value is left out.
+/// URL query parameters. A parameter whose value is `None` is omitted.
 type Params<'a> = &'a [(&'a str, Option<&'a str>)];
 
 impl Api {
@@ -59,7 +59,7 @@ impl Api {
         body: Option<Value>,
     ) -> anyhow::Result<Value> {
         if let Some(name) = path.iter().find(|name| ["", ".", ".."].contains(name)) {
-            bail!("{name:?} cannot be a name");
+            bail!("{name:?} is not a valid name for a tenant or token");
         }
         let mut url = Url::parse("http://server/api/v1/admin")?;
         url.path_segments_mut().iter_mut().for_each(|segments| _ = segments.extend(path));

@@ -93,18 +93,19 @@ fn parse_status(text: &str) -> anyhow::Result<DeleteStatus> {
     serde_json::from_str(text).context("cannot read the server's response")
 }
 
-/// Says which profiles could not be removed. Receipts of release 0.2.0 have that only as a sentence.
+/// Returns the description of the profiles that a delete could not remove. Receipts from release 0.2.0 have it only in
+/// the text field `kept`.
 fn kept_profiles(status: &DeleteStatus) -> Option<&str> {
     let sentence = || status.receipt.as_ref()?.kept.as_deref().filter(|kept| kept.contains("Hourly sums stay"));
     status.remaining.as_ref().map(|remaining| remaining.reason.as_str()).or_else(sentence)
 }
 
-/// Says what was kept, and offers the command that deletes it.
+/// Describes the profiles that a delete could not remove, and suggests a command that deletes them.
 fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
     let mut text = format!("not everything is deleted. {}", kept_profiles(status)?);
     if let Some(WholeHours { selector, start, end }) = status.remaining.as_ref().and_then(|it| it.whole_hours.as_ref())
     {
-        // The command names its server and tenant, so that it cannot delete somewhere else.
+        // The suggested command names its server and tenant, so that it cannot delete data elsewhere by accident.
         let from = start.to_string();
         let until = end.to_string();
         let flags = [
@@ -127,7 +128,7 @@ fn explain_kept(status: &DeleteStatus, target: &Target) -> Option<String> {
     Some(text)
 }
 
-/// Fails with its own exit code if profiles were kept.
+/// Returns [`Exit::Kept`] if the delete left profiles behind, or if a restore has undone it.
 fn ensure_nothing_kept(status: &DeleteStatus, target: &Target) -> anyhow::Result<()> {
     if let Some(at_ms) = status.undone_at_ms {
         let text =
@@ -220,7 +221,8 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
             }
             Err(error) => return Err(error),
         };
-        (failures, row) = (0, parse_status(&answer)?);
+        failures = 0;
+        row = parse_status(&answer)?;
         if let Some(receipt) = &row.receipt {
             let took = receipt.done_at_ms.saturating_sub(row.requested_at_ms).max(0).unsigned_abs() / 1000;
             let took = format_duration(Duration::from_secs(took));
@@ -234,7 +236,7 @@ async fn wait_until_done(client: &Client, target: &Target, created: &str) -> any
     }
 }
 
-/// Returns its name, and what it means.
+/// Returns the name of a delete's state and a description for the user.
 fn describe_state(state: DeleteState) -> [&'static str; 2] {
     match state {
         DeleteState::Accepted => ["accepted", "waiting for every ingester to write its recent profiles"],
@@ -247,7 +249,7 @@ fn describe_state(state: DeleteState) -> [&'static str; 2] {
     }
 }
 
-/// Describes what would be deleted, as far as queries can see it.
+/// Describes the profiles that the delete would remove, for the confirmation prompt. The counts come from queries.
 async fn preview(queries: &QueryClient, has_start: bool) -> String {
     let zone = Zone::local();
     let [start, end] = queries.range;

@@ -1,4 +1,4 @@
-//! `flamelake admin tenants`.
+//! `flamelake admin tenants`: creates, lists, changes, suspends and removes tenants.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -30,8 +30,9 @@ const COLUMNS: [&str; 9] = [
     "title",
     "refused_now",
 ];
-/// A shorter grace period leaves too little time to notice a mistake.
-const GRACE_UNASKED_MIN: Duration = Duration::from_secs(3600);
+/// The shortest grace period that is accepted without `--yes`. A shorter one leaves too little time to notice a
+/// mistake.
+const UNCONFIRMED_GRACE_MIN: Duration = Duration::from_secs(3600);
 /// Stop waiting after this many consecutive failed polls.
 const FAILURES_MAX: u32 = 60;
 
@@ -52,7 +53,7 @@ enum Command {
     List,
     /// Show a tenant, and where each of its limits comes from.
     Show(Named),
-    /// Create a tenant. If it exists, this sets what is given.
+    /// Create a tenant. If it already exists, update the given settings.
     Create(Settings),
     /// Set limits or the title of a tenant.
     Set(Settings),
@@ -80,7 +81,7 @@ struct Settings {
     /// Return a limit to the value of runtime-config.file, or to the default. Can be repeated.
     #[arg(long, value_name = "LIMIT")]
     unset: Vec<String>,
-    /// What people call the tenant.
+    /// Display name of the tenant.
     #[arg(long)]
     title: Option<String>,
 }
@@ -101,7 +102,7 @@ struct Remove {
 }
 
 fn parse_grace(text: &str) -> Result<Duration, &'static str> {
-    flamelake_config::parse_duration(text).ok_or("write a duration, such as 7d or 0s")
+    flamelake_config::parse_duration(text).ok_or("expected a duration, such as 7d or 0s")
 }
 
 impl Tenants {
@@ -159,11 +160,11 @@ impl Settings {
 }
 
 impl Remove {
-    /// Refuses a grace period that needs `--yes`.
+    /// Fails if the grace period is very short, or shortens that of an earlier removal. `--yes` skips this check.
     async fn check_grace(&self, api: &Api, grace: Duration) -> anyhow::Result<()> {
         let erases = format!("this erases all data of {} after {}", self.name, format_duration(grace));
-        if grace < GRACE_UNASKED_MIN {
-            bail!(Exit::Usage(format!("{erases}, for good: repeat the command with --yes")));
+        if grace < UNCONFIRMED_GRACE_MIN {
+            bail!(Exit::Usage(format!("{erases}, permanently: repeat the command with --yes")));
         }
         let Tenant { row, grace_left_ms, .. } = Tenant::deserialize(api.get(&["tenants", &self.name], &[]).await?)?;
         let grace_ms = Some(i64::try_from(grace.as_millis()).unwrap_or(i64::MAX));
@@ -200,7 +201,10 @@ impl Remove {
             match api.get(&path, &[]).await {
                 // The server may be restarting.
                 Err(_) if failures < FAILURES_MAX => failures += 1,
-                answer => (tenant, failures) = (answer?, 0),
+                answer => {
+                    tenant = answer?;
+                    failures = 0;
+                }
             }
         }
         Ok(tenant)

@@ -1,4 +1,4 @@
-//! `flamelake admin tokens`.
+//! `flamelake admin tokens`: creates, lists and revokes request tokens.
 
 use std::path::PathBuf;
 
@@ -19,7 +19,7 @@ use crate::time;
 
 const COLUMNS: [&str; 8] =
     ["name", "state", "tenants", "rights", "source", "expires_at_ms", "last_used_at_ms", "last_used_from"];
-/// A shorter token could be guessed from its hash.
+/// Minimum length of a user-supplied token. A shorter token could be recovered from its hash by brute force.
 const SECRET_BYTES_MIN: usize = 32;
 
 #[derive(Debug, Args)]
@@ -78,13 +78,14 @@ impl Tokens {
                 api.call(Method::DELETE, &["tokens", name], &[("tenants", tenants.as_deref())], None).await?
             }
             Some(Command::Create(create)) => {
-                // Without the secret, an existing token is an error, which must not change its expiry.
+                // Without `--from-file`, a token that already exists is reported as an error below, so the request must
+                // not change its expiry.
                 let keep = [("keep", create.from_file.is_none().then_some("true"))];
                 let answer = api.call(Method::PUT, &["tokens", &create.name], &keep, Some(create.to_body()?)).await?;
                 match answer["token"].as_str() {
                     _ if self.api.output == Format::Json || create.from_file.is_some() => answer,
                     Some(token) => return print(&format!("{token}\n")),
-                    // A script must not take empty output for a token.
+                    // Fail instead of printing nothing, so that a script does not use the empty output as a token.
                     None => bail!(
                         "the token {} exists, and was shown only when it was created: choose another name",
                         create.name

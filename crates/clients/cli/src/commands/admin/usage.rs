@@ -1,4 +1,4 @@
-//! `flamelake admin usage`.
+//! `flamelake admin usage`: reports how much each tenant has ingested, stored and queried in a month.
 
 use anyhow::Context as _;
 use axum::http::Method;
@@ -34,7 +34,7 @@ pub(crate) struct Usage {
     /// The month in UTC: 2026-12, this or last.
     #[arg(long, num_args = 0..=1, default_value = "this", default_missing_value = "this")]
     month: String,
-    /// Divide the row of each tenant.
+    /// Break down each tenant's usage by day, by service, or both.
     #[arg(long, value_delimiter = ',', value_parser = ["day", "service"], ignore_case = true)]
     by: Vec<String>,
     /// Do not count the newest profiles first. Their number is then an estimate.
@@ -50,7 +50,7 @@ impl Usage {
         let by = self.by.join(",").to_ascii_lowercase();
         let tenant = self.api.target.tenant.as_deref();
         let params = [("month", Some(&*self.month)), ("by", Some(&*by)), ("tenant", tenant)];
-        // A wrong month is refused before anything is counted.
+        // Request the report once before the recount, so that an invalid month fails early.
         let mut report = api.get(&["usage"], &params).await?;
         let mut counted = Ok(());
         if !self.quick {
@@ -77,7 +77,8 @@ impl Usage {
             by.contains("service").then_some("service"),
         ];
         self.api.print(&report["rows"], &Vec::from_iter(keys.into_iter().flatten().chain(FIGURES)))?;
-        // One tenant must not hold back the bill of the others.
+        // Report a failed recount only after printing the rows, so that one tenant's failure does not block billing for
+        // the others.
         counted
             .context("some rows are estimates, because the newest profiles could not be counted, which --quick skips")
     }
@@ -89,7 +90,7 @@ async fn recount(api: &Api, tenant: Option<&str>) -> anyhow::Result<()> {
         listed["tenants"].as_array().into_iter().flatten().filter_map(|row| row["tenant"].as_str()).chain(tenant);
     let count = async |name: &str| {
         let counted = api.call(Method::POST, &["tenants", name, "recount"], &[], None).await;
-        counted.map(drop).with_context(|| format!("count {name}"))
+        counted.map(drop).with_context(|| format!("count the profiles of tenant {name}"))
     };
     stream::iter(names).map(count).buffer_unordered(RECOUNTS_AT_ONCE).collect::<Vec<_>>().await.into_iter().collect()
 }

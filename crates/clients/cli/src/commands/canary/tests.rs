@@ -118,7 +118,10 @@ async fn a_profile_comes_back_once_or_it_is_told() {
 async fn what_passes_is_repeated_as_long_as_there_is_time() {
     let server = || Server { refusals: 1, copies: 1, ..Server::default() };
     let case = Case::new(server()).await;
-    assert_eq!(case.round().await, (Err("the push of a profile failed".to_owned()), counted("push_failed")));
+    assert_eq!(
+        case.round().await,
+        (Err("the canary could not push its test profile".to_owned()), counted("push_failed"))
+    );
 
     let Case { prober, server, clock, .. } = Case::new(server()).await;
     let prober = Prober { wait: Duration::from_secs(1), ..prober };

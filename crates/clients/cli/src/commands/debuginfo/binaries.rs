@@ -1,4 +1,5 @@
-//! Finds the ELF files of an upload, and the supplementary files into which `dwz` has moved a part of their names.
+//! Finds the ELF files to upload, and the supplementary files into which `dwz` has moved part of their debug
+//! information.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -11,10 +12,10 @@ use super::{Candidate, Content};
 use crate::output::terminal::remark;
 
 const ELF_MAGIC: &[u8; 4] = b"\x7fELF";
-/// A supplementary file has the type of an object file, which has no addresses that a profile could hold.
+/// The ELF type `ET_REL`, which supplementary files have. Such a file has no addresses that can appear in a profile.
 const RELOCATABLE: u8 = 1;
 
-/// Lists what to do with each file. Of a folder, only the ELF files count.
+/// Classifies each file for the upload. If the files come from a folder, those that are not ELF files are ignored.
 pub(super) fn find(files: &[PathBuf], is_folder: bool) -> Vec<Candidate> {
     let to_candidate = |file: &PathBuf| {
         let mut header = [0; 18];
@@ -31,7 +32,8 @@ pub(super) fn find(files: &[PathBuf], is_folder: bool) -> Vec<Candidate> {
     files.iter().filter_map(to_candidate).collect()
 }
 
-/// Reads a binary with its supplementary file, if it has one. `parts` are files of the same command that may be that file.
+/// Reads a binary and attaches its `dwz` supplementary file, if it has one. `parts` are other files of this upload that
+/// may be the supplementary file.
 pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     let mut bytes = std::fs::read(file)?;
     let elf = object::File::parse(&*bytes).ok();
@@ -51,7 +53,8 @@ pub(super) fn read(file: &Path, parts: &[&Path]) -> anyhow::Result<Vec<u8>> {
     Ok(bytes)
 }
 
-/// A package of debug files may be installed, or unpacked in any folder above the file.
+/// Lists the paths where the supplementary file may be. A debug package may be installed, or unpacked in any parent
+/// folder of `file`.
 fn list_places(file: &Path, link: &SupplementLink) -> Vec<PathBuf> {
     let file = file.canonicalize().unwrap_or_else(|_| file.to_owned());
     let mut ends = vec![link.path.trim_start_matches('/').to_owned()];

@@ -1,4 +1,5 @@
-//! Finds the source map of each script: in the script itself, where its last comment points, or beside it.
+//! Finds the source map of each script: inline, at the path in its `sourceMappingURL` comment, or in a `.map` file next
+//! to it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -10,10 +11,10 @@ use percent_encoding::percent_decode_str;
 
 use super::{Candidate, Content};
 
-/// Starts the comment that names the map of a script, after `//#` or `//@`.
+/// The start of the JavaScript comment that names a script's source map, after `//#` or `//@`.
 const MAP_COMMENT: &str = "sourceMappingURL=";
 
-/// Lists what to do with each file that has a map or is one. `root` is the folder from which the names of scripts start.
+/// Classifies the source maps among `files`, and the scripts that refer to one. Script names are relative to `root`.
 pub(super) fn find(root: &Path, files: &[PathBuf]) -> Vec<Candidate> {
     let name_of = |file: &Path| file.strip_prefix(root).unwrap_or(file).to_string_lossy().replace('\\', "/");
     let mut by_script = BTreeMap::new();
@@ -51,14 +52,14 @@ pub(super) fn find(root: &Path, files: &[PathBuf]) -> Vec<Candidate> {
     all
 }
 
-/// Reads the map that a file is, or that it has inline.
+/// Reads a source map from a map file, or from a script that has it inline.
 pub(super) fn read(file: &Path) -> anyhow::Result<Vec<u8>> {
     let bytes = std::fs::read(file)?;
     if !is_script(&file.to_string_lossy()) {
         return Ok(bytes);
     }
     let text = String::from_utf8_lossy(&bytes);
-    let url = find_map_url(&text).context("the file has changed")?;
+    let url = find_map_url(&text).context("the script changed during the upload and no longer has a source map")?;
     let (head, data) = url.split_once(',').context("the inline source map has no data")?;
     let data: Vec<u8> = percent_decode_str(data).collect();
     if !head.to_ascii_lowercase().ends_with(";base64") {
@@ -72,7 +73,7 @@ fn is_script(name: &str) -> bool {
     [".js", ".mjs", ".cjs"].iter().any(|end| name.ends_with(end))
 }
 
-/// Returns the file that holds the map which a script names. That is the script itself if the map is inline.
+/// Returns the file that contains a script's source map. For an inline map, this is the script itself.
 fn locate_map(script: &Path) -> anyhow::Result<Option<PathBuf>> {
     let bytes = std::fs::read(script)?;
     let text = String::from_utf8_lossy(&bytes);
@@ -81,12 +82,14 @@ fn locate_map(script: &Path) -> anyhow::Result<Option<PathBuf>> {
         return Ok(Some(script.to_owned()));
     }
     let path = percent_decode_str(url.split(['?', '#']).next().unwrap_or(url)).decode_utf8_lossy();
-    // The comment of a third party's script must not get any other file of this machine uploaded.
+    // Accept only `.map` files, so that a comment in a third-party script cannot cause an arbitrary local file to be
+    // uploaded.
     let named = script.parent().map(|folder| folder.join(&*path)).filter(|_| path.ends_with(".map"));
     Ok(named.filter(|file| file.is_file()))
 }
 
-/// Only comments may follow the one that counts. Earlier ones belong to bundled libraries, or are text in the code.
+/// Returns the URL in the `sourceMappingURL` comment at the end of a script. Comments that are followed by code are
+/// ignored, because they belong to bundled libraries or are part of a string.
 fn find_map_url(script: &str) -> Option<&str> {
     for line in script.rsplit(['\n', '\r']).map(str::trim).filter(|line| !line.is_empty()) {
         if let Some((before, url)) = line.rsplit_once(MAP_COMMENT)

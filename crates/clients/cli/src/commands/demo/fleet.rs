@@ -1,32 +1,35 @@
-//! The services of the demo and their faults. A stack has its root first, and each frame is `function:line`.
+//! The demo's services and their performance problems. Stacks are written root first, and each frame is
+//! `function:line`.
 
-/// A task of a service, whose stacks rise and fall together. It has its endpoint, its handler, and the calls below it
-/// with their cores per pod.
+/// A request type of a service: its endpoint, its handler, and the handler's calls with the CPU cores that each uses
+/// per pod. The stacks of one task rise and fall together.
 pub(super) type Task = (&'static str, &'static str, &'static [(&'static str, Callee, f64)]);
-/// The stacks of a library's function, with their shares.
+/// The stacks below a library function, each with its share of the function's cost.
 pub(super) type Callee = &'static [(&'static str, f64)];
 
 #[derive(Debug)]
 pub(super) struct Service {
     pub(super) name: &'static str,
     pub(super) pods: u64,
-    /// Each with the hours since its release, oldest first.
+    /// The versions of the service, oldest first, each with the hours since its release.
     pub(super) versions: &'static [(&'static str, f64)],
     pub(super) tasks: &'static [Task],
 }
 
-/// Only the newest version of `checkout` has this call.
+/// The demo's regression: a call that only the newest version of `checkout` makes.
 pub(super) const REGRESSION: &str = "shop/pricing.ApplyDiscounts:87";
-/// This call costs much more in one pod of `search`.
+/// The demo's outlier: a call that costs much more in one pod of `search`.
 pub(super) const OUTLIER: &str = "shop/index.(*Cache).Load:52";
-/// This stack of `sessions` holds more and more memory.
+/// The demo's memory leak: a stack of `sessions` whose memory use keeps growing.
 pub(super) const LEAK: &str = "shop/sessions.HandleLogin:31;shop/sessions.(*Store).Remember:64";
-/// The locks of `checkout`, with the seconds that each pod waits for them per second. All orders queue for the first.
+/// The locks of `checkout`, each with the seconds that a pod waits for it per second. The first lock is heavily
+/// contended.
 pub(super) const LOCKS: [(&str, f64); 2] = [
     ("shop/checkout.HandleOrder:96;shop/stock.Reserve:41;sync.(*Mutex).Unlock:65", 1.8),
     ("shop/checkout.HandleCart:38;shop/cart.Load:22;database/sql.(*DB).conn:1322;sync.(*Mutex).Unlock:65", 0.004),
 ];
-/// One request to `checkout` computes for seconds in this stack. The other constants are its ids.
+/// The stack in which one slow request to `checkout` spends seconds of CPU time. `SLOW_TRACE` and `SLOW_SPAN` identify
+/// that request.
 pub(super) const SLOW_REQUEST: &str = "shop/checkout.HandleCart:41;shop/pricing.BestCoupons:143";
 pub(super) const SLOW_TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 pub(super) const SLOW_SPAN: &str = "00f067aa0ba902b7";

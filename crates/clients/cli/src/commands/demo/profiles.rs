@@ -1,4 +1,5 @@
-//! Writes the profiles of the demo's fleet. Values depend only on the time since the demo began, so each run has the same findings.
+//! Generates the profiles of the demo's services. Values depend only on the time since the demo began, so each run has
+//! the same findings.
 
 use std::f64::consts::TAU;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
@@ -17,7 +18,7 @@ use super::fleet::{
 
 const SAMPLE_NS: i64 = 10_000_000;
 
-/// The slow request comes this long before the demo begins, and takes this much CPU time.
+/// How long before the start of the demo the slow request occurs. `SLOW_NS` is its CPU time.
 const SLOW_AGO_MS: i64 = 20 * MINUTE_MS;
 const SLOW_NS: i64 = 420 * SAMPLE_NS;
 
@@ -76,7 +77,8 @@ impl Template {
         Self { symbols: profile.encode_to_vec(), samples }
     }
 
-    /// Two protobuf messages in a row are read as one.
+    /// Encodes a profile with the given sample values. The encoded symbols are simply prepended, because protobuf
+    /// merges concatenated messages.
     fn fill(&self, values: Vec<i64>, at_ms: i64, length_ms: i64) -> Vec<u8> {
         let sample =
             self.samples.iter().zip(values).map(|(sample, value)| Sample { value: vec![value], ..sample.clone() });
@@ -93,13 +95,14 @@ impl Template {
 #[derive(Debug)]
 pub(super) struct Generator {
     began_ms: i64,
-    /// One for each service.
+    /// The CPU profile template of each service, in the order of `SERVICES`.
     cpu: Vec<Template>,
     heap: Template,
     locks: Template,
 }
 
-/// Returns the handler, the call and the rest of each stack, with its endpoint and its cores.
+/// Lists the stacks of a service. Each item has the stack's three parts (handler, call, callee frames), its endpoint
+/// and its CPU cores.
 fn list_stacks(service: &Service) -> impl Iterator<Item = ([&'static str; 3], &'static str, f64)> {
     let calls = service
         .tasks
@@ -110,7 +113,7 @@ fn list_stacks(service: &Service) -> impl Iterator<Item = ([&'static str; 3], &'
     })
 }
 
-/// A number from -1 to 1.
+/// Returns a deterministic pseudo-random number from -1 to 1 for a key.
 fn noise(key: impl Hash) -> f64 {
     let mut hasher = DefaultHasher::new();
     key.hash(&mut hasher);
@@ -167,6 +170,7 @@ impl Generator {
                     _ => 1.0,
                 };
                 let mut values = Vec::from_iter(list_stacks(service).map(|(stack @ [handler, call, _], _, cores)| {
+                    // The load follows a daily cycle, plus a faster wave for each handler and some noise.
                     let waves =
                         0.25 * (TAU * (hours + 7.0) / 24.0).sin() + 0.05 * (hours * (3.0 + noise(handler))).sin();
                     let load = 1.0
@@ -177,6 +181,7 @@ impl Generator {
                     let samples = cores * fault(call) * load * (length_ms * 1_000_000 / SAMPLE_NS) as f64;
                     (samples + 1.7 * samples.sqrt() * noise((stack, &pod, age_ms))) as i64 * SAMPLE_NS
                 }));
+                // This is the value of the garbage collector's stack, which follows the request stacks.
                 values.push(values[0] / SAMPLE_NS / 7 * SAMPLE_NS);
                 if service.name == "checkout" {
                     values.extend((number == 1 && age_ms == -SLOW_AGO_MS).then_some(SLOW_NS));
@@ -186,7 +191,7 @@ impl Generator {
                 }
                 add("process_cpu", cpu.fill(values, at_ms, length_ms));
                 if age_ms % (10 * MINUTE_MS) == 0 {
-                    // The kernel ends each leaking pod after 30 hours.
+                    // Each leaking pod runs out of memory and restarts after 30 hours.
                     let leaked = if service.name == "sessions" {
                         60.0 * (hours + 16.0 + 5.0 * number as f64).rem_euclid(30.0)
                     } else {

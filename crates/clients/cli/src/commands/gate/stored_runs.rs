@@ -1,5 +1,5 @@
-//! Stores the files of two builds in a temporary server, and reads the stacks of each back. So the gate has the formats, names and filters
-//! of every other command.
+//! Pushes the profile files of two builds to a temporary server, and reads their stacks back. This way,
+//! `flamelake gate` supports the same formats, names and filters as the other commands.
 
 use std::path::Path;
 
@@ -21,12 +21,12 @@ use crate::hints::open_queries;
 use crate::target::Target;
 use crate::time::range;
 
-/// The names of the builds, which are also the values of their label.
+/// The names of the two builds, which are also the values of the `build` label.
 const BUILDS: [&str; 2] = ["baseline", "candidate"];
-/// The stacks of a run are cut to this many nodes, which is the most that a server allows by default.
+/// Maximum number of call tree nodes to read per run. This is the server's default limit.
 const NODES_MAX: usize = 1 << 20;
 
-/// The files of both builds in a server.
+/// The profile files of both builds, after they were pushed to the temporary server.
 pub(super) struct StoredRuns<'a> {
     queries: QueryClient,
     folders: [&'a Path; 2],
@@ -54,7 +54,8 @@ impl Builds {
 }
 
 impl<'a> StoredRuns<'a> {
-    /// `kind` says what the files measure if their format does not. `profile_type` chooses among the types that they have.
+    /// Pushes the files of both builds. `kind` says what the files measure if their format does not. `profile_type`
+    /// selects the type to compare.
     pub(super) async fn store(
         folders: [&'a Path; 2],
         kind: Option<&str>,
@@ -87,7 +88,7 @@ impl<'a> StoredRuns<'a> {
         Ok(self.queries.wanted_type.clone().unwrap_or(kind.name))
     }
 
-    /// Reads all runs.
+    /// Reads the stacks of all runs of both builds from the server.
     pub(super) async fn read(&self, profile_type: &str, filter: &StackFilter, bound: f64) -> anyhow::Result<Builds> {
         let mut setup = GateSetup { bound, ..GateSetup::default() };
         let mut skipped = self.skipped.clone();
@@ -112,7 +113,8 @@ impl<'a> StoredRuns<'a> {
             }
         }
 
-        // The user's rules come last, so that they win.
+        // Treat the benchmarked modules as the user's own code. The user's filter terms come last, so that they take
+        // precedence.
         let mut terms = Vec::from_iter(match_tested_modules(&builds[1]).iter().map(|it| write_term("as_own", it)));
         terms.push(write_filter(filter));
         let with_tested_modules = StackFilter::parse(terms.join(" ").trim())?;
@@ -173,7 +175,7 @@ fn to_relative(path: &Path, folder: &Path) -> String {
     Vec::from_iter(parts.map(|part| part.as_os_str().to_string_lossy())).join("/")
 }
 
-/// The rows are in depth-first order, and the first is the root.
+/// Builds a call tree from rows in depth-first order. The first row is the root.
 fn to_tree(rows: &[CallRow]) -> Tree {
     let mut path = vec![ROOT];
     let nodes = (1..).zip(rows.iter().skip(1)).map(|(id, row)| {

@@ -1,4 +1,4 @@
-//! Runs an import: copies each step of each process as one profile, and records which series of it are done.
+//! Runs an import: copies each time step of each process as one profile, and records the progress per series.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,8 @@ use super::source::{MeasuredStep, RANGE_MAX_MS, Source, has_step};
 
 /// Maximum number of steps that are planned at a time.
 const STEPS_MAX: usize = 1000;
-/// How far beyond a window pushes are read, so that those at its edges have neighbours that reveal their duration.
+/// How far before and after a window to read push times. The duration of a push at the edge is derived from its
+/// neighbours.
 const MARGIN_MS: i64 = 10 * 60 * 1000;
 
 /// A running import.
@@ -35,11 +36,11 @@ pub(super) struct Job {
     pub(super) bar: ProgressBar,
 }
 
-/// The series of one process, each with its pushes around a window.
+/// The series of one process, each with its pushes in and around the current window.
 type ProcessSeries<'a> = Vec<(&'a Unit, &'a [Arrival])>;
 
 impl Job {
-    /// Copies all units, and returns the number of their steps that were stored.
+    /// Copies all series, and returns the number of stored steps, summed over all series.
     pub(super) async fn run(&self, units: &[Unit]) -> anyhow::Result<u64> {
         let steps: u64 = self.windows().map(|window| self.count_steps(window)).sum();
         self.bar.set_length(units.len() as u64 * steps);
@@ -63,7 +64,7 @@ impl Job {
         ((last - first) / self.step_ms + 1).unsigned_abs()
     }
 
-    /// Copies the units of one service and profile type.
+    /// Copies the series of one service and profile type.
     async fn copy_service(&self, units: &[&Unit]) -> anyhow::Result<u64> {
         let mut stored = 0;
         let mut of_samples = BTreeSet::new();
@@ -72,6 +73,7 @@ impl Job {
             let arrivals = stream::iter(units).map(|unit| self.source.arrivals(unit, around));
             let arrivals: Vec<Vec<Arrival>> = arrivals.buffered(self.parallel).try_collect().await?;
             let series = || units.iter().copied().zip(arrivals.iter().map(Vec::as_slice));
+            // Series that differ only in sample labels come from one process, and are imported as one profile.
             of_samples.extend(sample_labels(series()));
             let mut processes: BTreeMap<Unit, ProcessSeries<'_>> = BTreeMap::new();
             series().for_each(|series| processes.entry(series.0.without(&of_samples)).or_default().push(series));
@@ -111,8 +113,8 @@ impl Job {
         Ok(stored)
     }
 
-    /// Copies what is left of the step `(at - step, at]` of a process. Without `units`, the process was idle. Returns the number of units
-    /// that were stored.
+    /// Copies the series of a process that are not yet imported for the step `(at - step, at]`. Empty `units` means
+    /// that the process was idle. Returns the number of series that were stored.
     async fn copy_step(
         &self,
         process: &Unit,
@@ -142,13 +144,15 @@ impl Job {
         }
         let with_samples = if units.is_empty() { &[] } else { &left[..] };
         let request = self.request(process, with_samples, range, step).await?;
+        // Record the attempt before the push, so that the next run checks the target if this one is killed.
         left.iter().try_for_each(|unit| self.done.begin(unit, at))?;
         self.push(&request).await?;
         left.iter().try_for_each(|unit| self.done.finish(unit, at))?;
         Ok(with_samples.len() as u64)
     }
 
-    /// Builds the one profile that stands for the pushes of a step: their sum, or the average of states.
+    /// Builds the push request for one step. Its profile is the sum of the step's pushes, or their average for state
+    /// types such as memory in use.
     async fn request(
         &self,
         process: &Unit,
@@ -165,7 +169,8 @@ impl Job {
         let pushes = step.pushes;
         let divisor = if step.is_state { pushes.profiles } else { 1 };
         let profile = joint.finish(pushes.time_ms.saturating_mul(1_000_000), pushes.duration_ns, divisor);
-        // Older servers would show the declaration as a label, so send it only where the type needs it.
+        // Older servers would show the `STATES` label as an ordinary label, so send it only if the type is not already
+        // known to be a state.
         let is_declared = step.is_state && !is_state(&process.profile_type);
         let labels = process.push_labels().chain(is_declared.then_some((label_name::STATES, "*")));
         Ok(PushRequest { series: vec![push::series(labels, profile.encode_to_vec(), Uuid::new_v4())] })

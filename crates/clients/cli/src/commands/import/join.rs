@@ -6,7 +6,8 @@ use flamelake_api::google::v1::{Function, Label, Line, Location, Mapping, Profil
 use flamelake_model::ProfileType;
 use prost::Message;
 
-/// A profile of one sample type that others are added to. Each string, mapping, function and location is stored once.
+/// A profile with one sample type, built by adding other profiles to it. Each string, mapping, function and location is
+/// stored once.
 #[derive(Debug, Default)]
 pub(super) struct JointProfile {
     profile: Profile,
@@ -16,7 +17,7 @@ pub(super) struct JointProfile {
     locations: Ids,
 }
 
-/// The ids of the entries of one table, by their encoding without an id.
+/// Deduplicates the entries of one pprof table. Maps the encoded entry, without its ID, to the assigned ID.
 #[derive(Debug, Default)]
 struct Ids(HashMap<Vec<u8>, u64>);
 
@@ -31,7 +32,7 @@ impl Ids {
 }
 
 impl JointProfile {
-    /// Starts a profile that is stored under `kind`, whatever types the merged profiles state.
+    /// Creates an empty profile of type `kind`. The types of the profiles that are added later are ignored.
     pub(super) fn new(kind: &ProfileType) -> Self {
         let mut joint = Self::default();
         joint.intern("");
@@ -112,7 +113,7 @@ impl JointProfile {
     }
 }
 
-/// An id that the merged profile does not define becomes 0, which no entry has.
+/// Maps an ID of a source profile to its new ID. An unknown ID becomes 0, which means "none" in pprof.
 fn translate(ids: &HashMap<u64, u64>, id: u64) -> u64 {
     ids.get(&id).copied().unwrap_or_default()
 }

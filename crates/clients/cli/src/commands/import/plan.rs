@@ -79,7 +79,7 @@ impl Unit {
         self.labels.get("service_name").map_or("", String::as_str)
     }
 
-    /// The process of this series: a unit that selects it whatever the values of the given sample labels are.
+    /// Returns a unit that selects the whole process of this series, by dropping the sample labels in `names`.
     pub(super) fn without(&self, names: &BTreeSet<String>) -> Self {
         let mut process = self.clone();
         process.labels.retain(|name, _| !names.contains(name));

@@ -1,4 +1,5 @@
-//! Reconstructs processes and durations from the times and ids of pushes, which is all that Pyroscope's API reveals about them.
+//! Reconstructs processes and profile durations from the times and IDs of pushes, because Pyroscope's API reports
+//! neither directly.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -6,20 +7,21 @@ use super::plan::Unit;
 
 /// A gap between two pushes is compared with this many gaps on each side.
 const NEIGHBOURS: usize = 8;
-/// The longest gap that counts as a duration if there is no other one to compare it with.
+/// The longest gap between two pushes that counts as a profile's duration if there are no other gaps to compare it
+/// with.
 const LONE_GAP_MAX_MS: i64 = 120_000;
 
 /// The profiles of one series at one moment.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Arrival {
     pub(super) time_ms: i64,
-    /// More than 1 if several processes have the same labels.
+    /// The number of profiles at this time. More than 1 if several processes have the same labels.
     pub(super) profiles: u64,
     /// The id of one of the profiles. Empty if the source server does not report it.
     pub(super) id: String,
 }
 
-/// What one process pushed in one step.
+/// A summary of the pushes of one process in one time step.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct StepPushes {
     /// The time of the first push.
@@ -34,7 +36,8 @@ pub(super) fn step_of(time_ms: i64, step_ms: i64) -> i64 {
     time_ms + (-time_ms).rem_euclid(step_ms)
 }
 
-/// Returns the names of the labels in which two series of one push differ. They belong to samples, and the others name the process.
+/// Returns the names of the sample labels, which are those that differ between two series of the same push. The other
+/// labels identify the process.
 pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arrival])>) -> BTreeSet<String> {
     let mut first_of = HashMap::new();
     let mut names = BTreeSet::new();
@@ -51,7 +54,7 @@ pub(super) fn sample_labels<'a>(units: impl Iterator<Item = (&'a Unit, &'a [Arri
 
 /// Sums the pushes of one process by step. It assumes that each profile lasted until the next, except across a pause.
 pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i64) -> BTreeMap<i64, StepPushes> {
-    // One push arrives in several series, and counts once.
+    // One push can appear in several series, but must be counted once.
     let mut pushes: BTreeMap<i64, u64> = BTreeMap::new();
     for arrival in arrivals {
         let profiles = pushes.entry(arrival.time_ms).or_default();
@@ -71,8 +74,9 @@ pub(super) fn steps<'a>(arrivals: impl Iterator<Item = &'a Arrival>, step_ms: i6
     steps
 }
 
-/// Returns a gap unless it is a pause. A gap is regular if a nearby one is at least two thirds as long. That also holds for the uneven gaps
-/// between processes with the same labels, and after a change of the interval.
+/// Returns the gap at index `at`, or `None` if it is a pause in profiling. A gap is regular if a nearby gap is at least
+/// two thirds as long. This rule also accepts the uneven gaps between processes with the same labels, and a change of
+/// the push interval.
 fn regular_gap(gaps: &[i64], at: usize) -> Option<i64> {
     let gap = *gaps.get(at)?;
     let nearby = (at.saturating_sub(NEIGHBOURS)..gaps.len().min(at + NEIGHBOURS + 1)).filter(|other| *other != at);

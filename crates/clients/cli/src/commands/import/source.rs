@@ -1,4 +1,4 @@
-//! The requests of an import to its source server.
+//! The requests that an import sends to the source server.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -23,7 +23,8 @@ use super::rhythm::{Arrival, StepPushes};
 pub(super) const RANGE_MAX_MS: i64 = 24 * 3600 * 1000;
 /// Maximum range of a request for single pushes, which bounds the size of its answer.
 const ARRIVALS_RANGE_MS: i64 = 6 * 3600 * 1000;
-/// The precision to which pushes are told apart. It divides every step, and is exact as a fraction of a second.
+/// The time resolution at which individual pushes are distinguished. It divides every step length, and is exactly
+/// representable in floating-point seconds.
 const TICK_MS: i64 = 250;
 
 /// A server that supports the Pyroscope API.
@@ -34,7 +35,7 @@ pub(super) struct Source {
     slots: Semaphore,
 }
 
-/// What a Flamelake server knows about one step of a process.
+/// The pushes of a process in one step, and whether their values are states that must be averaged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct MeasuredStep {
     pub(super) pushes: StepPushes,
@@ -71,7 +72,7 @@ impl Source {
                 averages.extend(points.into_iter().map(|point| (point.timestamp, point.value)));
             }
             request.exemplar_type = ExemplarType::Individual.into();
-            // The point at `start` belongs to the range before.
+            // Skip the point at `start`, which belongs to the previous range.
             for point in self.points(&request).await?.into_iter().filter(|point| point.timestamp > start) {
                 arrivals.push(arrival(averages.get(&point.timestamp).copied(), point));
             }
@@ -92,7 +93,8 @@ impl Source {
         self.call("SelectMergeProfile", &request).await
     }
 
-    /// Whether the server is a Flamelake that reports durations and empty profiles. Other servers answer unknown routes in many ways.
+    /// Whether the source is a Flamelake server with the readings API, which reports durations and empty profiles. Any
+    /// error counts as no, because other servers respond to unknown routes in many ways.
     pub(super) async fn has_readings(&self, unit: &Unit, end: i64) -> bool {
         let request = ReadingsRequest::new(&unit.profile_type, &unit.selector(), [end - 1000, end]);
         self.readings(&request).await.is_ok()
@@ -108,11 +110,11 @@ impl Source {
         let request = ReadingsRequest::new(&process.profile_type, &process.selector(), range);
         let request = ReadingsRequest { step_ms: Some(step_ms), include: vec![Part::Series], ..request };
         let report = self.readings(&request).await?;
-        // A step that only holds the value of the one before has no push.
+        // A step that repeats the previous step's value had no push of its own.
         let before = std::iter::once(&None).chain(&report.series);
         let steps = report.timestamps.iter().zip(report.series.iter().zip(before));
         let idle = steps.filter(|(_, (value, before))| value.is_some() && (**value == Some(0.0) || value != before));
-        // A step of readings includes its start, and a step of an import its end.
+        // A step of the readings API includes its start, whereas an import step includes its end, so return both.
         Ok(idle.flat_map(|(start, _)| [*start, start + step_ms]).collect())
     }
 

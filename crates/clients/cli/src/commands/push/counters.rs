@@ -5,7 +5,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
 use flamelake_api::google::v1::{Function, Location, Profile};
 
-/// The sample types of Go's profiles, and how many of the first ones are cumulative.
+/// The sample types of Go's heap and contention profiles, each with the number of leading types that are cumulative.
 const SHAPES: [(&[&str], usize); 2] =
     [(&["alloc_objects", "alloc_space", "inuse_objects", "inuse_space"], 2), (&["contentions", "delay"], 2)];
 
@@ -17,8 +17,8 @@ pub(crate) struct Counters {
     pub(crate) period: i64,
 }
 
-/// The names of the cumulative sample types, which are the first ones of the profile. Empty if it has none. Go states a duration only if it
-/// has already subtracted, as with `?seconds=`.
+/// Returns the names of a profile's cumulative sample types, which always come first. A profile with a duration has
+/// none, because Go sets the duration only on delta profiles, as with `?seconds=`.
 pub(crate) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
     let types: Vec<&str> = profile.sample_type.iter().map(|column| text(profile, column.r#type)).collect();
     let shape = SHAPES.iter().find(|(shape, _)| *shape == types && profile.duration_nanos <= 0);
@@ -26,7 +26,7 @@ pub(crate) fn cumulative_types(profile: &Profile) -> &'static [&'static str] {
 }
 
 impl Counters {
-    pub(crate) fn of(profile: &Profile) -> Self {
+    pub(crate) fn from_profile(profile: &Profile) -> Self {
         let columns = cumulative_types(profile).len();
         let mut counters = Self { period: profile.period, ..Self::default() };
         for (key, sample) in sample_keys(profile).into_iter().zip(&profile.sample) {
@@ -46,7 +46,8 @@ impl Counters {
         self.keeps_stacks_of(earlier) && self.pair_with(earlier).all(|(_, before, now)| now >= before)
     }
 
-    /// Whether less than a hundredth of each total has fallen. Go estimates its values, so they can fall a little.
+    /// Like [`Self::continues`], but tolerates decreases of up to 1 % of each total. Go estimates its values, so they
+    /// can fall slightly.
     pub(crate) fn nearly_continues(&self, earlier: &Self) -> bool {
         let mut slack = [0.0; 2];
         for (column, before, now) in self.pair_with(earlier) {
@@ -55,14 +56,15 @@ impl Counters {
         self.keeps_stacks_of(earlier) && slack.iter().all(|slack| *slack >= 0.0)
     }
 
-    /// Lists the column and both values of the stacks that both have.
+    /// Yields `(column, earlier value, current value)` for each stack that is in both sets of counters.
     fn pair_with<'a>(&'a self, earlier: &'a Self) -> impl Iterator<Item = (usize, i64, i64)> + 'a {
         let both = earlier.sums.iter().filter_map(|(key, before)| Some(before.iter().zip(self.sums.get(key)?)));
         both.flat_map(|values| values.enumerate().map(|(column, (before, now))| (column, *before, *now)))
     }
 
-    /// Whether nine of ten stacks, or all but a hundredth of each total, are still there. Profiles can lose a stack while their process
-    /// runs. To take that for a restart would count the whole life of the process again.
+    /// Whether at least 90 % of the stacks of `earlier`, or 99 % of each of its totals, are still present. A running
+    /// process can drop a stack from its profile. Treating that as a restart would count everything since the start of
+    /// the process again.
     fn keeps_stacks_of(&self, earlier: &Self) -> bool {
         let used = || earlier.sums.iter().filter(|(_, values)| values.iter().any(|value| *value > 0));
         let gone = || used().filter(|(key, _)| !self.sums.contains_key(*key));
@@ -77,11 +79,11 @@ impl Counters {
         self.sums.clear();
     }
 
-    /// Returns the cumulative columns of `profile`, less these counters.
+    /// Returns the cumulative columns of `profile`, minus these counters.
     pub(crate) fn subtract_from(mut self, profile: &Profile) -> Profile {
         let mut increase = keep_columns(profile, 0..cumulative_types(profile).len());
         for (key, sample) in sample_keys(profile).into_iter().zip(&mut increase.sample) {
-            // Several samples can have one key, so each takes its part of what is left to subtract.
+            // Several samples can share a key, so spread the subtraction over them.
             for (value, left) in sample.value.iter_mut().zip(self.sums.get_mut(&key).into_iter().flatten()) {
                 let part = (*left).min(*value).max(0);
                 (*value, *left) = (*value - part, *left - part);
@@ -92,7 +94,7 @@ impl Counters {
     }
 }
 
-/// Whether a stack of a heap holds memory that it has not allocated, which only a difference can show.
+/// Whether a heap profile is a delta profile. Only a delta can have a stack with memory in use but no allocations.
 pub(crate) fn is_difference(profile: &Profile) -> bool {
     profile.sample.iter().any(|sample| matches!(sample.value[..], [0, 0, _, held] if held > 0))
 }
@@ -168,9 +170,9 @@ mod tests {
             ("main;serve", [2, 20, 0, 0]),
             ("main;start", [5, 500, 0, 0]),
         ]);
-        assert!(Counters::of(&after).continues(&Counters::of(&before)));
-        assert!(!Counters::of(&before).continues(&Counters::of(&after)));
-        assert_eq!(values(&Counters::of(&before).subtract_from(&after)), [[1, 7], [1, 10]]);
+        assert!(Counters::from_profile(&after).continues(&Counters::from_profile(&before)));
+        assert!(!Counters::from_profile(&before).continues(&Counters::from_profile(&after)));
+        assert_eq!(values(&Counters::from_profile(&before).subtract_from(&after)), [[1, 7], [1, 10]]);
         assert_eq!(values(&states(&after).unwrap()), [[1, 7], [2, 20], [0, 0], [0, 0]]);
     }
 
@@ -178,7 +180,9 @@ mod tests {
     fn a_stack_that_vanishes_is_no_restart_unless_much_is_gone() {
         let names = Vec::from_iter((0..50).map(|stack| format!("lock{stack}")));
         let counters = |stacks: usize, bytes| {
-            Counters::of(&heap(&Vec::from_iter(names[..stacks].iter().map(|name| (name.as_str(), [1, bytes, 0, 0])))))
+            Counters::from_profile(&heap(&Vec::from_iter(
+                names[..stacks].iter().map(|name| (name.as_str(), [1, bytes, 0, 0])),
+            )))
         };
         for (later, continues) in [(counters(49, 1002), true), (counters(30, 1002), false), (counters(49, 900), false)]
         {

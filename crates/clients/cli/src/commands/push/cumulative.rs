@@ -1,7 +1,8 @@
-//! Decides what to send of files with cumulative values, by finding the files that come from one process.
+//! Groups files with cumulative values by process, and decides which files to subtract from each other.
 //!
-//! Files with equal labels, types and sampling rates are ordered by their own times. A file continues an earlier one if none of its values has fallen. Any
-//! other file begins a new process, either after a restart or beside the others.
+//! Files with equal labels, types and sampling rates are sorted by their timestamps. A file continues an earlier one if
+//! none of its values has fallen. Any other file starts a new process: either a restarted process, or one that runs
+//! alongside the others.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -19,13 +20,13 @@ pub(super) type SeriesKey = BTreeMap<String, String>;
 /// What to do with the cumulative values of a file. The numbers are positions in the list of files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Treatment {
-    /// No file can be subtracted, so they are sent as they are.
+    /// The values are sent unchanged, because there is no earlier file to subtract.
     Whole,
-    /// They are only subtracted from the next file.
+    /// The values are not stored. They only serve as the baseline that is subtracted from the next file.
     Baseline,
-    /// Those of this earlier file are subtracted.
+    /// The values of the earlier file with this index are subtracted.
     Increase(usize),
-    /// The process has started after this earlier file, so they count in full.
+    /// The process restarted after the earlier file with this index, so the values count in full.
     Restart(usize),
 }
 
@@ -38,16 +39,18 @@ pub(super) fn plan(files: usize, load: impl Fn(usize) -> Option<(SeriesKey, Prof
             continue;
         };
         // Files without a time are ordered by their values.
-        let order = (profile.time_nanos, Counters::of(&profile).total(), file);
+        let order = (profile.time_nanos, Counters::from_profile(&profile).total(), file);
         series.entry((key, cumulative_types(&profile), profile.period)).or_default().push(order);
     }
     let mut treatments = vec![None; files];
     let keys = Vec::from_iter(series.keys().map(|(labels, types, _)| (labels.clone(), *types)));
+    // Mark the groups that share their labels and types with a group of another sampling rate.
+    // The first file of such a group is only a baseline.
     let has_other_rates = keys.chunk_by(PartialEq::eq).flat_map(|same| same.iter().map(|_| same.len() > 1));
     for (mut order, has_other_rates) in series.into_values().zip(has_other_rates) {
         order.sort_unstable();
         let order: Vec<usize> = order.into_iter().map(|(_, _, file)| file).collect();
-        let counters = order.iter().map(|file| load(*file).map(|(_, profile)| Counters::of(&profile)));
+        let counters = order.iter().map(|file| load(*file).map(|(_, profile)| Counters::from_profile(&profile)));
         let previous = find_predecessors(counters.map(Option::unwrap_or_default));
         for (at, file) in order.iter().enumerate() {
             treatments[*file] =
@@ -80,7 +83,8 @@ fn choose(at: usize, previous: &[Option<usize>], order: &[usize]) -> Treatment {
     if previous.iter().all(Option::is_none) {
         return Treatment::Whole;
     }
-    // If the process of the file before goes on, this is another one, and its age is unknown.
+    // If a later file continues the previous file, this file is not a restart. It comes from another process, whose
+    // start time is unknown.
     let before = at.checked_sub(1).filter(|before| !previous[at..].contains(&Some(*before)));
     before.map_or(Treatment::Baseline, |before| Treatment::Restart(order[before]))
 }
@@ -94,14 +98,15 @@ impl Treatment {
         }
     }
 
-    /// Returns the profiles to send instead of the file, or `None` to send the file itself. States keep the time of the file. The increase
-    /// begins at the time of the earlier file.
+    /// Returns the profiles to send instead of the file, or `None` to send the file itself. Non-cumulative values keep
+    /// the file's timestamp. The increase of cumulative values gets the timestamp of the earlier file.
     pub(super) fn apply(self, profile: &Profile, earlier: Option<&Profile>) -> Option<Vec<Profile>> {
         if self == Self::Whole {
             return None;
         }
         let increase = earlier.map(|earlier| {
-            let counters = if matches!(self, Self::Increase(_)) { Counters::of(earlier) } else { Counters::default() };
+            let counters =
+                if matches!(self, Self::Increase(_)) { Counters::from_profile(earlier) } else { Counters::default() };
             let duration_nanos = time_between(earlier, profile);
             let time_nanos = profile.time_nanos - duration_nanos;
             Profile { time_nanos, duration_nanos, ..counters.subtract_from(profile) }
@@ -109,7 +114,8 @@ impl Treatment {
         Some(states(profile).into_iter().chain(increase).collect())
     }
 
-    /// Tells the user what happens to the cumulative values. `earlier` has the name of the earlier file.
+    /// Returns a message that explains how the cumulative values are handled. `earlier` is the name and the profile of
+    /// the earlier file.
     pub(super) fn describe(self, profile: &Profile, earlier: Option<(&str, &Profile)>) -> String {
         let types = cumulative_types(profile).join(" and ");
         let since = earlier.map_or_else(String::new, |(name, earlier)| match time_between(earlier, profile) {
@@ -143,7 +149,7 @@ mod tests {
     use super::Treatment::{Baseline, Increase, Restart, Whole};
     use super::*;
 
-    /// A file is its pod, its time, and the delay in each of two functions.
+    /// A test file: its pod, its timestamp, and the delay in each of two functions.
     type File = (&'static str, i64, [i64; 2]);
 
     fn mutex(&(pod, time, [a, b]): &File) -> (SeriesKey, Profile) {

@@ -13,8 +13,9 @@ use crate::pprof_endpoint::Endpoint;
 /// The length of a CPU profile, unless the address states one.
 const CPU_SECONDS: u64 = 10;
 
-/// Fetches what the address names. For the address of a program, that is the profile of `--kind`, by default CPU time. Returns the address
-/// for messages and the body, and adds the labels that `flamelake scrape` would give the program.
+/// Downloads a profile from a URL. For the base URL of a program, downloads the profile selected by `--kind`, by
+/// default CPU time. Returns the URL to show in messages and the body. Adds the labels that `flamelake scrape` would
+/// give the program to `push`.
 pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(PathBuf, Bytes)> {
     let endpoint = Endpoint::new(address, &push.credentials)?;
     let folder = endpoint.folders().remove(0);
@@ -29,7 +30,7 @@ pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(P
     let body = endpoint.fetch(&path, seconds, true).await.map_err(|error| anyhow!("{shown} {error}"))?;
     if push.label(label_name::SERVICE_NAME).is_none() {
         let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
-        // Any other address is a file on a web server, which has no command line.
+        // Only a pprof endpoint can report the program's name. Any other URL is a plain file on a web server.
         let name = if folder.ends_with("pprof") { endpoint.program_name(folder).await } else { endpoint.instance() };
         push.labels.push((label_name::SERVICE_NAME.to_owned(), name));
     }
@@ -42,7 +43,7 @@ pub(super) async fn profile(address: &str, push: &mut Push) -> anyhow::Result<(P
 fn path_of(kind: Option<&str>) -> anyhow::Result<&'static str> {
     let kind = kind.unwrap_or("cpu").to_ascii_lowercase();
     let starts = [("cpu", "profile"), ("heap", "heap"), ("mem", "heap"), ("inuse", "heap"), ("alloc", "allocs")];
-    // A name that begins with another one comes first.
+    // Names are matched by prefix, so `goroutineleak` must come before `goroutine`.
     let named = ["goroutineleak", "goroutine", "mutex", "block", "threadcreate"].map(|name| (name, name));
     let word = kind.replace(['_', '-'], "");
     let found = starts.into_iter().chain(named).find(|(start, _)| word.starts_with(start)).map(|(_, path)| path);

@@ -67,7 +67,7 @@ pub(super) struct FolderFile {
     pub(super) kind: Option<String>,
 }
 
-/// Lists the files below a folder with what their paths imply.
+/// Lists the files below a folder, with the labels and kind that their paths imply.
 pub(super) fn files(root: &Path) -> anyhow::Result<Vec<FolderFile>> {
     let whole = std::fs::canonicalize(root).with_context(|| root.display().to_string())?;
     let own_name = whole.file_name().unwrap_or_default().to_string_lossy().into_owned();
@@ -156,7 +156,8 @@ fn labels_of(part: &str) -> Option<Vec<(String, String)>> {
     part.split(',').map(pair).collect()
 }
 
-/// `go tool pprof` saves what it fetches as `pprof.PROGRAM.TYPES.001`, with all sample types of the profile.
+/// Extracts the program name from a file name of the form `pprof.PROGRAM.TYPES.001`, which `go tool pprof` uses for
+/// saved profiles.
 fn trim_pprof_words(stem: &str) -> &str {
     let Some(mut name) = stem.strip_prefix("pprof.") else { return stem };
     let is_type = |word: &str| {

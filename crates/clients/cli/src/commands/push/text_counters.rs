@@ -4,13 +4,14 @@ use bytes::Bytes;
 use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, decode};
 use flamelake_model::label_name;
 
-/// Returns `__name__` and the pprof, which has no time. `None` unless the file is cumulative and all of it could be read.
+/// Converts a cumulative text profile to a pprof without a timestamp, and returns it with its `__name__`. Returns
+/// `None` if the file is not cumulative or cannot be read completely.
 pub(super) fn as_pprof(format: Format, plain: &Bytes, bytes_max: usize) -> Option<(String, Bytes)> {
     let (series, pprof) = convert(format, plain, bytes_max)?;
     (series.label(label_name::DELTA) == "true").then(|| (series.label(label_name::NAME).to_owned(), pprof))
 }
 
-/// Returns the labels and the pprof of any such text.
+/// Converts a text profile of Go or jemalloc, cumulative or not, and returns its labels and its pprof.
 pub(crate) fn convert(format: Format, plain: &Bytes, bytes_max: usize) -> Option<(PushSeries, Bytes)> {
     if !matches!(format, Format::GoText | Format::Jemalloc) {
         return None;

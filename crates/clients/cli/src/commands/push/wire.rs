@@ -17,7 +17,8 @@ use url::form_urlencoded::Serializer;
 
 use super::Push;
 
-/// Larger files are sent compressed. A server hangs up on a body that is far too large, and its reason would be lost.
+/// Files larger than this are sent compressed. A server closes the connection on a body that is far over its limit, and
+/// the user would not see its error message.
 const PLAIN_BYTES_MAX: usize = 8 << 20;
 const OTLP_PATH: &str = "v1development/profiles";
 
@@ -54,7 +55,7 @@ struct PartialSuccess {
     error_message: String,
 }
 
-/// Prepares the request for a file, which is `plain` once it is decompressed.
+/// Prepares the POST request for a file. `file` has its original bytes, and `plain` its decompressed bytes.
 pub(super) fn post(push: &Push, format: Format, file: &Bytes, plain: Bytes) -> anyhow::Result<Post> {
     let (path, content_type, answer) = match format {
         // OTLP carries its own labels and times. If the user overrides them, the file goes to `/ingest` like any other.
@@ -120,8 +121,8 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
     Ok(format!("ingest?{}", query.finish()))
 }
 
-/// Returns the kind to put into the name. Formats with bare stacks do not state one, so they default to CPU time. A speedscope file states
-/// its unit, from which the server derives the default.
+/// Returns the profile kind for the `name` parameter of `/ingest`. Formats that hold only stacks do not state a kind,
+/// so they default to CPU time. A speedscope file states its unit, from which the server derives the default.
 pub(super) fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> {
     let given = push.kind.as_deref();
     let kind = match format {
@@ -249,7 +250,7 @@ mod tests {
             ("a", Format::Folded, "a.cpu{"),
             ("a.wall", Format::Folded, "a.wall.cpu{"),
         ] {
-            let push = Push::of_now(Path::new("x"), service, Target::default());
+            let push = Push::for_current_profile(Path::new("x"), service, Target::default());
             let post = post(&push, format, &Bytes::new(), Bytes::new()).unwrap();
             let name = form(&post.path);
             assert!(name.starts_with(&format!("name={wanted}")), "{service}: {name}");
@@ -264,7 +265,8 @@ mod tests {
 
     #[test]
     fn an_unknown_kind_is_no_cpu_time() {
-        let push = Push { kind: Some("heap".to_owned()), ..Push::of_now(Path::new("x"), "a", Target::default()) };
+        let push =
+            Push { kind: Some("heap".to_owned()), ..Push::for_current_profile(Path::new("x"), "a", Target::default()) };
         let error = post(&push, Format::Folded, &Bytes::new(), Bytes::new()).unwrap_err().to_string();
         assert!(error.starts_with("--kind \"heap\" is unknown: folded files measure cpu, wall"), "{error}");
         assert!(post(&push, Format::Jfr, &Bytes::new(), Bytes::new()).is_ok());

@@ -1,5 +1,6 @@
-//! `flamelake query diff`: lists how all functions differ between two sets of profiles. Unlike `flamelake diff`, it needs only one
-//! profile on each side. Its gate rules out chance if there are more.
+//! `flamelake query diff`: lists the change of every function between two sets of profiles. Unlike `flamelake diff`, it
+//! needs only one profile on each side. With more profiles, `--fail-over` ignores changes that are not statistically
+//! significant.
 
 use anyhow::{bail, ensure};
 use flamelake_analysis::compare::CompareOptions;
@@ -17,7 +18,7 @@ use crate::output::terminal::remark;
 use crate::time::show_range;
 use crate::view::View;
 
-/// Lines of the terminal that are needed besides the rows of functions.
+/// Number of terminal lines to reserve for output other than the function rows.
 const LINES: usize = 7;
 
 pub(super) async fn show(

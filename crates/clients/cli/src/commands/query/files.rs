@@ -90,7 +90,8 @@ async fn cpu_type(queries: &QueryClient) -> anyhow::Result<String> {
     })
 }
 
-/// Chooses the most usual of the stored types of one measurement, because a file holds only one, and names the others.
+/// Chooses the preferred type among the stored types of one measurement, because a pprof file holds only one. Prints a
+/// note that lists the omitted types.
 fn choose_one(mut types: Vec<String>) -> Option<String> {
     let best = (0..types.len()).reduce(|best, at| if supersedes(&types[at], &types[best]) { at } else { best })?;
     let chosen = types.remove(best);
@@ -103,7 +104,7 @@ fn choose_one(mut types: Vec<String>) -> Option<String> {
     Some(chosen)
 }
 
-/// Returns the average that `top` shows for a state, or `None` if the type is not a state.
+/// Returns the average value that `top` shows for a state type, such as memory in use. Returns `None` for other types.
 async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Result<Option<f64>> {
     if is_cpu(profile_type) {
         return Ok(None);
@@ -118,7 +119,8 @@ async fn fetch_average(queries: &QueryClient, profile_type: &str) -> anyhow::Res
     }
 }
 
-/// Scales all values so that they add up to `average`, because the sum of a state is meaningless.
+/// Scales all sample values so that they add up to `average`. The sum of snapshots such as memory in use would be
+/// meaningless.
 fn scale_to(mut profile: Profile, average: f64) -> Bytes {
     let sum: f64 = profile.sample.iter().flat_map(|sample| &sample.value).map(|value| *value as f64).sum();
     let values = profile.sample.iter_mut().flat_map(|sample| &mut sample.value);
@@ -136,7 +138,7 @@ fn pack(bytes: &[u8]) -> anyhow::Result<Vec<u8>> {
 fn save(file: &Path, bytes: &[u8]) -> anyhow::Result<()> {
     if file == Path::new("-") {
         ensure!(
-            !Screen::of_stdout().is_terminal,
+            !Screen::for_stdout().is_terminal,
             Exit::Usage("a profile is binary and cannot be shown on a terminal: specify a file with -o, or pipe the output into a program".to_owned())
         );
         return print_bytes(bytes);

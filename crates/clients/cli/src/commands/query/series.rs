@@ -53,7 +53,7 @@ pub(super) async fn show(
     } else {
         show_range([report.from_ms, report.until_ms])
     };
-    // Steps start at multiples of their length, so the range usually touches one more than it is long.
+    // Allow one extra column. Steps start at multiples of their length, so an unaligned range overlaps one more step.
     let table = || series(&report, columns + 1, &head, &view.screen);
     view.show_report(queries, &request, &report, &series_rows(&report), table).await?;
     let is_absent = |label: &&String| !report.groups.iter().any(|group| group.labels.contains_key(*label));

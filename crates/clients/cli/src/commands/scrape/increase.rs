@@ -1,13 +1,15 @@
-//! Turns the successive profiles of one program into those that are stored: states as they are, and cumulative values as their increase.
+//! Converts the successive profiles of one program into the profiles to store. Non-cumulative values are kept as they
+//! are, and cumulative values are replaced by their increase.
 //!
-//! The first profile is only a baseline, because the age of the process is unknown. So is the first one with a new sampling rate, by
-//! which Go scales old samples too. If values have clearly fallen, the process has restarted, and they count in full.
+//! The first profile is only a baseline, because the age of the process is unknown. The same applies after a change of
+//! the sampling rate, because Go rescales old samples too. If values have clearly fallen, the process has restarted,
+//! and they count in full.
 
 use flamelake_api::google::v1::Profile;
 
 use crate::commands::push::counters::{Counters, cumulative_types, states};
 
-/// What is kept of the previous profile of one kind.
+/// The counters and the timestamp (Unix nanoseconds) of the previous profile of one kind.
 #[derive(Debug, Default)]
 pub(super) struct History(Option<(Counters, i64)>);
 
@@ -19,18 +21,20 @@ pub(super) struct Step {
 }
 
 impl History {
-    /// For a program that counts from 0 again after each request.
+    /// Resets the stored counters to 0, for an endpoint that resets its own counters after each request.
     pub(super) fn reset_counters(&mut self) {
         self.0.iter_mut().for_each(|(counters, _)| counters.clear());
     }
 
-    /// `down_ns` is the last time at which the program could not be reached. A process that has restarted cannot be older than that, and its
-    /// rate would be too low if the time before counted too.
+    /// Records the next profile, and returns the profiles to push for it.
+    ///
+    /// `down_ns` is the last time at which the program was unreachable. A restarted process cannot be older than that,
+    /// so its increase starts there. Otherwise its rate would be too low.
     pub(super) fn advance(&mut self, profile: Profile, down_ns: i64) -> Step {
         if cumulative_types(&profile).is_empty() {
             return Step { profiles: vec![profile], is_restart: false };
         }
-        let counters = Counters::of(&profile);
+        let counters = Counters::from_profile(&profile);
         let now_ns = profile.time_nanos;
         let mut step = Step { profiles: states(&profile).into_iter().collect(), is_restart: false };
         if let Some((earlier, earlier_ns)) = self.0.take().filter(|(earlier, _)| earlier.period == counters.period) {
@@ -38,7 +42,8 @@ impl History {
                 !counters.continues(&earlier) && (down_ns > earlier_ns || !counters.nearly_continues(&earlier));
             let (earlier, from_ns) =
                 if step.is_restart { (Counters::default(), earlier_ns.max(down_ns)) } else { (earlier, earlier_ns) };
-            // A profile that has never had a sample is switched off, and does not show that the program was idle.
+            // If the counters are all 0, this kind of profiling is switched off. Push nothing, because an empty profile
+            // would suggest an idle program.
             if counters.total() > 0 {
                 let duration_nanos = (now_ns - from_ns).max(1);
                 step.profiles.push(Profile {
@@ -84,25 +89,26 @@ mod tests {
     }
 
     proptest! {
-           #[test]
-           fn increases_add_up_to_what_the_processes_allocated(
-               processes in prop::collection::vec(prop::collection::vec(0..1000_i64, 1..6), 1..5),
-           ) {
-               let mut history = History::default();
-               let mut time_ns = 0;
-               let mut stored = 0;
-               let mut allocated = 0;
-               for (process, steps) in (0..).zip(&processes) {
-                   // A restart shows as a fall of more than a hundredth of the total.
-    let start = 1000 - 100 * process;
-    let mut serve = 0;
-                   for step in steps {
-                       (time_ns, serve) = (time_ns + 15, serve + step);
-                       stored += summary(&history.advance(heap(time_ns, [start, serve]), 0)).get(1).map_or(0, |own| own.2);
-                   }
-                   allocated += start + serve;
-               }
-               prop_assert_eq!(stored, allocated - 1000 - processes[0][0]);
-           }
-       }
+        #[test]
+        fn increases_add_up_to_what_the_processes_allocated(
+            processes in prop::collection::vec(prop::collection::vec(0..1000_i64, 1..6), 1..5),
+        ) {
+            let mut history = History::default();
+            let mut time_ns = 0;
+            let mut stored = 0;
+            let mut allocated = 0;
+            for (process, steps) in (0..).zip(&processes) {
+                // Each new process starts more than 1 % lower, so that it is detected as a restart.
+                let start = 1000 - 100 * process;
+                let mut serve = 0;
+                for step in steps {
+                    time_ns += 15;
+                    serve += step;
+                    stored += summary(&history.advance(heap(time_ns, [start, serve]), 0)).get(1).map_or(0, |own| own.2);
+                }
+                allocated += start + serve;
+            }
+            prop_assert_eq!(stored, allocated - 1000 - processes[0][0]);
+        }
+    }
 }

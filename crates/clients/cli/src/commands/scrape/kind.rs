@@ -20,18 +20,19 @@ impl Kind {
     pub(super) const ALL: [Self; 7] =
         [Self::Cpu, Self::Heap, Self::Goroutine, Self::Mutex, Self::Block, Self::Goroutineleak, Self::Fgprof];
 
-    /// Whether a request takes as long as its profile.
+    /// Whether the profile is recorded during the request, so that the request takes as long as the profile's duration.
     pub(super) fn is_timed(self) -> bool {
         matches!(self, Self::Cpu | Self::Fgprof)
     }
 
-    /// Whether most programs lack it.
+    /// Whether most programs do not serve this profile, so that its absence is not worth reporting.
     pub(super) fn is_rare(self) -> bool {
         matches!(self, Self::Goroutineleak | Self::Fgprof)
     }
 
-    /// The last parts of the paths that serve this profile. Go's `heap` and `allocs` return the same samples. The paths of godeltaprof come
-    /// last, because a request to them takes its difference away from other scrapers.
+    /// The last path segments at which this profile may be served, in the order to try. Go's `heap` and `allocs` return
+    /// the same samples. The godeltaprof paths come last, because each request resets their delta, which would disturb
+    /// other scrapers.
     pub(super) fn paths(self) -> &'static [&'static str] {
         match self {
             Self::Cpu => &["profile"],
@@ -44,22 +45,22 @@ impl Kind {
         }
     }
 
-    /// `__name__`.
+    /// The value of the `__name__` label under which this profile is stored.
     pub(super) fn name(self) -> &'static str {
         match self {
             Self::Cpu => "process_cpu",
             Self::Heap => "memory",
-            other => other.word(),
+            other => other.display_name(),
         }
     }
 
-    /// The name in messages.
-    pub(super) fn word(self) -> &'static str {
+    /// The name of this profile kind in messages.
+    pub(super) fn display_name(self) -> &'static str {
         if self == Self::Cpu { "CPU" } else { self.paths()[0] }
     }
 
     /// The function that a Go program must call before this profile has samples.
-    pub(super) fn switch(self) -> Option<&'static str> {
+    pub(super) fn enabling_function(self) -> Option<&'static str> {
         match self {
             Self::Mutex => Some("runtime.SetMutexProfileFraction"),
             Self::Block => Some("runtime.SetBlockProfileRate"),

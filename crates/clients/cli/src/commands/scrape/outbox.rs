@@ -1,7 +1,8 @@
-//! Keeps scraped profiles until the server has stored them.
+//! Queues scraped profiles until the server has stored them.
 //!
-//! While the server is away, profiles wait in memory, and the oldest are dropped at the limit. Each keeps its id, so sending it again is
-//! safe. A profile that the server refuses never holds back the others.
+//! While the server is unavailable, profiles wait in memory, and the oldest are dropped when the size limit is reached.
+//! Each profile keeps its ID, so a retry cannot store it twice. A profile that the server rejects never blocks the
+//! others.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet, VecDeque};
@@ -25,40 +26,42 @@ use uuid::Uuid;
 
 use crate::output::terminal::remark;
 
-/// Maximum size of the waiting profiles, which are compressed.
+/// Maximum total size of the queued profiles, after compression.
 const BYTES_MAX: usize = 256 << 20;
 /// Number of profiles that are sent concurrently.
 const CONCURRENCY: usize = 16;
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// The time between attempts while the server is away.
+/// Delay between attempts while the server is unavailable.
 const PAUSE: Duration = Duration::from_secs(2);
-/// How often a profile is sent to a server that answers but does not accept it. The pauses double, and add up to eight minutes.
+/// Maximum number of attempts for a profile that the server keeps rejecting. The delays between attempts double, and
+/// add up to about eight minutes.
 const ATTEMPTS_MAX: u32 = 9;
 
 type Outcome = Result<(), CallError>;
 
 #[derive(Debug)]
-struct Parcel {
+struct QueuedProfile {
     request: PushRequest,
     service: String,
     attempts: u32,
-    /// A monotonic time.
+    /// The earliest time of the next attempt, on the monotonic clock.
     not_before: Duration,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    waiting: VecDeque<Parcel>,
+    waiting: VecDeque<QueuedProfile>,
     bytes: usize,
     /// The number of profiles that are being sent.
     sending: usize,
     stored: usize,
     dropped: usize,
-    is_away: bool,
+    is_unavailable: bool,
     is_full: bool,
-    /// The services that the server has stored a profile of.
+    /// The services for which the server has stored at least one profile.
     services: HashSet<String>,
-    /// The services and error codes that were reported, so that a refusal is not repeated with every profile.
+    /// The pairs of service and error code that were already reported, so that the same rejection is not printed for
+    /// every profile.
     reported: HashSet<(String, String)>,
 }
 
@@ -85,12 +88,12 @@ impl Outbox {
         let service = labels.get(label_name::SERVICE_NAME).cloned().unwrap_or_default();
         let mut state = self.state.borrow_mut();
         state.bytes += request.encoded_len();
-        state.waiting.push_back(Parcel { request, service, attempts: 0, not_before: Duration::ZERO });
+        state.waiting.push_back(QueuedProfile { request, service, attempts: 0, not_before: Duration::ZERO });
         state.shrink_to(BYTES_MAX);
         self.added.notify_one();
     }
 
-    /// The numbers of profiles that are stored, and that are not.
+    /// Returns the number of profiles that the server has stored, and the number that were dropped or are still queued.
     pub(super) fn counts(&self) -> (usize, usize) {
         let state = self.state.borrow();
         (state.stored, state.dropped + state.sending + state.waiting.len())
@@ -102,8 +105,8 @@ impl Outbox {
         }
     }
 
-    /// Sends profiles as they arrive, and calls `announce` when the first one of a service is stored. It returns only if the server rejects
-    /// the credentials from the start, which waiting does not fix.
+    /// Sends profiles as they arrive, and calls `announce` when a service's first profile is stored. Returns only if
+    /// the server rejects the credentials before any profile was stored, because retrying would not help.
     pub(super) async fn send_forever(&self, client: &Client, announce: impl Fn(&str)) -> anyhow::Error {
         loop {
             let parcels = self.state.borrow_mut().take_due(self.clock.monotonic());
@@ -111,7 +114,7 @@ impl Outbox {
                 let _ = timeout(PAUSE, self.added.notified()).await;
                 continue;
             }
-            let send = async |parcel: &Parcel| {
+            let send = async |parcel: &QueuedProfile| {
                 let late = || Err(anyhow!("{} did not answer within a minute", client.base()).into());
                 timeout(TIMEOUT, client.push(&parcel.request)).await.unwrap_or_else(|_| late())
             };
@@ -121,7 +124,7 @@ impl Outbox {
                 return error;
             }
             self.sent.notify_one();
-            if self.state.borrow().is_away {
+            if self.state.borrow().is_unavailable {
                 self.clock.sleep(PAUSE).await;
             }
         }
@@ -141,7 +144,7 @@ impl State {
         }
     }
 
-    fn take_due(&mut self, now: Duration) -> Vec<Parcel> {
+    fn take_due(&mut self, now: Duration) -> Vec<QueuedProfile> {
         let mut due = Vec::new();
         let mut at = 0;
         while due.len() < CONCURRENCY && at < self.waiting.len() {
@@ -157,7 +160,7 @@ impl State {
 
     fn settle_all(
         &mut self,
-        sent: Vec<(Parcel, Outcome)>,
+        sent: Vec<(QueuedProfile, Outcome)>,
         now: Duration,
         announce: impl Fn(&str),
     ) -> anyhow::Result<()> {
@@ -166,19 +169,20 @@ impl State {
         if let Some((_, outcome)) = denied {
             anyhow::bail!(describe(outcome));
         }
-        // If other profiles pass, the server is there. A proxy may refuse a single large one.
-        let is_away = sent.iter().all(|(_, outcome)| code(outcome) == "unavailable" || is_denied(outcome));
-        match (std::mem::replace(&mut self.is_away, is_away), sent.first()) {
-            (false, Some((_, outcome))) if is_away => {
+        // The server counts as unavailable only if every profile of the batch failed. A proxy may reject a single large
+        // profile.
+        let is_unavailable = sent.iter().all(|(_, outcome)| code(outcome) == "unavailable" || is_denied(outcome));
+        match (std::mem::replace(&mut self.is_unavailable, is_unavailable), sent.first()) {
+            (false, Some((_, outcome))) if is_unavailable => {
                 let advice = if self.stored == 0 { " (flamelake ui URL starts a temporary one)" } else { "" };
                 remark(&format!("{}; profiles are kept until the server accepts them{advice}", describe(outcome)));
             }
-            (true, _) if !is_away => remark("the server is back"),
+            (true, _) if !is_unavailable => remark("the server is back"),
             _ => {}
         }
-        // Backwards, so that profiles that return to the front keep their order.
+        // Iterate in reverse, so that profiles that are put back at the front of the queue keep their order.
         for (parcel, outcome) in sent.into_iter().rev() {
-            if is_away {
+            if is_unavailable {
                 self.waiting.push_front(parcel);
             } else {
                 self.settle(parcel, &outcome, now, &announce);
@@ -187,11 +191,12 @@ impl State {
         Ok(())
     }
 
-    fn settle(&mut self, mut parcel: Parcel, outcome: &Outcome, now: Duration, announce: impl Fn(&str)) {
+    fn settle(&mut self, mut parcel: QueuedProfile, outcome: &Outcome, now: Duration, announce: impl Fn(&str)) {
         let code = code(outcome);
         let why = describe(outcome);
         if outcome.is_ok() {
-            (self.stored, self.is_full) = (self.stored + 1, false);
+            self.stored += 1;
+            self.is_full = false;
             if self.services.insert(parcel.service.clone()) {
                 announce(&parcel.service);
             }
@@ -214,7 +219,7 @@ impl State {
     }
 }
 
-/// The error code. A server that cannot be reached counts as `unavailable`.
+/// Returns the error code of a push, or an empty string on success. An unreachable server counts as `unavailable`.
 fn code(outcome: &Outcome) -> &str {
     match outcome {
         Ok(()) => "",
@@ -243,12 +248,13 @@ mod tests {
         outbox
     }
 
-    /// Answers all due profiles with an error code, or with success. The service `+` always succeeds. Returns their services.
+    /// Simulates the server's response to all due profiles: the given error code, or success if it is empty. The
+    /// service `+` always succeeds. Returns the profiles' service names, concatenated.
     fn answer(outbox: &Outbox, code: &str) -> anyhow::Result<String> {
         let mut state = outbox.state.borrow_mut();
         let parcels = state.take_due(Duration::ZERO);
         let services = parcels.iter().map(|parcel| parcel.service.as_str()).collect();
-        let outcome = |parcel: &Parcel| {
+        let outcome = |parcel: &QueuedProfile| {
             let refused = CallError::Refused { code: code.to_owned(), message: "no".to_owned() };
             if code.is_empty() || parcel.service == "+" { Ok(()) } else { Err(refused) }
         };
@@ -283,7 +289,7 @@ mod tests {
         assert_eq!(limited.state.borrow_mut().take_due(Duration::from_secs(2)).len(), 1);
         let large = outbox(&["a", "+"]);
         answer(&large, "unavailable").unwrap();
-        assert_eq!((large.state.borrow().is_away, large.counts()), (false, (1, 1)));
+        assert_eq!((large.state.borrow().is_unavailable, large.counts()), (false, (1, 1)));
         let invalid = outbox(&["a"]);
         answer(&invalid, "invalid_argument").unwrap();
         assert_eq!((invalid.counts(), invalid.state.borrow().bytes), ((0, 1), 0));

@@ -1,8 +1,8 @@
-//! Scrapes one program: finds out which profiles it has, and then fetches each kind in a loop of its own, so that a slow one does not delay
-//! the others.
+//! Scrapes one program: discovers which profiles it serves, and then fetches each kind in a separate loop, so that a
+//! slow kind does not delay the others.
 //!
-//! CPU profiles follow each other without a gap, so their sum is the CPU time that the program used. Profiles get the time of this machine,
-//! whatever the program's clock says. A problem is reported when it begins, and not again while it lasts.
+//! CPU profiles follow each other without a gap, so their sum is the CPU time that the program used. Profiles are
+//! timestamped with this machine's clock, not the program's. Each problem is reported once, when it first occurs.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -26,20 +26,20 @@ use crate::pprof_endpoint::{Endpoint, FetchError, RESPONSE_BYTES_MAX};
 
 /// The time between attempts while a program is down or busy. It is short, so that little is missed after a restart.
 const RETRY: Duration = Duration::from_secs(1);
-/// The time between attempts at a path that a program does not have. A new version may have it.
+/// Delay before retrying a path that the program does not serve. A newly deployed version may serve it.
 const RETRY_MISSING: Duration = Duration::from_secs(300);
-/// The first CPU profile is short, so that the flame graph appears at once.
+/// Duration of the first CPU profile. It is short, so that the first flame graph appears quickly.
 const FIRST_SECONDS: u64 = 1;
-/// How long the first profiles wait for a slow path. That path then gets its full time in its own loop.
+/// Timeout for each request during discovery. A path that is slower is retried later with the normal timeout.
 const FIRST_WAIT: Duration = Duration::from_secs(5);
 
-/// What is fetched, how often, and until when.
+/// Which profiles to fetch, how often, and until when.
 #[derive(Debug)]
 pub(super) struct Schedule {
     pub(super) kinds: Vec<Kind>,
     pub(super) interval: Duration,
     pub(super) clock: SharedClock,
-    /// A monotonic time of the clock, like all times of the schedule.
+    /// When scraping ends, on the monotonic clock. `None` means never.
     pub(super) end: Option<Duration>,
 }
 
@@ -48,7 +48,8 @@ impl Schedule {
         self.clock.monotonic()
     }
 
-    /// Sleeps until a time, but not beyond the end. Returns false if the end had been reached before.
+    /// Sleeps until `until` or the end of the schedule, whichever comes first. Returns false if the schedule had
+    /// already ended.
     async fn wait(&self, until: Duration) -> bool {
         let has_ended = self.end.is_some_and(|end| self.now() >= end);
         if !has_ended {
@@ -57,15 +58,15 @@ impl Schedule {
         !has_ended
     }
 
-    /// Shortens a CPU profile so that it does not outlast the end.
+    /// Returns the duration for the next CPU profile: `wanted` seconds, or less if the schedule ends sooner.
     fn seconds(&self, wanted: u64) -> u64 {
         let left = |end: Duration| end.saturating_sub(self.now()).as_secs_f64().round() as u64;
         self.end.map_or(wanted, |end| left(end).min(wanted))
     }
 }
 
-/// A profile, and whether it is the difference to the one before.
-type Fetched = Result<(Profile, bool), FetchError>;
+/// The result of a fetch: the profile, and whether it is already a delta since the previous request.
+type FetchResult = Result<(Profile, bool), FetchError>;
 
 pub(super) struct Program<'a> {
     endpoint: Endpoint,
@@ -73,16 +74,16 @@ pub(super) struct Program<'a> {
     labels: BTreeMap<String, String>,
     schedule: &'a Schedule,
     outbox: &'a Outbox,
-    /// Whether an outage has been reported, and its end has not.
+    /// Whether the program has been reported as unreachable and has not yet recovered.
     is_down: Cell<bool>,
     /// The last time at which the program could not be reached.
     down_ns: Cell<i64>,
-    /// The last problem of each kind of profile.
+    /// The last error for each kind of profile, so that a repeated error is reported only once.
     problems: RefCell<BTreeMap<&'static str, FetchError>>,
 }
 
 impl<'a> Program<'a> {
-    /// Returns when the schedule ends.
+    /// Discovers the profiles that the target serves, and scrapes them until the schedule ends.
     pub(super) async fn scrape(target: ScrapeTarget, schedule: &'a Schedule, outbox: &'a Outbox) {
         let ScrapeTarget { endpoint, mut labels } = target;
         let Some((folder, first)) = discover(&endpoint, schedule).await else { return };
@@ -100,7 +101,7 @@ impl<'a> Program<'a> {
         join_all(first.into_iter().map(|(kind, fetched)| program.follow(kind, fetched, began))).await;
     }
 
-    async fn follow(&self, kind: Kind, mut fetched: Fetched, mut began: Duration) {
+    async fn follow(&self, kind: Kind, mut fetched: FetchResult, mut began: Duration) {
         let interval = self.schedule.interval.as_secs();
         let mut history = History::default();
         let mut seconds = self.endpoint.seconds().unwrap_or(interval).max(1);
@@ -110,6 +111,7 @@ impl<'a> Program<'a> {
         loop {
             self.report(kind, fetched.as_ref().err(), is_served);
             is_served |= !matches!(fetched, Err(FetchError::Missing(_)));
+            // Store the result, and decide from it when to send the next request.
             let next = match fetched {
                 Ok(profile) => {
                     self.store(kind, profile, &mut history);
@@ -120,6 +122,7 @@ impl<'a> Program<'a> {
                     }
                 }
                 Err(FetchError::TooLong) if seconds > 1 => {
+                    // Halve the duration until the program and its proxies accept it.
                     seconds /= 2;
                     began
                 }
@@ -131,7 +134,8 @@ impl<'a> Program<'a> {
             if !self.schedule.wait(next).await || (kind.is_timed() && self.schedule.seconds(seconds) == 0) {
                 return;
             }
-            (began, is_first) = (self.schedule.now(), false);
+            began = self.schedule.now();
+            is_first = false;
             fetched = fetch(&self.endpoint, &self.folder, kind, self.schedule.seconds(seconds).max(1)).await;
             if kind.is_timed()
                 && seconds > 1
@@ -143,7 +147,8 @@ impl<'a> Program<'a> {
         }
     }
 
-    /// Whether a proxy has ended a request. It then fails only after a while, and the program still answers.
+    /// Whether a failed request was probably cut off by a proxy's timeout: it failed only after some time, and the
+    /// program is still reachable.
     async fn was_cut(&self, began: Duration) -> bool {
         let path = format!("{}/cmdline", self.folder);
         self.schedule.now() >= began + RETRY
@@ -161,44 +166,48 @@ impl<'a> Program<'a> {
         step.profiles.iter().for_each(|profile| self.outbox.add(kind.name(), &self.labels, profile));
     }
 
-    /// `is_served` means that the program has had this kind of profile before.
+    /// Prints a message when a fetch starts failing or recovers. `is_served` is true if the program has served this
+    /// kind of profile before.
     fn report(&self, kind: Kind, problem: Option<&FetchError>, is_served: bool) {
         let address = self.endpoint.show("");
         let mut problems = self.problems.borrow_mut();
         match problem {
-            // If only one path fails, the others end the outage again and again, so each kind reports it once.
+            // Track the outage per kind. If only one path fails, the other kinds keep clearing `is_down`, and the
+            // message would repeat.
             Some(problem @ FetchError::Down(_)) => {
                 self.down_ns.set(self.schedule.clock.unix_nanos());
-                let before = problems.insert(kind.word(), problem.clone());
+                let before = problems.insert(kind.display_name(), problem.clone());
                 if !matches!(before, Some(FetchError::Down(_))) && !self.is_down.replace(true) {
                     remark(&format!("{address} {problem}; trying again every second"));
                 }
             }
             Some(FetchError::Missing(_)) if !is_served => {}
             Some(problem) => {
-                if problems.insert(kind.word(), problem.clone()).as_ref() != Some(problem) {
-                    remark(&format!("{} profile: {address} {problem}; trying again", kind.word()));
+                if problems.insert(kind.display_name(), problem.clone()).as_ref() != Some(problem) {
+                    remark(&format!("{} profile: {address} {problem}; trying again", kind.display_name()));
                 }
             }
             None => {
                 if self.is_down.take() {
                     remark(&format!("{address} is back"));
                 }
-                if problems.remove(kind.word()).is_some_and(|before| !matches!(before, FetchError::Down(_))) {
-                    remark(&format!("{} profile: {address} answers again", kind.word()));
+                if problems.remove(kind.display_name()).is_some_and(|before| !matches!(before, FetchError::Down(_))) {
+                    remark(&format!("{} profile: {address} answers again", kind.display_name()));
                 }
             }
         }
     }
 }
 
-/// Waits until the program serves any profile. Returns its folder and the first result of each kind, or `None` if the schedule ends first.
-async fn discover(endpoint: &Endpoint, schedule: &Schedule) -> Option<(String, Vec<(Kind, Fetched)>)> {
+/// Waits until the program serves any profile. Returns the base path of its profiles and the first result of each kind,
+/// or `None` if the schedule ends first.
+async fn discover(endpoint: &Endpoint, schedule: &Schedule) -> Option<(String, Vec<(Kind, FetchResult)>)> {
     let mut reported = None;
     loop {
         let mut first_problem = None;
         for folder in endpoint.folders() {
-            // If all paths were slow the last time, the whole program is.
+            // If the previous attempt timed out on every path, the whole program is slow, so skip the short discovery
+            // timeout.
             let is_slow = matches!(reported, Some(FetchError::Slow(_)));
             let one = async |kind: &Kind| {
                 tokio::select! {
@@ -233,7 +242,7 @@ async fn discover(endpoint: &Endpoint, schedule: &Schedule) -> Option<(String, V
 }
 
 /// Fetches a profile from the first of its paths that the program has.
-async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> Fetched {
+async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> FetchResult {
     let mut fetched = Err(FetchError::Missing(String::new()));
     for path in kind.paths() {
         if matches!(fetched, Err(FetchError::Missing(_))) {
@@ -241,13 +250,13 @@ async fn fetch(endpoint: &Endpoint, folder: &str, kind: Kind, seconds: u64) -> F
         }
     }
     match fetched {
-        // The path of fgprof is outside the folder, where the program's own routes answer.
+        // The fgprof path is outside the pprof base path, so a 401 or 403 probably comes from the program's own routes.
         Err(FetchError::Denied(status)) if kind == Kind::Fgprof => Err(FetchError::Missing(status.to_string())),
         other => other,
     }
 }
 
-async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fetched {
+async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> FetchResult {
     let clock = SystemClock::shared();
     let began_ns = clock.unix_nanos();
     let body = endpoint.fetch(path, seconds, false).await?;
@@ -268,18 +277,18 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
     Ok((profile, path.rsplit('/').next().is_some_and(|name| name.starts_with("delta_"))))
 }
 
-/// Says which profiles a program has, and why it lacks the others.
-fn describe(service: &str, address: &str, first: &[(Kind, Fetched)]) -> String {
+/// Returns the startup message that lists the profiles that a program serves, and explains why others are missing.
+fn describe(service: &str, address: &str, first: &[(Kind, FetchResult)]) -> String {
     let mut found = Vec::new();
     let mut notes = String::new();
     for (kind, fetched) in first {
-        match (fetched, kind.switch()) {
+        match (fetched, kind.enabling_function()) {
             (Err(FetchError::Missing(_)), _) if kind.is_rare() => {}
-            (Err(FetchError::Missing(why)), _) => notes += &format!("  no {} profile ({why})\n", kind.word()),
+            (Err(FetchError::Missing(why)), _) => notes += &format!("  no {} profile ({why})\n", kind.display_name()),
             (Ok((profile, _)), Some(switch)) if profile.sample.is_empty() => {
-                notes += &format!("  the {} profile is empty until the program calls {switch}\n", kind.word());
+                notes += &format!("  the {} profile is empty until the program calls {switch}\n", kind.display_name());
             }
-            _ => found.push(kind.word()),
+            _ => found.push(kind.display_name()),
         }
     }
     let found = if found.is_empty() { "no samples yet".to_owned() } else { found.join(", ") };

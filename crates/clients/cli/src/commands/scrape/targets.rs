@@ -16,14 +16,14 @@ use crate::pprof_endpoint::{Credentials, Endpoint};
 /// Maximum number of targets. Each keeps up to seven connections open.
 const TARGETS_MAX: usize = 1000;
 
-/// A program with the labels that the user gave it.
+/// A program to scrape, with the labels that the user gave it.
 #[derive(Debug)]
 pub(super) struct ScrapeTarget {
     pub(super) endpoint: Endpoint,
     pub(super) labels: BTreeMap<String, String>,
 }
 
-/// A target in the file, which may also be only its address.
+/// One entry of the targets file. The file may also give just the address.
 #[derive(Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Entry {
@@ -42,12 +42,12 @@ struct Entry {
 }
 
 impl Entry {
-    fn of(url: &str) -> Self {
+    fn from_url(url: &str) -> Self {
         Self { url: url.to_owned(), ..Self::default() }
     }
 }
 
-/// The file: `targets:` with a list, only the list, or one address per line.
+/// The entries of the targets file. The file has a `targets:` key with a list, a bare list, or one address per line.
 struct Entries(Vec<Entry>);
 struct ShortOrLong(Entry);
 
@@ -67,7 +67,7 @@ impl<'de> Visitor<'de> for EntriesVisitor {
     }
 
     fn visit_str<E>(self, addresses: &str) -> Result<Entries, E> {
-        Ok(Entries(addresses.split_whitespace().map(Entry::of).collect()))
+        Ok(Entries(addresses.split_whitespace().map(Entry::from_url).collect()))
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, list: A) -> Result<Entries, A::Error> {
@@ -96,7 +96,7 @@ impl<'de> Visitor<'de> for EntryVisitor {
     }
 
     fn visit_str<E>(self, address: &str) -> Result<Entry, E> {
-        Ok(Entry::of(address))
+        Ok(Entry::from_url(address))
     }
 
     fn visit_map<A: MapAccess<'de>>(self, map: A) -> Result<Entry, A::Error> {
@@ -111,21 +111,23 @@ impl<'de> Deserialize<'de> for ShortOrLong {
 }
 
 fn parse(text: &str) -> anyhow::Result<Vec<Entry>> {
-    // YAML joins plain lines into one text, but allows no comments between them.
+    // Remove comment lines first. YAML parses one address per line as a single multi-line string, which must not
+    // contain comments.
     let lines: Vec<&str> =
         text.lines().map(|line| if line.trim_start().starts_with('#') { "" } else { line }).collect();
-    ensure!(lines.iter().any(|line| !line.trim().is_empty()), "it lists no targets");
+    ensure!(lines.iter().any(|line| !line.trim().is_empty()), "the file lists no targets");
     Ok(serde_yaml_ng::from_str::<Entries>(&lines.join("\n"))?.0)
 }
 
-/// The labels and credentials of the command line apply to every target that has none of its own.
+/// Lists the targets from the command line and from the targets file. Labels and credentials from the command line are
+/// the defaults for all targets.
 pub(super) fn list(
     addresses: &[String],
     file: Option<&Path>,
     labels: &[(String, String)],
     credentials: &Credentials,
 ) -> anyhow::Result<Vec<ScrapeTarget>> {
-    let mut entries: Vec<Entry> = addresses.iter().map(|address| Entry::of(address)).collect();
+    let mut entries: Vec<Entry> = addresses.iter().map(|address| Entry::from_url(address)).collect();
     if let Some(file) = file {
         let read = || parse(&read_text(file)?);
         entries.extend(read().with_context(|| format!("--targets {}", file.display()))?);
@@ -138,13 +140,13 @@ pub(super) fn list(
     for entry in entries {
         let mut own = credentials.clone();
         if entry.token.is_some() || entry.token_file.is_some() {
-            (own.target_token, own.target_token_file) =
-                (entry.token.map(Secret::new), entry.token_file.map(beside_file));
+            own.target_token = entry.token.map(Secret::new);
+            own.target_token_file = entry.token_file.map(beside_file);
         }
         own.target_tls_ca = entry.tls_ca.map(beside_file).or(own.target_tls_ca);
         if entry.tls_cert.is_some() {
-            (own.target_tls_cert, own.target_tls_key) =
-                (entry.tls_cert.map(beside_file), entry.tls_key.map(beside_file));
+            own.target_tls_cert = entry.tls_cert.map(beside_file);
+            own.target_tls_key = entry.tls_key.map(beside_file);
         }
         let endpoint = Endpoint::new(&entry.url, &own)?;
         let address = endpoint.show(&endpoint.folders()[0]);
@@ -156,7 +158,8 @@ pub(super) fn list(
         ensure!(seen.insert(address.clone()), "{address} is listed twice, so its profiles would count twice");
         targets.push(ScrapeTarget { endpoint, labels });
     }
-    // Programs behind one host would otherwise be one process to the server.
+    // If several targets share a host, port and labels, add the path to `instance`. Otherwise the server would treat
+    // them as one process.
     let names = Vec::from_iter(targets.iter().map(|it| (it.endpoint.instance(), it.labels.clone())));
     for (target, name) in
         targets.iter_mut().zip(&names).filter(|(_, own)| names.iter().filter(|other| other == own).count() > 1)

@@ -23,9 +23,9 @@ pub struct Arguments {
     pub from_ms: Option<i64>,
     /// Blocks that start after this time are skipped.
     pub until_ms: Option<i64>,
-    /// A server that should first write its recent profiles to blocks.
+    /// The URL of a server that is asked to flush its recent profiles to blocks before the query.
     pub url: Option<String>,
-    /// The flags of the server, which specify the storage.
+    /// The server flags that specify where the data is stored.
     pub flags: Vec<String>,
 }
 

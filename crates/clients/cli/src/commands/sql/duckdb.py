@@ -1,4 +1,5 @@
-# Of `flamelake sql`. Arguments: the file with the views; the form of the answer and a statement, or nothing for a prompt.
+# Runs DuckDB's Python module for `flamelake sql`.
+# Arguments: the SQL file that creates the views, then an output format and a statement. Without the last two, it opens a prompt.
 import csv
 import json
 import os
@@ -8,7 +9,7 @@ import sys
 import duckdb
 
 connection = duckdb.connect()
-# Its bar is drawn on standard output, also where a program reads that.
+# DuckDB draws its progress bar on standard output, which would corrupt piped results.
 connection.execute(f"SET enable_progress_bar = {'true' if sys.stdout.isatty() else 'false'}")
 with open(sys.argv[1]) as views:
     connection.execute(views.read())
@@ -39,7 +40,7 @@ def answer(form, statement):
 
 
 def with_history():
-    """Arrow keys, and what was typed before. Some Pythons are built without."""
+    """Enables line editing and a persistent history. Some Python builds lack readline."""
     try:
         import readline
     except ImportError:
@@ -67,7 +68,7 @@ def run(statement):
 
 
 def command(line):
-    """Whether a line is one of ours; `None` leaves."""
+    """Runs a prompt command such as .tables. Returns whether the line was one, or `None` to exit."""
     word, _, rest = line.partition(" ")
     if word in (".quit", ".exit", "quit", "exit", "\\q"):
         return None
@@ -109,13 +110,13 @@ def prompt():
         if line.rstrip().endswith(";"):
             run("\n".join(lines))
             lines = []
-    # Who pipes a statement in may leave out its end.
+    # A piped statement may omit the final semicolon.
     if "".join(lines).strip():
         run("\n".join(lines))
 
 
 if len(sys.argv) > 3:
-    # Nobody wants to see where this program was when it was ended, or its reader went away.
+    # Exit without a Python traceback on Ctrl-C or a closed pipe.
     signal.signal(signal.SIGINT, signal.SIG_DFL)
     signal.signal(signal.SIGPIPE, signal.SIG_DFL)
     try:

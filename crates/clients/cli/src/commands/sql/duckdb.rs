@@ -90,7 +90,7 @@ impl DuckDb {
         let ended = match output {
             Format::Csv => run_with_csv_filter(command).await,
             // DuckDB escapes control characters itself in these formats.
-            Format::Table | Format::Json => run_to_end(command, CtrlC::Ends).await,
+            Format::Table | Format::Json => run_to_end(command, CtrlC::EndsCommand).await,
         };
         let ended = ended.with_context(|| format!("run {}", self.name()))?;
         // It is not a failure if the reader closes the pipe early, as `| head` does.
@@ -117,7 +117,7 @@ impl DuckDb {
         };
         command.env("FLAMELAKE_SQL_HISTORY", history().unwrap_or_default());
         // Ignore the exit status of an interactive session.
-        run_to_end(command, CtrlC::IsForTheProgram).await.with_context(|| format!("run {}", self.name()))?;
+        run_to_end(command, CtrlC::HandledByDuckDb).await.with_context(|| format!("run {}", self.name()))?;
         Ok(())
     }
 }
@@ -125,9 +125,9 @@ impl DuckDb {
 /// What Ctrl-C does while DuckDB runs. The terminal sends the signal to both processes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum CtrlC {
-    Ends,
-    /// Only DuckDB reacts, by discarding the current line or cancelling the statement.
-    IsForTheProgram,
+    EndsCommand,
+    /// Ctrl-C is ignored here and handled by DuckDB, which discards the current line or cancels the statement.
+    HandledByDuckDb,
 }
 
 /// Runs a program until it exits. If a signal ends this command first, the program is killed.
@@ -142,7 +142,7 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
     let number = loop {
         tokio::select! {
             ended = running.wait() => return Ok(ended?),
-            _ = interrupt.recv() => if ctrl_c == CtrlC::Ends { break SignalKind::interrupt() },
+            _ = interrupt.recv() => if ctrl_c == CtrlC::EndsCommand { break SignalKind::interrupt() },
             _ = terminate.recv() => break SignalKind::terminate(),
             _ = hangup.recv() => break SignalKind::hangup(),
         }
@@ -155,13 +155,13 @@ async fn wait(running: &mut Child, ctrl_c: CtrlC) -> anyhow::Result<ExitStatus> 
 async fn run_with_csv_filter(mut command: Command) -> anyhow::Result<ExitStatus> {
     command.stdout(Stdio::piped());
     let mut running = tokio::process::Command::from(command).kill_on_drop(true).spawn()?;
-    let csv = File::from(running.stdout.take().context("its output is piped")?.into_owned_fd()?);
+    let csv = File::from(running.stdout.take().context("cannot capture DuckDB's standard output")?.into_owned_fd()?);
     let copying = flamelake_runtime::spawn_blocking(move || {
         let out = std::io::stdout();
         let is_terminal = out.is_terminal();
         cells::copy(BufReader::new(csv), out.lock(), is_terminal)
     });
-    let ended = wait(&mut running, CtrlC::Ends).await?;
+    let ended = wait(&mut running, CtrlC::EndsCommand).await?;
     match copying.await? {
         // The reader closed the pipe early, as `| head` does. DuckDB notices that itself on its next write.
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(ExitStatus::default()),
@@ -179,9 +179,12 @@ fn history() -> Option<PathBuf> {
 /// Writes the script to a temporary file, which is deleted when the result is dropped. Only this user can read it, because it may contain
 /// credentials.
 fn write_script(script: &str) -> anyhow::Result<NamedTempFile> {
-    let mut file =
-        tempfile::Builder::new().prefix("flamelake-").suffix(".sql").tempfile().context("a temporary file")?;
-    file.write_all(script.as_bytes()).context("write the views")?;
+    let mut file = tempfile::Builder::new()
+        .prefix("flamelake-")
+        .suffix(".sql")
+        .tempfile()
+        .context("create a temporary file for the SQL views")?;
+    file.write_all(script.as_bytes()).context("write the SQL views to a temporary file")?;
     Ok(file)
 }
 
