@@ -1,4 +1,4 @@
-//! The request of `/api/v1/compare`, the route that tells whether code became more expensive.
+//! The client for `/api/v1/compare`, which reports whether code became more expensive.
 
 use anyhow::anyhow;
 use flamelake_analysis::compare::{CompareOptions, Comparison, RuntimeWork};
@@ -13,7 +13,7 @@ use crate::http::JSON_TYPE;
 use crate::query::QueryClient;
 use crate::{CallError, Client};
 
-/// The error message for a server whose comparison knows only shares.
+/// The error message for a server that is too old to support the current comparison request.
 const TOO_OLD: &str = "the server runs an older release, which cannot compare costs for the same work or with a filter of stacks: upgrade it";
 
 /// Compares two selections on the server of the candidate. Returns the IDs of the stored types with the result, or `None` if neither
@@ -29,7 +29,8 @@ pub async fn compare(
         types = baseline.stored_types().await?;
     }
     let Some(kind) = list_kinds(&types).pop() else { return Ok(None) };
-    // A name is sent, because the sides may store one measurement under different types.
+    // Send the kind's name instead of a type ID, because the two sides may store the same measurement under different
+    // types.
     let profile_type = candidate.wanted_type.clone().unwrap_or(kind.name);
     let stacks = write_filter(&candidate.stacks);
     let before = baseline.pieces()?;
@@ -38,8 +39,8 @@ pub async fn compare(
     Ok(Some((types, candidate.client().compare(&profile_type, sides, &stacks, options).await?)))
 }
 
-/// Returns the text of a filter for a comparison. Own code alone would hide a garbage collector, or charge it to the functions that it
-/// interrupts, so the collector counts as own code.
+/// Formats a stack filter for a comparison. If the filter keeps only the service's own code, the garbage collector is
+/// marked as own code. Otherwise its cost would be hidden, or charged to the functions that it interrupts.
 pub fn write_filter(filter: &StackFilter) -> String {
     let collectors = filter.is_own_only.then(|| write_term("as_own", &RuntimeWork::match_collectors()));
     format!("{} {filter}", collectors.unwrap_or_default()).trim_start().to_owned()

@@ -53,7 +53,7 @@ pub enum CallError {
     Other(#[from] anyhow::Error),
 }
 
-/// A query that the user has to correct, for example because its profile type is ambiguous. Repeating it does not help.
+/// An error in the user's query, such as an ambiguous profile type. Retrying does not help.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct UsageError(pub String);

@@ -1,4 +1,4 @@
-//! The requests of `/api/v1/findings` and `/api/v1/releases`.
+//! The client for `/api/v1/findings` and `/api/v1/releases`.
 
 use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
@@ -12,15 +12,15 @@ use crate::http::{content_type, is_json};
 use crate::readings::lacks_route;
 use crate::{CallError, Client};
 
-/// The number of findings that a tenant keeps at most.
+/// Maximum number of findings that the server keeps per tenant.
 pub const FINDINGS_MAX: usize = 2000;
 
-/// Which findings to list. An empty text selects all.
+/// Filters for listing findings. An empty string matches everything.
 #[derive(Clone, Debug, Default)]
 pub struct FindingsRequest {
-    /// The value of `service_name`.
+    /// The service whose findings to list.
     pub service: String,
-    /// `regression`, `leak`, `outlier` or `advice`.
+    /// The kind of finding to list: `regression`, `leak`, `outlier` or `advice`.
     pub kind: String,
     /// If true, resolved and dismissed findings are included.
     pub all: bool,
@@ -28,7 +28,7 @@ pub struct FindingsRequest {
     pub limit: usize,
 }
 
-/// The parameters of the web UI's view of a finding's evidence.
+/// Returns the URL parameters that open a finding's evidence in the web UI.
 pub fn evidence_parameters(finding: &Finding) -> [(&'static str, &str); 3] {
     [("view", "finding"), ("service", &finding.service), ("finding", &finding.id)]
 }
@@ -44,7 +44,7 @@ impl Client {
         self.fetch_findings(Method::GET, "findings", parameters).await
     }
 
-    /// Makes the server judge the profiles since `from_ms`, and waits until it is done.
+    /// Makes the server analyse the profiles since `from_ms` for findings, and waits until it is done.
     #[boxed]
     pub async fn refresh_findings(&self, service: &str, from_ms: i64) -> Result<FindingList, CallError> {
         // The server recognises milliseconds by their 13 digits.

@@ -1,4 +1,4 @@
-//! The request of `GET /api/v1/functions`, which finds functions by name.
+//! The client for `GET /api/v1/functions`, which finds functions by name.
 
 use flamelake_runtime::boxed;
 pub use flamelake_wire::functions::{FunctionList, IndexedService};
@@ -6,10 +6,10 @@ use flamelake_wire::parameters::{FunctionSearchParameters, to_form};
 
 use crate::{CallError, Client};
 
-/// The parameters of a search.
+/// The parameters of a search for functions by name.
 #[derive(Clone, Copy, Debug)]
 pub struct FunctionSearch<'a> {
-    /// A part of the name, or an expression for the whole name.
+    /// A substring of the function name, or a regular expression for the whole name.
     pub text: &'a str,
     /// Whether `text` is a regular expression.
     pub is_regex: bool,
@@ -17,16 +17,16 @@ pub struct FunctionSearch<'a> {
     pub limit: usize,
     /// The label selector, in braces.
     pub selector: &'a str,
-    /// Unix milliseconds, both ends included.
+    /// The time range in Unix milliseconds, both ends included.
     pub range: [i64; 2],
 }
 
 impl Client {
-    /// Finds functions by name in some stored profile types, or in all if `types` is empty.
+    /// Finds functions by name in the given profile types, or in all types if `types` is empty.
     #[boxed]
     pub async fn functions(&self, search: &FunctionSearch<'_>, types: &[String]) -> Result<FunctionList, CallError> {
         let mut found = FunctionList::default();
-        // A request names one type at most.
+        // The route accepts at most one profile type, so send one request per type.
         for at in 0..types.len().max(1) {
             found.merge(self.get_json(&search.path(types.get(at).map_or("", String::as_str))).await?);
         }

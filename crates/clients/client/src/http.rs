@@ -19,10 +19,10 @@ use crate::options::ClientOptions;
 pub(crate) const FORM_TYPE: &str = "application/x-www-form-urlencoded";
 pub(crate) const JSON_TYPE: &str = "application/json";
 const PROTO_TYPE: &str = "application/proto";
-/// The route of reports.
+/// The route that returns reports: rates, averages and tables.
 pub(crate) const READINGS_PATH: &str = "api/v1/readings";
 const UPLOAD_OFFSET: &str = "upload-offset";
-/// Maximum size of a response within the process, whose memory all tenants share.
+/// Maximum size of a response from an in-process route. It protects the server's memory, which all tenants share.
 const IN_PROCESS_BYTES_MAX: usize = 256 << 20;
 
 /// A client of one server, with the tenant and credentials to use. Clones share their connections and their warnings.
@@ -41,12 +41,13 @@ enum Transport {
     InProcess(Router),
 }
 
-/// The first value of each header that qualifies a result.
+/// The first value seen of each response header that marks a result as incomplete.
 #[derive(Debug, Default)]
 struct Warnings {
     range_cut: OnceLock<String>,
     partial: OnceLock<String>,
-    /// False by default, because reports have notes of their own.
+    /// Whether to also record the warnings of `/api/v1/readings`. False by default, because reports carry them as
+    /// notes.
     includes_reports: bool,
 }
 
@@ -60,7 +61,8 @@ impl Client {
         Ok(Self { base, tenant: options.tenant.clone(), basic: None, transport, warnings: Arc::default() })
     }
 
-    /// Creates a client that calls routes of this process. It sends no credentials, so the caller must have checked the right to `tenant`.
+    /// Creates a client that calls the given routes in this process. It sends no credentials, so the caller must have
+    /// checked that access to `tenant` is allowed.
     pub fn in_process(routes: Router, tenant: Option<String>) -> Self {
         let transport = Transport::InProcess(routes);
         Self { base: "the server".to_owned(), tenant, basic: None, transport, warnings: Arc::default() }
@@ -71,7 +73,7 @@ impl Client {
         Self { basic: Some((user, password)), ..self }
     }
 
-    /// Starts a new record of warnings, which includes those of reports.
+    /// Returns a client with its own empty record of warnings, which also includes the warnings of reports.
     pub fn with_own_warnings(self) -> Self {
         Self { warnings: Arc::new(Warnings { includes_reports: true, ..Warnings::default() }), ..self }
     }
@@ -81,12 +83,12 @@ impl Client {
         &self.base
     }
 
-    /// The damaged or missing data that the first partial result omitted.
+    /// Describes the damaged or missing data that the first partial response omitted, if there was one.
     pub fn missing(&self) -> Option<&str> {
         self.warnings.partial.get().map(String::as_str)
     }
 
-    /// The server's sentence about the first range that a limit has cut.
+    /// Returns the server's warning about the first time range that it shortened because of a limit.
     pub fn range_cut(&self) -> Option<&str> {
         self.warnings.range_cut.get().map(String::as_str)
     }
@@ -118,7 +120,8 @@ impl Client {
             ("accept", "*/*;allow-utf8-labelnames=true"),
         ];
         let response = self.send(Method::POST, method, &headers, body.into()).await?;
-        // Another program may answer every path with its web page.
+        // Check the content type as well, because a program that is not Flamelake may return a web page with status 200
+        // for every path.
         if content_type(&response) == PROTO_TYPE.as_bytes() {
             self.read_body(response)
         } else {
@@ -202,7 +205,8 @@ impl Client {
         }
         let received = request.send().await.map_err(|error| self.connection_error(&error))?;
         let mut response = Response::new(Bytes::new());
-        (*response.status_mut(), *response.headers_mut()) = (received.status(), received.headers().clone());
+        *response.status_mut() = received.status();
+        *response.headers_mut() = received.headers().clone();
         *response.body_mut() =
             received.bytes().await.with_context(|| format!("the response of {} is incomplete", self.base))?;
         Ok(response)
@@ -256,7 +260,8 @@ pub(crate) fn content_type(response: &Response<Bytes>) -> &[u8] {
     response.headers().get(header::CONTENT_TYPE).map_or(&[], header::HeaderValue::as_bytes)
 }
 
-/// Whether a response is JSON. With the status 404, this tells an unknown object from an unknown route.
+/// Whether a response is JSON. A 404 in JSON means that an object was not found, and any other 404 that the route does
+/// not exist.
 pub fn is_json(response: &Response<Bytes>) -> bool {
     content_type(response).starts_with(JSON_TYPE.as_bytes())
 }

@@ -1,6 +1,7 @@
 //! The client of Flamelake's public API, used by the commands, the MCP tools, the canary and self-profiling.
 //!
-//! [`Client`] sends single requests. [`push`] and [`query`] build on it. The crate prints nothing, and knows neither the roles nor the storage.
+//! [`Client`] sends single requests. [`push`] and [`query`] build on it. The crate prints nothing, and does not depend
+//! on the server's roles or storage.
 
 mod options;
 mod error;

@@ -16,9 +16,9 @@ const TIMEOUT: Duration = Duration::from_secs(300);
 pub struct ClientOptions {
     /// Address of the server's public port. Without a scheme, `http://` is assumed.
     pub url: String,
-    /// Sent in the header `X-Scope-OrgID`.
+    /// The tenant, which is sent in the `X-Scope-OrgID` header.
     pub tenant: Option<String>,
-    /// Sent as a bearer token.
+    /// The request token, which is sent as a bearer token.
     pub token: Option<Secret>,
     /// PEM file with the CA certificates to trust instead of those of this machine.
     pub tls_ca: Option<PathBuf>,
@@ -42,7 +42,7 @@ impl ClientOptions {
         let identity = self.tls_cert.as_ref().map(|file| identity(file, self.tls_key.as_deref())).transpose()?;
         let ca_file = self.tls_ca.as_deref();
         let read = || Certificates::from_pem(ca_file.map(std::fs::read).transpose()?.as_deref(), identity.as_deref());
-        // The identity is checked already, so only the CA file can be wrong.
+        // The client certificate was already validated, so an error here must come from the CA file.
         options.certificates =
             read().with_context(|| format!("--tls-ca {}", ca_file.unwrap_or_else(|| Path::new("")).display()))?;
         options.needs_tls = self.url.starts_with("https:");

@@ -15,7 +15,7 @@ use crate::readings::{format_time, lacks_route};
 use crate::{CallError, Client};
 
 impl Client {
-    /// Fetches the overview of the one service that a selector names.
+    /// Fetches the overview of a service. The selector must name exactly one service.
     #[boxed]
     pub async fn overview(&self, selector: &str, range: [i64; 2]) -> Result<Overview, CallError> {
         self.fetch_in_range("overview", &[("query", selector)], range).await
@@ -27,7 +27,7 @@ impl Client {
         self.fetch_in_range("traces", &[("id", id), ("query", selector)], range).await
     }
 
-    /// Asks why a selection is empty. Returns `None` if the server cannot tell, for whatever reason.
+    /// Asks the server why a query found nothing. Returns `None` if the request fails or the server has no explanation.
     #[boxed]
     pub async fn why_empty(&self, kind: &str, selector: &str, range: [i64; 2]) -> Option<EmptyReason> {
         let query = format!("{kind}{selector}");
@@ -55,7 +55,7 @@ impl Client {
     }
 }
 
-/// Returns the command that shows a destination.
+/// Returns the `flamelake top` or `flamelake diff` command line that shows the profiles that `to` refers to.
 pub fn write_command(to: &Destination) -> String {
     let mut words = vec!["flamelake", if to.baseline.is_empty() { "top" } else { "diff" }];
     words.extend([&to.service, &to.labels].map(String::as_str).into_iter().filter(|word| !word.is_empty()));
@@ -73,14 +73,16 @@ pub fn write_command(to: &Destination) -> String {
     Vec::from_iter(words.into_iter().map(quote_for_shell)).join(" ")
 }
 
-/// Writes the reason for an empty result, with the command of each way out. `escape` keeps text from profiles on its line.
+/// Formats the reason for an empty result, with a command for each suggested alternative. `escape` is applied to
+/// untrusted text to keep it on one line.
 pub fn write_reason(found: &EmptyReason, escape: impl Fn(&str) -> String) -> String {
     let steps =
         found.steps.iter().map(|step| format!("\n  {}: {}", escape(&step.text), escape(&write_command(&step.to))));
     escape(&found.text) + &String::from_iter(steps)
 }
 
-/// Whether a selector selects one request. It then has profiles even if it has no samples.
+/// Whether a selector filters by trace ID or span ID. Such a query matches profiles even if none of their samples
+/// match.
 pub fn selects_request(selector: &str) -> bool {
     let is_id = |matcher: &Matcher| ["trace_id", "span_id"].contains(&matcher.name());
     Selector::parse(selector).is_ok_and(|selector| selector.matchers().iter().any(is_id))

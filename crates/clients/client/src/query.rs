@@ -46,9 +46,10 @@ pub struct QueryClient {
     pub selector: String,
     /// The profile type as the user wrote it: a complete ID, a part of one, or nothing.
     pub wanted_type: Option<String>,
-    /// Unix milliseconds, both ends included. A range that has to be split starts within the server's look-back.
+    /// The time range in Unix milliseconds, both ends included. A range that has to be split is first clipped to the
+    /// server's look-back limit.
     pub range: [i64; 2],
-    /// The filter of stacks for reports, comparisons and exports.
+    /// The stack filter for reports, comparisons and exports.
     pub stacks: StackFilter,
     limits: Limits,
 }
@@ -58,10 +59,12 @@ fn now_ms() -> i64 {
 }
 
 impl QueryClient {
-    /// Fetches the tenant's limits if they may matter.
+    /// Creates a query client. For ranges longer than an hour, this fetches the tenant's limits, to know whether to
+    /// split the range.
     #[boxed]
     pub async fn new(client: Client, selector: String, wanted_type: Option<String>, range: [i64; 2]) -> Self {
-        // Short ranges save the request for the limits. A server that allows less than an hour reports that when it is queried.
+        // Skip the request for short ranges. If the server's limit is below an hour, the query itself fails with an
+        // explanation.
         let limits =
             if range[1].saturating_sub(range[0]) > HOUR_MS { fetch_limits(&client).await } else { Limits::default() };
         Self {
@@ -74,7 +77,7 @@ impl QueryClient {
         }
     }
 
-    /// Sets the filter of stacks.
+    /// Sets the stack filter.
     #[must_use]
     pub fn with_stacks(self, stacks: StackFilter) -> Self {
         Self { stacks, ..self }
@@ -152,7 +155,8 @@ impl QueryClient {
             Ok(_) => format!("no profile type is called {name:?}: specify one of these with --type:\n  {all}"),
             Err(kinds) => several_types(name, &kinds.into_iter().flat_map(|kind| kind.types).collect::<Vec<_>>()),
         };
-        // The type can exist, but not with these labels. Or the service's SDK must be told to send it.
+        // Ask the server for a better explanation: the type may exist with other labels, or the service's SDK may not
+        // be configured to send it.
         let escape = |text: &str| text.replace(char::is_control, " ");
         Err(UsageError(match self.client.why_empty(name, &self.selector, self.range).await {
             Some(found) if found.reason == "no_type" => format!("{message}\n{}", escape(&found.text)),
@@ -172,7 +176,8 @@ impl QueryClient {
         Ok(types.pop())
     }
 
-    /// Starts a request for a report about the selection. The server resolves the name of the type.
+    /// Returns a basic report request for this client's selector, type, range and stack filter. The server resolves the
+    /// type name.
     pub fn request(&self) -> ReadingsRequest {
         let request = ReadingsRequest::new(self.wanted_type.as_deref().unwrap_or_default(), &self.selector, self.range);
         ReadingsRequest { stacks: self.stacks.to_string(), ..request }
@@ -196,7 +201,7 @@ impl QueryClient {
     async fn single_report(&self, request: &ReadingsRequest) -> anyhow::Result<Report> {
         match self.client.readings(request).await {
             Err(CallError::Refused { code, message }) if code == "invalid_argument" => {
-                // If the type is the reason, this error also names the flag to use.
+                // If the profile type caused the error, prefer the client's message, which names the flag to use.
                 let about_type = self.stored_types().await.err().filter(anyhow::Error::is::<UsageError>);
                 Err(about_type.unwrap_or_else(|| UsageError(message).into()))
             }
@@ -207,7 +212,8 @@ impl QueryClient {
     async fn joined_report(&self, request: &ReadingsRequest, pieces: Vec<[i64; 2]>) -> anyhow::Result<Report> {
         let mut complete = ReadingsRequest { limit: Some(ROWS_MAX), ..request.clone() };
         if complete.profile_type.is_empty() {
-            // The server would choose the default for each piece by itself.
+            // Resolve the default type once. Otherwise the server could choose a different type for each piece of the
+            // range.
             let kind = list_kinds(&self.stored_types().await?).pop();
             complete.profile_type = kind.map_or_else(|| "cpu".to_owned(), |kind| kind.name);
         }
@@ -218,7 +224,8 @@ impl QueryClient {
         for range in pieces {
             reports.push(self.single_report(&ReadingsRequest { range, ..complete.clone() }).await?);
         }
-        join_reports(&reports, request.by, request.limit.unwrap_or(ROWS_MAX)).context("a range has a piece")
+        join_reports(&reports, request.by, request.limit.unwrap_or(ROWS_MAX))
+            .context("internal error: splitting the time range produced no requests")
     }
 
     /// The selector for label and series requests. Returns `None` if a type is specified but the selection has no profiles.
@@ -268,7 +275,8 @@ impl QueryClient {
         Ok(all.into_values().collect())
     }
 
-    /// Returns the average of a state as Pyroscope's API defines it, for servers that have no reports.
+    /// Returns the average of a state type, such as memory in use, through Pyroscope's `SelectSeries`. This is the
+    /// fallback for servers without `/api/v1/readings`.
     #[boxed]
     pub async fn series_average(&self, profile_type: &str) -> anyhow::Result<f64> {
         let [start, end] = self.range;
@@ -336,7 +344,11 @@ impl QueryClient {
     async fn filtered_pprof(&self, profile_type: &str) -> anyhow::Result<Bytes> {
         let pieces = self.pieces()?;
         let mut profiles = Vec::new();
-        let too_long = || UsageError("with labels, the range must be within the server's max_query_length".to_owned());
+        let too_long = || {
+            UsageError(
+                "--label requires a time range within the server's max_query_length: use a shorter range".to_owned(),
+            )
+        };
         anyhow::ensure!(pieces.len() == 1 || self.stacks.labels.is_empty(), too_long());
         for range in pieces {
             let form = ReadingsRequest { profile_type: profile_type.to_owned(), range, ..self.request() }.form();

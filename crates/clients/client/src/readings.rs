@@ -1,4 +1,5 @@
-//! The request of `/api/v1/readings`, the route that computes rates, averages and tables for people, and the choice of rows in its trees.
+//! The client for `/api/v1/readings`, which computes rates, averages and tables, and helpers that select rows of its
+//! call trees.
 
 use anyhow::anyhow;
 use flamelake_analysis::report::{CallRow, Report};
@@ -18,18 +19,18 @@ pub const ROWS_MAX: usize = 100_000;
 const NO_READINGS: &str = "the server has no route /api/v1/readings, which computes rates, averages and tables: upgrade it, or check \
     that this is the public port of a Flamelake server";
 
-/// The parameters of one request. Those that are left out get the server's defaults.
+/// The parameters of a request to `/api/v1/readings`. Unset parameters get the server's defaults.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReadingsRequest {
     /// A type ID, or a name such as `memory` that the server resolves.
     pub profile_type: String,
     /// The label selector, in braces.
     pub selector: String,
-    /// Unix milliseconds, both ends included.
+    /// The time range in Unix milliseconds, both ends included.
     pub range: [i64; 2],
     /// The labels whose values form the groups.
     pub group_by: Vec<String>,
-    /// The length of a step of a series.
+    /// The step length of the time series, in milliseconds.
     pub step_ms: Option<i64>,
     /// Maximum number of groups and of functions.
     pub limit: Option<usize>,
@@ -39,13 +40,13 @@ pub struct ReadingsRequest {
     pub include: Vec<Part>,
     /// The exact names of the functions to list. Callers and callees are those of the first one.
     pub functions: Vec<String>,
-    /// An expression that the whole name of a listed function must match.
+    /// A regular expression that the whole name of a listed function must match.
     pub regex: Option<String>,
     /// Maximum number of levels of callers and callees.
     pub depth: Option<usize>,
     /// Maximum number of rows of callers and callees.
     pub nodes_max: Option<usize>,
-    /// The text of a filter of stacks.
+    /// The stack filter, in its text form.
     pub stacks: String,
 }
 
@@ -76,7 +77,8 @@ impl ReadingsRequest {
     }
 }
 
-/// The server recognises milliseconds by their 13 digits, so earlier times are moved to the first time that has as many.
+/// Formats Unix milliseconds for a request. The server recognises milliseconds by their 13 digits, so earlier times are
+/// raised to the smallest 13-digit value.
 pub(crate) fn format_time(ms: i64) -> String {
     ms.max(1_000_000_000_000).to_string()
 }
@@ -92,7 +94,7 @@ impl Client {
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
         let report: Report = self.read_json(response)?;
-        // An earlier release ignores the filter, and so does not repeat it.
+        // Older servers ignore the stack filter, which shows in that they do not echo it in the report.
         if report.stacks != request.stacks {
             return Err(anyhow!("the server runs an earlier release, which cannot filter stacks: upgrade it").into());
         }
@@ -111,7 +113,7 @@ pub fn escape_regex(text: &str) -> String {
     text.chars().flat_map(|char| is_special(char).then_some('\\').into_iter().chain([char])).collect()
 }
 
-/// The part of a tree's root that passes through one of its rows, from 0 to 1.
+/// Returns a row's total cost as a fraction of the root's, from 0 to 1.
 pub fn share_of_root(row: &CallRow, tree: &[CallRow]) -> f64 {
     tree.first().filter(|root| root.total.value != 0.0).map_or(0.0, |root| row.total.value / root.total.value)
 }
@@ -119,7 +121,7 @@ pub fn share_of_root(row: &CallRow, tree: &[CallRow]) -> f64 {
 /// Lists the rows of a tree in preorder. A row is omitted with all below it if it is deeper than `depth_max`, or if its share of the root
 /// is less than `share_min`. A tree without cost has no rows.
 pub fn frames_within(tree: &[CallRow], depth_max: usize, share_min: f64) -> Vec<&CallRow> {
-    // Rates are not exact, and a row with just the minimum share must not be lost by rounding.
+    // Tolerance for floating-point rounding, so that a row with exactly the minimum share is kept.
     const SLACK: f64 = 1e-12;
     let mut omitted_at = None;
     let is_within = |row: &&CallRow| {

@@ -6,18 +6,18 @@ use flamelake_wire::pushes::{PushOutcome, RefusalList, RefusalSummary};
 
 use crate::Client;
 
-/// The route that lists them. A process without a distributor does not have it.
+/// The route that lists recently rejected pushes. Only processes that run a distributor serve it.
 const DISCARDED_PATH: &str = "/api/v1/discarded";
 /// Maximum number of refusals that a message names.
 const NAMED_MAX: usize = 3;
 
-/// The refusals of the last hour, newest first. Older servers return none.
+/// The pushes that the server rejected in the last hour, newest first. Older servers report none.
 #[derive(Clone, Debug)]
 pub struct Refusals(Vec<RefusalSummary>);
 
 impl Refusals {
-    /// Describes the profiles that were not stored, or returns `None` if all were. If `services` is not empty, only those count, and
-    /// pushes whose service is unknown. `quote` marks the texts that senders control.
+    /// Describes the profiles that were not stored, or returns `None` if all were. If `services` is not empty,
+    /// only pushes of those services or of an unknown service are described. `quote` is applied to untrusted text.
     pub fn explain(&self, services: &[String], quote: impl Fn(&str) -> String) -> Option<String> {
         let is_wanted = |name: &String| services.is_empty() || name.is_empty() || services.contains(name);
         let lost = self.0.iter().filter(|one| one.outcome != PushOutcome::Stored && is_wanted(&one.service_name));
@@ -37,7 +37,8 @@ fn describe(refusal: &RefusalSummary, quote: impl Fn(&str) -> String) -> String 
 }
 
 impl Client {
-    /// Fetches the tenant's recent refusals. They only add to a message, so any failure gives an empty list.
+    /// Fetches the tenant's recently rejected pushes. They only add detail to a message, so any failure gives an empty
+    /// list.
     #[boxed]
     pub async fn refusals(&self) -> Refusals {
         Refusals(self.get_json(&DISCARDED_PATH[1..]).await.map(|list: RefusalList| list.recent).unwrap_or_default())

@@ -4,9 +4,10 @@ use flamelake_config::parse_duration;
 use flamelake_model::HOUR_MS;
 use serde::Deserialize;
 
-/// Maximum number of pieces. A query that needs more would take too long, and is probably a mistake.
+/// Maximum number of requests into which one range is split. A query that needs more would take too long, and is
+/// probably a mistake.
 const PIECES_MAX: i64 = 400;
-/// How far the server's clock may be ahead of ours. The server measures the look-back with its own clock.
+/// How far the server's clock may be ahead of the client's. The server applies the look-back limit with its own clock.
 const SKEW_MS: i64 = 60_000;
 
 /// The limits that a server reports at `/api/v1/tenant_limits`. Missing values mean no limit.
@@ -24,7 +25,8 @@ fn ms(text: &str) -> Option<i64> {
 }
 
 impl Limits {
-    /// The shorter of the look-back and the retention period, in the server's notation.
+    /// Returns how far back queries can reach: the look-back limit or the retention period, whichever is shorter, as
+    /// the server formats it.
     pub fn lookback(&self) -> Option<&str> {
         let has_sums = ms(&self.retention_period).is_some_and(|first| Some(first) < ms(&self.hourly_retention_period));
         let texts: [&str; 2] =
@@ -51,7 +53,7 @@ impl Limits {
             return Ok(vec![[start, end]]);
         }
         self.check(end - start)?;
-        // Two pieces that shared an hour would both count its hourly sums.
+        // Split at whole hours if possible. Two pieces that overlap the same hour would both count its hourly sums.
         let is_hourly = length % HOUR_MS == 0 && HOUR_MS % step_ms.max(1) == 0;
         let step_ms = if is_hourly { HOUR_MS } else { step_ms };
         let mut pieces = Vec::new();
