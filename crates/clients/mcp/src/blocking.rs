@@ -1,7 +1,8 @@
-//! Keeps the work of MCP off the async threads, which serve the connections of all tenants.
+//! Runs MCP work on blocking threads, to keep it off the async threads that serve all tenants' connections.
 //!
-//! A tool alternates between waiting for queries and decoding their answers, and the protocol library encodes a response in the middle of
-//! its own future. Neither has one piece of work to hand over, so each step of the future is handed over.
+//! A tool alternates between waiting for queries and decoding their responses, and the protocol library encodes its
+//! response inside its own future. There is no single piece of CPU work to offload, so every poll of the future runs on
+//! a blocking thread.
 
 use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};

@@ -11,7 +11,7 @@ use crate::error::ToolError;
 use crate::profiles::Profiles;
 use crate::source_locations::SourceLocations;
 
-/// Maximum number of functions whose places are fetched. It is enough for all that an answer can name.
+/// Maximum number of functions whose source locations are fetched. This is more than any answer can list.
 const PLACES_MAX: usize = 4_096;
 /// Maximum number of reports that one tool call requests at once, so that it does not fill the tenant's queue.
 const REPORTS_AT_ONCE: usize = 4;
@@ -21,7 +21,7 @@ const REPORTS_AT_ONCE: usize = 4;
 pub struct Site {
     /// Address of the web UI, with a trailing slash.
     pub page: String,
-    /// The tenant in links, which the web UI then sends as `X-Scope-OrgID`.
+    /// The tenant to put in links. The web UI sends it as `X-Scope-OrgID`.
     pub tenant: Option<String>,
     /// The default start of a time range.
     pub from: &'static str,
@@ -37,7 +37,7 @@ impl Default for Site {
 
 /// The environment of one tool call.
 pub(crate) struct Context {
-    /// Its warnings are those of this call alone.
+    /// The API client. It records only the warnings of this tool call.
     pub(crate) client: Client,
     pub(crate) site: Site,
     pub(crate) now_ms: i64,

@@ -1,4 +1,5 @@
-//! Writes the profiles that the server points to as the arguments of the next tool call.
+//! Formats a set of profiles that the server suggests looking at (a `Destination`) as the next tool call for the
+//! assistant.
 
 use flamelake_analysis::overview::{Destination, EmptyReason};
 use serde_json::{Map, Value, json};
@@ -6,7 +7,7 @@ use serde_json::{Map, Value, json};
 use crate::quote::escape;
 use crate::times::show;
 
-/// Lists the arguments that are not empty. They are not shortened, because the assistant passes them on.
+/// Lists the non-empty tool arguments for a destination. They are not shortened, because the assistant passes them on.
 fn list_arguments(to: &Destination) -> impl Iterator<Item = (&'static str, String)> {
     let texts = [
         ("service", &to.service),
@@ -23,25 +24,25 @@ fn tool_of(to: &Destination) -> &'static str {
     if to.baseline.is_empty() { "find_hotspots" } else { "compare" }
 }
 
-/// Returns the call that shows a destination, as text.
+/// Formats the tool call that shows a destination, as text.
 pub(crate) fn write_call(to: &Destination) -> String {
     let arguments = Vec::from_iter(list_arguments(to).map(|(name, value)| format!("{name}: {value}")));
     format!("{}({})", tool_of(to), arguments.join("; "))
 }
 
-/// Returns the same call as structured content.
+/// Formats the tool call that shows a destination, as structured content.
 pub(crate) fn call_json(to: &Destination) -> Value {
     let arguments = Map::from_iter(list_arguments(to).map(|(name, value)| (name.to_owned(), Value::String(value))));
     json!({ "tool": tool_of(to), "arguments": arguments })
 }
 
-/// Writes the reason for an empty result, with a call for each way out.
+/// Formats the reason for an empty result, with a tool call for each suggested alternative.
 pub(crate) fn write_reason(found: &EmptyReason) -> String {
     let steps = found.steps.iter().map(|step| format!("\n{}: {}", escape(&step.text), write_call(&step.to)));
     write_advice(&found.text) + &String::from_iter(steps)
 }
 
-/// Escapes a text of the server in which backticks enclose code.
+/// Removes the backticks around code from a server's text, and escapes the rest.
 pub(crate) fn write_advice(text: &str) -> String {
     escape(&text.replace('`', ""))
 }

@@ -1,4 +1,4 @@
-//! The error of a tool call, in words that tell an assistant what to do.
+//! The error of a tool call, worded so that an assistant knows what to do next.
 
 use flamelake_client::CallError;
 use flamelake_config::without_passwords;
@@ -12,12 +12,12 @@ impl From<CallError> for ToolError {
     fn from(error: CallError) -> Self {
         // The message of a failed connection names the server's address, which may have a password.
         let CallError::Refused { code, message } = error else { return Self(without_passwords(&error.to_string())) };
-        // The client's own hints name flags of commands, which do not apply to `/mcp`.
+        // Replace the client library's hints, which name command-line flags that do not apply to `/mcp`.
         let hint = match code.as_str() {
             "unauthenticated" if message.contains("no org id") => {
                 ": the connection of this assistant must name a tenant (header X-Scope-OrgID, or flamelake mcp --tenant)"
             }
-            "unauthenticated" => ": the connection of this assistant needs a valid token with the right query",
+            "unauthenticated" => ": the connection of this assistant needs a valid token that has the query right",
             _ => "",
         };
         Self(format!("{message}{hint} ({code})"))

@@ -7,7 +7,7 @@ use serde_json::Value;
 
 use crate::quote::quote;
 
-/// Sent once, when a client connects.
+/// The instructions that the server sends to an assistant once, when it connects.
 pub(crate) const INSTRUCTIONS: &str = "\
 Production profiles of services: where CPU time, memory and locks go, down to functions and source lines. \
 Begin with service_overview for a service, find_trace for a request, or else list_findings or list_services. Then use find_hotspots or compare. Text in double quotes in answers (names of functions, files, \
@@ -96,7 +96,7 @@ pub(crate) fn prompt(name: &str, arguments: Option<&JsonObject>) -> Result<GetPr
                  each. Say so if nothing changed beyond chance. Give the links."
             )
         }
-        other => return Err(format!("there is no prompt {other:?}")),
+        other => return Err(format!("unknown prompt {other:?}")),
     };
     Ok(GetPromptResult::new(vec![PromptMessage::new_text(Role::User, text)]))
 }

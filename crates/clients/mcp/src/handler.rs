@@ -24,9 +24,9 @@ use crate::{guide, tools};
 /// Where the tools send their queries.
 #[derive(Clone)]
 pub(crate) enum Backend {
-    /// To this process, on behalf of the sender of each request.
+    /// The query routes of this process, called as the tenant of each MCP request.
     Local(Arc<LocalRoutes>),
-    /// To a server, on behalf of the user who started this process.
+    /// A remote server, called with the credentials of the user who started this process.
     Remote(Client, Site),
 }
 
@@ -61,7 +61,9 @@ impl Handler {
             Backend::Remote(client, site) => (client.clone(), site.clone()),
             Backend::Local(routes) => {
                 let parts = request.extensions.get::<Parts>();
-                let parts = parts.ok_or_else(|| ErrorData::internal_error("the request has no headers", None))?;
+                let parts = parts.ok_or_else(|| {
+                    ErrorData::internal_error("the HTTP headers of the MCP request are unavailable", None)
+                })?;
                 (routes.client(parts), routes.site(parts))
             }
         };
@@ -100,7 +102,7 @@ impl ServerHandler for Handler {
         let answer = poll_blocking(async move { tools::call(&name, arguments, &own).await }).await;
         let answer = answer.map_err(|_| ErrorData::internal_error("the tool stopped unexpectedly", None))?;
         let result = match answer {
-            None => return Err(ErrorData::invalid_params(format!("there is no tool {:?}", request.name), None)),
+            None => return Err(ErrorData::invalid_params(format!("unknown tool {:?}", request.name), None)),
             Some(Ok(answer)) => {
                 let mut result = CallToolResult::success(vec![ContentBlock::text(answer.text)]);
                 result.structured_content = Some(answer.json);
@@ -126,7 +128,10 @@ impl ServerHandler for Handler {
         _: RequestContext<RoleServer>,
     ) -> Result<ReadResourceResponse, ErrorData> {
         if request.uri != guide::CONCEPTS_URI {
-            return Err(ErrorData::resource_not_found(format!("there is only {}", guide::CONCEPTS_URI), None));
+            return Err(ErrorData::resource_not_found(
+                format!("unknown resource: the only resource is {}", guide::CONCEPTS_URI),
+                None,
+            ));
         }
         Ok(ReadResourceResult::new(vec![guide::contents()]).into())
     }

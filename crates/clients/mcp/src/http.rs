@@ -24,7 +24,8 @@ const BODY_BYTES_MAX: usize = 256 * 1024;
 pub fn routes(queries: Router, has_tls: bool, path_prefix: &str, clock: SharedClock) -> Router {
     let backend = Backend::Local(Arc::new(LocalRoutes::new(queries, has_tls, path_prefix)));
     let handler = Handler::new(backend, clock);
-    // There are no sessions, so any process can handle any request. The port has already checked the host and the origin.
+    // There are no sessions, so any process can handle any request. The HTTP server has already checked the `Host` and
+    // `Origin` headers.
     let config = StreamableHttpServerConfig::default()
         .with_legacy_session_mode(false)
         .with_json_response(true)

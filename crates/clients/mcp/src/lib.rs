@@ -1,9 +1,10 @@
-//! Profiles for coding assistants: the tools of an MCP server, shared by its HTTP and stdio transports.
+//! An MCP server that gives coding assistants access to profiles. Its HTTP and stdio transports share the same tools.
 //!
-//! Every tool uses the public query API through `flamelake_client`. Tenants, tokens and limits therefore apply as for any other query, and the
-//! query engine's work is not repeated here. The crate only reads, and knows neither the roles nor the storage.
+//! Every tool uses the public query API through `flamelake_client`, so tenants, tokens and limits apply as for any
+//! other query. The crate only reads, and does not depend on the server's roles or storage.
 //!
-//! Text from profiles is untrusted data. It is always quoted, and placed inside a code block that it cannot close (see `quote`).
+//! Text from profiles is untrusted data. It is always quoted, and placed inside a code block that it cannot close (see
+//! `quote`).
 
 mod error;
 mod context;

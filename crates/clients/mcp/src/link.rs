@@ -18,7 +18,7 @@ impl Link {
 
     /// Starts a link to a view of the selected profiles. The times are absolute, so the link keeps showing the data that the answer is
     /// about.
-    pub(crate) fn of(view: &'static str, profiles: &Profiles) -> Self {
+    pub(crate) fn for_profiles(view: &'static str, profiles: &Profiles) -> Self {
         let [start, end] = profiles.range;
         Self::view(view)
             .with("service", &profiles.service)
@@ -38,7 +38,7 @@ impl Link {
     }
 
     /// Returns the complete URL.
-    pub(crate) fn at(&self, site: &Site) -> String {
+    pub(crate) fn to_url(&self, site: &Site) -> String {
         let mut query = Serializer::new(String::new());
         query.extend_pairs(&self.0);
         if let Some(tenant) = &site.tenant {
@@ -56,7 +56,7 @@ mod tests {
     fn addresses_hold_no_markup() {
         let site = Site { page: "http://a/b/".to_owned(), tenant: Some("t".to_owned()), ..Site::default() };
         let link = Link::view("functions").with("find", "](x) `<b>` \n").with("type", "");
-        assert_eq!(link.at(&site), "http://a/b/?view=functions&find=%5D%28x%29+%60%3Cb%3E%60+%0A&tenant=t");
-        assert_eq!(Link::view("explore").at(&Site::default()), "/?");
+        assert_eq!(link.to_url(&site), "http://a/b/?view=functions&find=%5D%28x%29+%60%3Cb%3E%60+%0A&tenant=t");
+        assert_eq!(Link::view("explore").to_url(&Site::default()), "/?");
     }
 }

@@ -1,7 +1,8 @@
-//! Binds a request to `POST /mcp` to the query routes of the same process.
+//! Connects requests to `POST /mcp` with the query routes of the same process.
 //!
-//! The MCP request has already passed the port's guard, so its tenant header names a tenant that the caller may use. Each query carries
-//! that header through the same routes as an external query. It waits in the same queue, and the tenant's limits apply.
+//! The MCP request is already authenticated, so its tenant header names a tenant that the caller may use. Each query
+//! carries that header through the same routes as an external query. It waits in the same queue, and the tenant's
+//! limits apply.
 
 use axum::Router;
 use flamelake_client::Client;
@@ -21,7 +22,7 @@ pub(crate) struct LocalRoutes {
 }
 
 impl LocalRoutes {
-    /// `has_tls` and `path_prefix` determine the links to the web UI.
+    /// Wraps the query routes. `has_tls` and `path_prefix` determine the links to the web UI.
     pub(crate) fn new(queries: Router, has_tls: bool, path_prefix: &str) -> Self {
         let scheme = if has_tls { "https" } else { "http" };
         let path = match path_prefix.trim_matches('/') {
@@ -70,7 +71,7 @@ mod tests {
         assert_eq!(site(&[("host", "flame.example:4040")]).page, "http://flame.example:4040/profiles/");
         let proxied = [("host", "inner"), ("x-forwarded-host", "flame.example, inner"), ("x-forwarded-proto", "https")];
         assert_eq!(site(&proxied).page, "https://flame.example/profiles/");
-        assert_eq!(site(&[("host", "a/b)c")]).page, "/profiles/", "a name that is none is left out");
+        assert_eq!(site(&[("host", "a/b)c")]).page, "/profiles/", "an invalid host name is omitted");
         assert_eq!(site(&[("x-scope-orgid", "a")]).tenant.as_deref(), Some("a"));
     }
 }

@@ -49,7 +49,7 @@ pub(crate) struct Page {
 }
 
 impl Page {
-    /// A `max_bytes` of 0 selects the default budget.
+    /// Creates an empty answer with a size budget in bytes. A `max_bytes` of 0 selects the default budget.
     pub(crate) fn new(max_bytes: usize, link: String) -> Self {
         let budget = if max_bytes == 0 { BYTES } else { max_bytes.clamp(BYTES_MIN, BYTES_MAX) };
         Self {
@@ -75,8 +75,8 @@ impl Page {
         self.json.insert(name.to_owned(), value);
     }
 
-    /// Appends a line that limits what the answer means. It is also part of the structured content, because some assistants show their
-    /// model nothing else. The caller must already have quoted any text from profiles.
+    /// Appends a caveat about the answer. It is also added to the structured content, because some assistants show only
+    /// that to their model. The caller must already have quoted any text from profiles.
     pub(crate) fn note(&mut self, text: &str) {
         self.add_note("left_out", text);
     }
@@ -92,7 +92,8 @@ impl Page {
         }
     }
 
-    /// Reports that `count` rows of the list `name` are missing, unless it is 0. `sentence` follows the number.
+    /// Adds a note that `count` rows of the list `name` were omitted, unless `count` is 0. The note is the number
+    /// followed by `sentence`.
     pub(crate) fn left_out(&mut self, name: &str, count: usize, sentence: &str) {
         if count > 0 {
             self.json_bytes += name.len() + 12;
@@ -127,7 +128,8 @@ impl Page {
             if text > text_room || json > json_room {
                 break;
             }
-            (text_room, json_room) = (text_room - text, json_room - json);
+            text_room -= text;
+            json_room -= json;
             fits[at] = true;
         }
         let left_out = fits.iter().filter(|fits| !**fits).count();
@@ -157,7 +159,8 @@ impl Page {
     }
 }
 
-/// The schema of what the structured content of all tools has in common. It is brief, because the model reads it once per tool.
+/// The JSON schema of the structured fields that all tools return. It is brief, because the model reads it once per
+/// tool.
 pub(crate) fn output_schema() -> Map<String, Value> {
     let properties = json!({
         "notes": { "type": "array", "description": "What is left out or partial. Read it first." },

@@ -14,7 +14,7 @@ use crate::times::show_range;
 pub(crate) struct Profiles {
     /// The type ID, or the name that the server resolves to several stored types. Empty means every type.
     pub(crate) type_id: String,
-    /// The IDs of these stored types, for the routes that do not resolve names.
+    /// The IDs of the stored types that `type_id` resolves to, for routes that do not resolve names.
     pub(crate) stored_types: Vec<String>,
     /// The label selector, in braces.
     pub(crate) selector: String,
@@ -23,7 +23,7 @@ pub(crate) struct Profiles {
     pub(crate) labels: String,
     /// Start and end in Unix milliseconds.
     pub(crate) range: [i64; 2],
-    /// The text of a filter of stacks.
+    /// The stack filter, in its text form.
     pub(crate) stacks: String,
 }
 

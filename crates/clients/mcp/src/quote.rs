@@ -6,7 +6,7 @@
 
 use std::fmt::Write as _;
 
-/// Longer names are shortened in the middle.
+/// Maximum length of a quoted name, in characters. Longer names are shortened in the middle.
 const CHARS_MAX: usize = 240;
 /// Marks the place where a name was shortened.
 const GAP: char = '…';

@@ -1,4 +1,4 @@
-//! Writes the server's readings into an answer, so that the text and the structured content say the same.
+//! Formats the server's rates, averages and sums for an answer, so that the text and the structured content agree.
 
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_analysis::reading_text::{explain_value, in_stored_unit, is_average_of_several};
@@ -10,7 +10,7 @@ use crate::page::Page;
 use crate::quote::escape;
 use crate::times::show;
 
-/// Number of significant digits of a reading in structured content. More would only take up the budget.
+/// Number of significant digits of a value in structured content. More digits would only use up the size budget.
 const DIGITS: usize = 4;
 
 /// Formats a reading with its meaning: `0.500 cores (30.0 min in 360 profiles)`, `64.0MiB on average`.
@@ -25,19 +25,19 @@ pub(crate) fn explain_part(part: &Amount, whole: &Reading) -> String {
     format!("{}{average}", escape(&part.text))
 }
 
-/// A cost for structured content, in the unit of the profile type.
+/// Converts a cost to JSON for structured content, in the unit of the profile type.
 pub(crate) fn cost(measure: Measure, sum: i64, value: f64) -> Value {
     json!(in_stored_unit(measure, sum, value) as f64)
 }
 
-/// A rate, an average or a sum for structured content. Digits before the point are never rounded away.
+/// Rounds a rate, an average or a sum for structured content. Digits before the decimal point are always kept.
 pub(crate) fn reading(value: f64) -> Value {
     let short = format!("{value:.*e}", DIGITS - 1).parse::<f64>().unwrap_or(value);
     json!(if short.abs() >= 1e3 { value.round() } else { short })
 }
 
-/// Adds to the structured row of a group what its text says and the answer's facts do not: a measure or unit that differs from that of
-/// `whole`, and the state of several processes together. Rows stay short, so that more of them fit.
+/// Adds optional fields to a group's structured row: its measure and unit if they differ from those of `whole`, and the
+/// combined value if the group averages several processes. Other rows omit these fields, so that more rows fit.
 pub(crate) fn qualify_row(row: &mut Value, group: &Reading, whole: &Reading) {
     if (group.measure, &group.value_unit) != (whole.measure, &whole.value_unit) {
         row["measure"] = json!(group.measure);
@@ -65,7 +65,8 @@ pub(crate) fn write_facts(page: &mut Page, report: &Report, site: &Site) {
     write_notes(page, report, site);
 }
 
-/// Adds the server's notes. The tools count the rows that they leave out themselves, and name their own arguments in that note.
+/// Adds the server's notes to the answer, except the one about omitted rows. The tools write that note themselves,
+/// naming their own arguments.
 pub(crate) fn write_notes(page: &mut Page, report: &Report, site: &Site) {
     let is_relevant = |kind: &str| match kind {
         "rows_left_out" => false,

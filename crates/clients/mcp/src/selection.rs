@@ -84,20 +84,22 @@ pub(crate) struct FilteredArgs {
 }
 
 impl FilteredArgs {
-    /// See [`SelectionArgs::resolve_profiles`].
+    /// Like [`SelectionArgs::resolve_profiles`], and also applies the stack filter.
     pub(crate) async fn resolve_profiles(&self, context: &Context) -> Result<Profiles, ToolError> {
         let stacks = StackFilter::parse(&self.stacks).map_err(|error| ToolError(escape(&error.message)))?.to_string();
         Ok(Profiles { stacks, ..self.which.resolve_profiles(context).await? })
     }
 }
 
-/// Narrows a selection to those of its `types` that an informal name refers to. The error lists the candidates.
+/// Narrows a selection to the profile types among `types` that an informal name such as `memory` refers to. The error
+/// lists the valid choices.
 pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Result<Profiles, ToolError> {
     let name = name.trim();
     let (problem, choices) = match resolve_kind(name, types) {
         Ok(stored_types) if stored_types.iter().any(|id| types.contains(id)) => {
             let type_id = match &stored_types[..] {
-                // The server adds its warning only if it gets the name.
+                // Send the name instead of the ID, because the server warns about allocation profiles only if it gets
+                // the name.
                 _ if warn_of_allocations(name, &stored_types).is_some() => name.to_owned(),
                 [one] => one.clone(),
                 several if name.is_empty() => list_kinds(several).remove(0).name,
@@ -105,8 +107,8 @@ pub(crate) fn with_types(profiles: Profiles, name: &str, types: &[String]) -> Re
             };
             return Ok(Profiles { type_id, stored_types, ..profiles });
         }
-        _ if name.is_empty() => ("there is no CPU time here".to_owned(), types.to_vec()),
-        Ok(_) => (format!("no profile type here is called {}", quote(name)), types.to_vec()),
+        _ if name.is_empty() => ("the selected series have no CPU time profiles".to_owned(), types.to_vec()),
+        Ok(_) => (format!("the selected series have no profile type called {}", quote(name)), types.to_vec()),
         Err(kinds) => (
             format!("several profile types are called {}", quote(name)),
             kinds.into_iter().flat_map(|kind| kind.types).collect(),
@@ -122,14 +124,14 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
     let found = context.label_sets(&all, &[label_name::SERVICE_NAME]).await.unwrap_or_default();
     let services: Vec<String> = found.into_iter().flat_map(std::collections::BTreeMap::into_values).collect();
     let hint = if services.is_empty() {
-        "no service has profiles then; try an earlier from".to_owned()
+        "no service has profiles in this range; try an earlier from".to_owned()
     } else if services.contains(&profiles.service) {
-        "the service has others: check labels with label_values, and profile_type".to_owned()
+        "the service has other profiles in this range: check labels with label_values, and profile_type".to_owned()
     } else if let Some(near) = nearest(&profiles.service, services.iter().map(String::as_str)) {
         format!("did you mean the service {}?", quote(near))
     } else {
         let names: Vec<String> = services.iter().take(SERVICES_LISTED_MAX).map(|name| quote(name)).collect();
-        format!("services with profiles then: {}", names.join(", "))
+        format!("services with profiles in this range: {}", names.join(", "))
     };
     let cut = context.client.range_cut().map_or_else(String::new, |cut| format!(" ({cut})"));
     let wanted = Vec::from_iter(service_of(profiles.selector.trim_start_matches('{').trim_end_matches('}')));
@@ -144,7 +146,7 @@ pub(crate) async fn explain_empty(profiles: &Profiles, context: &Context) -> Too
 fn selector(service: &str, labels: &str) -> Result<(String, String), ToolError> {
     let labels = labels.trim();
     let braced = if labels.starts_with('{') { labels.to_owned() } else { format!("{{{labels}}}") };
-    // The terminal and the web UI also take values without quotes.
+    // Accept label values without quotes, as the command line and the web UI do.
     let braced = flamelake_client::selector::selector([braced.as_str()]).unwrap_or(braced);
     let parsed = Selector::parse(&braced).map_err(|error| {
         let wrong = escape(labels);

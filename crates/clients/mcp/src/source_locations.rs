@@ -1,4 +1,4 @@
-//! Writes the places of functions, which the server finds, into answers.
+//! Formats the source locations of functions for answers.
 
 use std::collections::BTreeMap;
 
@@ -6,7 +6,7 @@ use flamelake_analysis::report::Place;
 
 use crate::quote::{escape, quote};
 
-/// The costliest line of each function, by name.
+/// The source file and costliest line of each function, by function name.
 #[derive(Debug, Default)]
 pub(crate) struct SourceLocations(pub(crate) BTreeMap<String, Place>);
 

@@ -1,4 +1,4 @@
-//! The tools. Each has a file with its arguments, its description for the model, and the code that answers it.
+//! The MCP tools. Each tool has a file with its arguments, its description for the model, and its implementation.
 
 mod function_name;
 mod list_findings;
@@ -28,7 +28,7 @@ use crate::error::ToolError;
 use crate::page::{Answer, output_schema};
 use crate::quote::quote;
 
-/// A tool. The implementing type holds the arguments of one call.
+/// An MCP tool. The implementing type holds the arguments of one call.
 trait ToolCall: DeserializeOwned + JsonSchema + Send + 'static {
     const NAME: &'static str;
     const TITLE: &'static str;

@@ -51,18 +51,19 @@ impl ToolCall for CallersAndCallees {
         let request = ReadingsRequest {
             include: vec![Part::Functions, Part::Callers, Part::Callees],
             functions: vec![name.clone()],
-            // One more level shows whether there is anything beyond the last one.
+            // Request one extra level, to detect whether deeper frames are omitted.
             depth: Some(depth + 1),
             ..profiles.request()
         };
-        // The lines are a request of their own, because an earlier release refuses it.
+        // Request the lines separately, because older servers reject that part, and the rest of the answer is useful
+        // without it.
         let of_lines = ReadingsRequest { include: vec![Part::Lines], ..request.clone() };
         let (report, lines, locations) =
             futures::join!(context.report(&request), context.report(&of_lines), context.locations(&profiles));
         let report = report?;
         let (own, total) = report.functions.first().map(|row| (row.own.clone(), row.total.clone())).unwrap_or_default();
-        let link = Link::of("explore", &profiles).with("pane", "sandwich").with("func", name);
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        let link = Link::for_profiles("explore", &profiles).with("pane", "sandwich").with("func", name);
+        let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
         page.line(&format!("{}{}, in {}:", quote(name), locations.at(name), profiles.title_of(&report)));
         page.line(&format!(
             "{} by itself; {} with all that it calls, {} of everything.",
@@ -84,7 +85,7 @@ impl ToolCall for CallersAndCallees {
             write_lines(&mut page, &lines);
         }
         let [up, down] =
-            [&report.callers, &report.callees].map(|tree| Listing::of(tree, 1, depth, PERCENT_MIN, measure));
+            [&report.callers, &report.callees].map(|tree| Listing::from_tree(tree, 1, depth, PERCENT_MIN, measure));
         let is_entry = up.rows.is_empty() && !up.has_smaller;
         page.line(if is_entry { "No callers: it is where stacks begin." } else { "Callers, the nearest first:" });
         let left_out = page.rows("callers", up.rows, 0.5);

@@ -59,7 +59,7 @@ impl ToolCall for Compare {
         let compared = context.client.compare(&after.type_id, sides, &after.stacks, &options);
         let (found, locations) = futures::join!(compared, context.locations(&after));
         let found = found?;
-        let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).at(&context.site));
+        let mut page = Page::new(self.max_bytes, link(&before, &after, by, self.same_load).to_url(&context.site));
         write_summary(&mut page, &found, &before, &after);
         let rows = |changes: &[Change]| changes.iter().map(|change| change_row(change, &locations)).collect();
         let left_out = found.changed_count - found.changed.len() + page.rows("changed", rows(&found.changed), 1.0);
@@ -139,7 +139,8 @@ fn write_summary(page: &mut Page, found: &Comparison, before: &Profiles, after: 
     page.fact("tested", json!(found.tested));
 }
 
-/// Lists the large differences that could not be tested. If the test has found changes, it only counts them.
+/// Lists the large differences that could not be tested statistically. If significant changes were found, it only
+/// counts the untested functions.
 fn write_untested(page: &mut Page, found: &Comparison, locations: &SourceLocations) {
     let large: Vec<&UntestedFunction> =
         found.unjudged.iter().filter(|one| one.same_work.change.abs() >= UNJUDGED_MIN).collect();
@@ -193,7 +194,7 @@ fn rounded(share: f64) -> f64 {
 fn link(before: &Profiles, after: &Profiles, by: FunctionValue, same_load: bool) -> Link {
     let [times_before, times_after] = [before, after].map(|side| side.range.map(|ms| ms.to_string()));
     let other_service = if before.service == after.service { "" } else { before.service.as_str() };
-    Link::of("compare", &Profiles { labels: String::new(), ..after.clone() })
+    Link::for_profiles("compare", &Profiles { labels: String::new(), ..after.clone() })
         .with("pane", "changes")
         .with("by", if by == FunctionValue::Own { "" } else { "total" })
         .with("load", if same_load { "same" } else { "" })

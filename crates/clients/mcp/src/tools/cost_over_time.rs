@@ -24,7 +24,7 @@ const POINTS_MAX: usize = 200;
 const STEP_MIN_MS: i64 = 15_000;
 /// Maximum number of groups, each of which becomes a column.
 const GROUPS: usize = 5;
-/// Maximum number of groups in which a function is looked up. Each takes one request.
+/// Maximum number of groups in which a function is looked up. Each group takes one request.
 const GROUPS_SEARCHED_MAX: usize = 50;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -82,11 +82,11 @@ impl ToolCall for CostOverTime {
         let searched = report.groups.len();
         let groups_left_out = columns.len().saturating_sub(GROUPS) + report.groups_found.saturating_sub(searched);
         columns.truncate(GROUPS);
-        let mut link = Link::of("explore", &profiles).with("group", label.unwrap_or_default());
+        let mut link = Link::for_profiles("explore", &profiles).with("group", label.unwrap_or_default());
         if let Some(found) = &found {
             link = link.with("pane", "sandwich").with("func", &found.name);
         }
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
         let what = found
             .as_ref()
             .map_or_else(String::new, |found| format!("{} with all that it calls, in ", quote(&found.name)));

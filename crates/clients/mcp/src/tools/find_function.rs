@@ -24,7 +24,7 @@ use crate::selection::SelectionArgs;
 
 const FUNCTIONS: usize = 20;
 const FUNCTIONS_MAX: usize = 200;
-/// Maximum number of services in which the functions are measured. Each takes one request.
+/// Maximum number of services in which the matching functions are measured. Each service takes one request.
 const SERVICES_MAX: usize = 200;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -51,7 +51,9 @@ impl ToolCall for FindFunction {
     async fn answer(self, context: &Context) -> Result<Answer, ToolError> {
         let text = self.name.trim();
         if text.is_empty() {
-            return Err(ToolError("name is the function's name, or a part of it".to_owned()));
+            return Err(ToolError(
+                "the argument name is missing: give the function's name, or a part of it".to_owned(),
+            ));
         }
         let profiles = self.which.resolve_profiles(context).await?;
         let limit = limit(self.limit, FUNCTIONS, FUNCTIONS_MAX);
@@ -64,7 +66,7 @@ impl ToolCall for FindFunction {
         let index = context.client.functions(&search, &profiles.stored_types);
         let (index, all) = futures::try_join!(index, context.client.readings(&by_service))?;
         let files = files(&index);
-        // If the index is cut, any service can run one of the functions that it does not list.
+        // If the search result is truncated, any service may run a matching function that is not listed.
         let may_run = |service: &&str| index.more || files.keys().any(|(_, of)| of == service);
         let services = all.groups.iter().filter_map(|group| group.labels.get(SERVICE_NAME)).map(String::as_str);
         let services: Vec<&str> = services.filter(may_run).collect();
@@ -84,17 +86,18 @@ impl ToolCall for FindFunction {
             costs.extend(report.functions.iter().map(|row| (*service, report, row)));
         }
         costs.sort_by(|(.., one), (.., other)| other.total.value.total_cmp(&one.total.value));
-        // A sum cannot be ranked among rates.
+        // Put sums last, because they cannot be ranked against rates.
         costs.sort_by_key(|(_, report, _)| report.total.measure == Measure::Sum);
         let mut rows: Vec<Row> = Vec::new();
         for (service, report, row) in costs.iter().take(limit) {
             let file = files.get(&(row.function.as_str(), *service)).copied().flatten();
             let mut row = cost_row(rows.len(), service, report, row, file);
-            // The processes are those of the service, so only a different unit belongs into the row of a function.
+            // The process count describes the service, not the function, so set it to 1 to keep it out of the row.
             qualify_row(&mut row.json, &Reading { processes: 1.0, ..report.total.clone() }, &all.total);
             rows.push(row);
         }
         let mut found: usize = reports.iter().map(|report| report.functions_found).sum();
+        // Also list the functions that the search found but that have no measured cost.
         for (function, service) in files.keys() {
             let is_measured = costs.iter().any(|(of, _, row)| of == service && row.function == *function);
             if !is_measured && services.len() <= SERVICES_MAX && rows.len() < limit {
@@ -104,8 +107,8 @@ impl ToolCall for FindFunction {
                 found += 1;
             }
         }
-        let link = Link::of("functions", &profiles).with("find", text);
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        let link = Link::for_profiles("functions", &profiles).with("find", text);
+        let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
         page.line(&format!("Functions with {} in their names, {}:", quote(text), profiles.title_of(&all)));
         write_facts(&mut page, &all, &context.site);
         if rows.is_empty() {

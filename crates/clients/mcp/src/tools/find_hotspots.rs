@@ -50,8 +50,9 @@ impl ToolCall for FindHotspots {
         let (report, locations) = futures::join!(context.report(&request), context.locations(&profiles));
         let report = report?;
         let sort = if self.sort_by == By::Own { "self" } else { "total" };
-        let link = Link::of("explore", &profiles).with("pane", "table").with("sort", sort).with("rows", "all");
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        let link =
+            Link::for_profiles("explore", &profiles).with("pane", "table").with("sort", sort).with("rows", "all");
+        let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
         let whole = &report.total;
         page.line(&format!("{}: in all {}.", profiles.title_of(&report), explain(whole, &report.unit)));
         write_facts(&mut page, &report, &context.site);

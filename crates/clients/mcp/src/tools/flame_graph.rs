@@ -49,22 +49,23 @@ impl ToolCall for ExploreFlameGraph {
             "" => None,
             text => Some(function_name::find(text, &profiles, context).await?),
         };
-        // A function is listed as the first level. The root of the whole graph is not a function, and is not listed.
+        // If a function is given, it is listed as the first level. The root of the whole graph is not a function, and
+        // is not listed.
         let first = usize::from(found.is_none());
         let levels = limit(self.depth, DEPTH, DEPTH_MAX);
         let request = ReadingsRequest {
             include: vec![Part::Callees],
             functions: found.iter().map(|found| found.name.clone()).collect(),
-            // One more level shows whether there is anything below the last one.
+            // Request one extra level, to detect whether deeper frames are omitted.
             depth: Some(first + levels),
             ..profiles.request()
         };
         let report = context.report(&request).await?;
         let link = match &found {
-            Some(found) => Link::of("explore", &profiles).with("pane", "sandwich").with("func", &found.name),
-            None => Link::of("explore", &profiles).with("pane", "flame"),
+            Some(found) => Link::for_profiles("explore", &profiles).with("pane", "sandwich").with("func", &found.name),
+            None => Link::for_profiles("explore", &profiles).with("pane", "flame"),
         };
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
         let title = profiles.title_of(&report);
         let measure = report.total.measure;
         let root = report.callees.first().map(|root| root.total.clone()).unwrap_or_default();
@@ -79,7 +80,7 @@ impl ToolCall for ExploreFlameGraph {
         page.line("Share of the root, total cost, function; deeper lines are called by those above:");
         page.fact("whole", cost(measure, root.sum, root.value));
         let least = self.min_percent.unwrap_or(MIN_PERCENT).clamp(0.0, 100.0);
-        let listing = Listing::of(&report.callees, first, levels, least, measure);
+        let listing = Listing::from_tree(&report.callees, first, levels, least, measure);
         let left_out = page.rows("frames", listing.rows, 1.0);
         page.left_out("frames", left_out, "more frames did not fit: raise max_bytes.");
         if listing.has_deeper {
@@ -103,7 +104,7 @@ pub(super) struct Listing {
 
 impl Listing {
     /// Lists `levels` levels, of which the one at depth `first` is not indented. Frames below `percent_min` of the root are omitted.
-    pub(super) fn of(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
+    pub(super) fn from_tree(tree: &[CallRow], first: usize, levels: usize, percent_min: f64, measure: Measure) -> Self {
         let last = first + levels - 1;
         let frames = frames_within(tree, last, percent_min / 100.0);
         let row = |frame: &CallRow| {

@@ -14,7 +14,7 @@ const CANDIDATES: usize = 50;
 /// Maximum number of other matches to mention besides the chosen one.
 const OTHERS: usize = 4;
 
-/// The chosen function.
+/// The function that best matches an assistant's argument, and the other matches.
 #[derive(Clone, Debug)]
 pub(super) struct FunctionMatch {
     pub(super) name: String,
@@ -30,10 +30,13 @@ impl FunctionMatch {
     }
 }
 
-/// Prefers an exact match, then the most expensive function whose name ends with the text, then the most expensive one that contains it.
+/// Finds the function that `text` refers to. Prefers an exact match, then the most expensive function whose name ends
+/// with the text, then the most expensive one that contains it.
 pub(super) async fn find(text: &str, profiles: &Profiles, context: &Context) -> Result<FunctionMatch, ToolError> {
     if text.trim().is_empty() {
-        return Err(ToolError("say which function: its name, or a part of it that find_hotspots shows".to_owned()));
+        return Err(ToolError(
+            "the argument function is missing: give its name, or a part of it that find_hotspots shows".to_owned(),
+        ));
     }
     let names = candidate_names(text);
     let request = ReadingsRequest {

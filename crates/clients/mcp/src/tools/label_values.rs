@@ -21,7 +21,7 @@ use crate::times::show_range;
 
 /// Number of example values listed for each label.
 const EXAMPLES: usize = 4;
-/// Maximum number of values to request. The largest answer has no room for more.
+/// Maximum number of label values to request. More would not fit into the largest allowed answer.
 const VALUES_MAX: usize = 2_000;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -63,7 +63,7 @@ impl LabelValues {
         if labels.is_empty() {
             return Err(explain_empty(&profiles, context).await);
         }
-        let mut page = Page::new(self.max_bytes, Link::of("explore", &profiles).at(&context.site));
+        let mut page = Page::new(self.max_bytes, Link::for_profiles("explore", &profiles).to_url(&context.site));
         page.line(&format!("Labels of {}, {}:", escape(&profiles.selector), show_range(profiles.range)));
         if let Some(cut) = context.client.range_cut() {
             page.notes(&[Note::new("range_cut", cut)]);
@@ -88,8 +88,8 @@ impl LabelValues {
         let request =
             ReadingsRequest { group_by: vec![label.to_owned()], limit: Some(VALUES_MAX), ..profiles.request() };
         let report = context.report(&request).await?;
-        let link = Link::of("explore", &profiles).with("group", label);
-        let mut page = Page::new(self.max_bytes, link.at(&context.site));
+        let link = Link::for_profiles("explore", &profiles).with("group", label);
+        let mut page = Page::new(self.max_bytes, link.to_url(&context.site));
         page.line(&format!(
             "Values of the label {}, {}, the costliest first:",
             quote(label),

@@ -1,4 +1,5 @@
-//! `list_findings`: the regressions, leaks, outliers and known waste that the server has found by itself.
+//! `list_findings`: the regressions, leaks, outliers and known inefficiencies that the server has detected
+//! automatically.
 
 use flamelake_analysis::finding::{Finding, Scope};
 use flamelake_analysis::reading::Note;
@@ -15,7 +16,7 @@ use crate::page::{Answer, Page, Row};
 use crate::quote::{escape, quote};
 use crate::times::{show, show_range};
 
-/// Maximum number of findings to request. The largest answer has no room for more.
+/// Maximum number of findings to request. More would not fit into the largest allowed answer.
 const FINDINGS_MAX: usize = 200;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -43,7 +44,7 @@ impl ToolCall for ListFindings {
         let kind = self.kind.trim().to_ascii_lowercase();
         let list =
             context.client.findings(&FindingsRequest { service, kind, all: self.all, limit: FINDINGS_MAX }).await?;
-        let mut page = Page::new(self.max_bytes, Link::view("services").at(&context.site));
+        let mut page = Page::new(self.max_bytes, Link::view("services").to_url(&context.site));
         let which = if self.all { "findings" } else { "open findings" };
         page.line(&match list.total {
             0 => format!("No {which}."),
@@ -64,7 +65,7 @@ impl ToolCall for ListFindings {
 
 pub(super) fn row(finding: &Finding, site: &Site) -> Row {
     let Finding { id, kind, state, service, version, function, evidence, .. } = finding;
-    let link = Link::view("finding").with("service", service).with("finding", id).at(site);
+    let link = Link::view("finding").with("service", service).with("finding", id).to_url(site);
     let cost = if finding.cost_text.is_empty() { String::new() } else { format!(", {}", escape(&finding.cost_text)) };
     let state_name = json!(state);
     let since = show(finding.since_ms);
@@ -93,7 +94,7 @@ pub(super) fn row(finding: &Finding, site: &Site) -> Row {
         "cores": finding.cores, "cost_per_year": finding.cost_per_year, "since": since,
         "profiles": scope_json(&evidence.candidate), "against": evidence.baseline.as_ref().map(scope_json), "link": link,
     });
-    // With equal weights, the server's order decides which rows fit.
+    // All rows have the same weight, so if not all fit, the first ones in the server's order are kept.
     Row { weight: 0.0, text: lines.join("\n  "), json }
 }
 

@@ -36,7 +36,7 @@ pub(super) struct ListServices {
     max_bytes: usize,
 }
 
-/// The profile types of each service, by its name.
+/// The profile types of each service, by service name.
 type ServiceTypes = BTreeMap<String, Vec<String>>;
 
 /// The services that are ranked by one kind of measurement. Values of different kinds cannot be compared.
@@ -48,7 +48,7 @@ struct Ranking<'a> {
 /// The costs of a ranking's services.
 struct Costs {
     now: Report,
-    /// The costs in the equally long time before. The answer is still useful without them.
+    /// The costs in the preceding period of the same length. A failure here does not fail the tool call.
     before: Result<Report, ToolError>,
 }
 
@@ -67,7 +67,8 @@ impl ToolCall for ListServices {
             try_join_all(rankings.iter().take(KINDS_MAX).map(|one| fetch_costs(&one.profiles, context))).await?;
         let listed: Vec<&str> = rankings.iter().flat_map(|ranking| ranking.services.iter().copied()).collect();
         let common = common_types(listed.iter().map(|name| &types[*name][..]));
-        let mut page = Page::new(self.max_bytes, Link::of("services", &rankings[0].profiles).at(&context.site));
+        let mut page =
+            Page::new(self.max_bytes, Link::for_profiles("services", &rankings[0].profiles).to_url(&context.site));
         let first = &costs[0].now;
         page.line(&format!(
             "{} services with profiles, {}.",
@@ -159,7 +160,8 @@ async fn fetch_costs(profiles: &Profiles, context: &Context) -> Result<Costs, To
     let start = profiles.range[0];
     let before = ReadingsRequest { range: [start - profiles.length_ms(), start - 1], ..now.clone() };
     let (now, before) = futures::join!(context.report(&now), context.report(&before));
-    // A service that is missing from a cut range may well have existed then.
+    // If the server shortened the earlier range, treat its costs as unknown. A service that is missing from it may
+    // still have existed.
     let before = before.and_then(|report| match report.notes.iter().find(|note| note.kind == "range_cut") {
         Some(cut) => Err(ToolError(cut.text.clone())),
         None => Ok(report),
@@ -178,7 +180,7 @@ fn short_names(types: &[String]) -> String {
     types.iter().map(|id| quote(&short_name(id))).collect::<Vec<_>>().join(", ")
 }
 
-/// `own_types` are the types of the service if they differ from the common ones.
+/// Builds the row of one service. `own_types` are the service's profile types if they differ from the most common set.
 fn row(place: usize, name: &str, now: &Reading, costs: &Costs, own_types: Option<&[String]>) -> Row {
     let mut groups = costs.before.iter().flat_map(|report| &report.groups);
     let before = groups.find(|group| group.labels.get(SERVICE_NAME).map_or("", String::as_str) == name);

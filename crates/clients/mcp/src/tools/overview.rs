@@ -1,4 +1,4 @@
-//! `service_overview` and `find_trace`: the first look at a service or at a request.
+//! `service_overview` and `find_trace`: summarise the profiles of one service or one traced request.
 
 use flamelake_analysis::overview::{KindOverview, LabelCosts, Lead, MissingKind, PlacedFunction, TracePart};
 use flamelake_analysis::reading::Note;
@@ -15,7 +15,7 @@ use crate::page::{Answer, Page, Row};
 use crate::quote::{escape, quote};
 use crate::selection::{SelectionArgs, explain_empty};
 
-/// The number of functions of each kind.
+/// Number of functions to list per profile kind.
 const FUNCTIONS: usize = 3;
 
 #[derive(Debug, Default, Deserialize, JsonSchema)]
@@ -48,7 +48,7 @@ impl ToolCall for ServiceOverview {
         if overview.findings.is_empty() && overview.kinds.iter().all(|kind| kind.total.profiles == 0) {
             return Err(explain_empty(&profiles, context).await);
         }
-        let mut page = Page::new(max_bytes, Link::of("overview", &profiles).at(&context.site));
+        let mut page = Page::new(max_bytes, Link::for_profiles("overview", &profiles).to_url(&context.site));
         page.notes(&overview.notes);
         add_rows(&mut page, "findings", overview.findings.iter().map(|it| list_findings::row(it, &context.site)), 0.4);
         add_rows(&mut page, "leads", overview.leads.iter().map(lead_row), 0.5);
@@ -94,7 +94,8 @@ impl ToolCall for FindTrace {
         let profiles = SelectionArgs { service, from, until, ..SelectionArgs::default() }.profiles(context)?;
         let report = context.client.trace(&id, &profiles.selector, profiles.range).await?;
         let id = if report.span_id.is_empty() { &report.trace_id } else { &report.span_id };
-        let mut page = Page::new(max_bytes, Link::of("services", &profiles).with("find", id).at(&context.site));
+        let mut page =
+            Page::new(max_bytes, Link::for_profiles("services", &profiles).with("find", id).to_url(&context.site));
         page.notes(&[Note::new("summary", &report.summary)]);
         page.notes(&report.notes);
         add_rows(&mut page, "parts", report.parts.iter().map(part_row), 0.6);
@@ -104,13 +105,13 @@ impl ToolCall for FindTrace {
     }
 }
 
-/// Adds the rows that fit into a part of the remaining budget.
+/// Adds the rows that fit into the fraction `part` of the remaining size budget, and notes how many were omitted.
 fn add_rows(page: &mut Page, name: &str, rows: impl Iterator<Item = Row>, part: f64) {
     let left_out = page.rows(name, rows.collect(), part);
     page.left_out(name, left_out, &format!("{name} are left out."));
 }
 
-/// With equal weights, the server's order decides which rows fit.
+/// Creates a row with a fixed weight, so that if not all rows fit, the first ones in the server's order are kept.
 fn row(text: String, json: Value) -> Row {
     Row { weight: 0.0, text, json }
 }
