@@ -18,7 +18,7 @@ pub enum VcsError {
         /// The minimum number of characters.
         min: usize,
     },
-    /// A key does not hold an HTTP or HTTPS URL.
+    /// A configuration key is not a valid HTTP or HTTPS URL.
     #[error("{key} is {url:?}, which is not an http or https URL")]
     Url {
         /// The configuration key.
@@ -27,6 +27,6 @@ pub enum VcsError {
         url: String,
     },
     /// The HTTP client could not be built.
-    #[error("make a client for GitHub")]
+    #[error("cannot create the HTTP client for GitHub")]
     Client(#[source] reqwest::Error),
 }

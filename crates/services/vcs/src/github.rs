@@ -146,7 +146,10 @@ impl Github {
     /// Exchanges the refresh token of an expiring session for a new session.
     pub(crate) async fn renew(&self, session: &Session) -> Result<Session, StatusError> {
         if session.refresh_token.is_empty() {
-            return Err(StatusError::new(ErrorCode::FailedPrecondition, "GitHub gave no refresh token: log in again"));
+            return Err(StatusError::new(
+                ErrorCode::FailedPrecondition,
+                "the session cannot be renewed, because GitHub issued no refresh token: log in again",
+            ));
         }
         self.token("renew", &[("grant_type", "refresh_token"), ("refresh_token", session.refresh_token.as_str())]).await
     }
@@ -162,7 +165,7 @@ impl Github {
         if !answer.error.is_empty() || answer.access_token.is_empty() {
             let why =
                 truncate(if answer.error_description.is_empty() { &answer.error } else { &answer.error_description });
-            return Err(StatusError::new(ErrorCode::Unauthenticated, format!("GitHub does not log in: {why}")));
+            return Err(StatusError::new(ErrorCode::Unauthenticated, format!("GitHub rejected the login: {why}")));
         }
         let now_ms = self.clock.unix_nanos() / 1_000_000;
         let at =
@@ -191,7 +194,10 @@ impl Github {
         let media_type = headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default();
         // A folder has no raw form, so GitHub returns it as ordinary JSON.
         if media_type.starts_with("application/json") {
-            return Err(StatusError::new(ErrorCode::NotFound, format!("{} is a folder", path.join("/"))));
+            return Err(StatusError::new(
+                ErrorCode::NotFound,
+                format!("{} is a folder, not a source file", path.join("/")),
+            ));
         }
         let mut segments = vec![owner.as_str(), name, "blob"];
         segments.extend(reference.split('/'));
@@ -241,7 +247,7 @@ impl Github {
     ) -> Result<T, StatusError> {
         let (_, bytes) = self.bytes(operation, request, JSON_BYTES_MAX).await?;
         serde_json::from_slice(&bytes)
-            .map_err(|error| StatusError::unavailable(format!("GitHub answered what is not documented: {error}")))
+            .map_err(|error| StatusError::unavailable(format!("cannot parse GitHub's response: {error}")))
     }
 
     async fn bytes(
@@ -270,7 +276,9 @@ async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, V
     if !status.is_success() {
         return Err(to_client_error(status, &headers, &body.unwrap_or_default()));
     }
-    let why = || format!("GitHub's answer has more than {bytes_max} bytes (for files, vcs.github.file-bytes-max)");
+    let why = || {
+        format!("GitHub's response is larger than {bytes_max} bytes: for source files, raise vcs.github.file-bytes-max")
+    };
     Ok((headers, body.ok_or_else(|| StatusError::resource_exhausted(why()))?))
 }
 
@@ -283,15 +291,17 @@ fn to_client_error(status: StatusCode, headers: &HeaderMap, body: &[u8]) -> Stat
         || headers.contains_key(header::RETRY_AFTER)
         || message.to_ascii_lowercase().contains("rate limit");
     let (code, what) = match status.as_u16() {
-        401 => (ErrorCode::Unauthenticated, "GitHub does not take the session any more, log in again"),
+        401 => (ErrorCode::Unauthenticated, "GitHub no longer accepts the session, log in again"),
         403 | 429 if is_used_up || status.as_u16() == 429 => {
-            (ErrorCode::ResourceExhausted, "GitHub's limit of requests is used up, try again later")
+            (ErrorCode::ResourceExhausted, "GitHub's rate limit is exceeded, try again later")
         }
-        403 => (ErrorCode::PermissionDenied, "GitHub does not allow it"),
-        404 | 422 => (ErrorCode::NotFound, "GitHub does not have it, or not for who is logged in"),
+        403 => (ErrorCode::PermissionDenied, "GitHub denied access to the repository"),
+        404 | 422 => {
+            (ErrorCode::NotFound, "the file or commit does not exist on GitHub, or the logged-in user cannot access it")
+        }
         300..=399 => (ErrorCode::NotFound, "GitHub redirects to another host, which is not followed"),
-        500.. => (ErrorCode::Unavailable, "GitHub has trouble, try again later"),
-        _ => (ErrorCode::Unknown, "GitHub refuses"),
+        500.. => (ErrorCode::Unavailable, "GitHub returned a server error, try again later"),
+        _ => (ErrorCode::Unknown, "GitHub rejected the request"),
     };
     StatusError::new(code, format!("{what} ({status}): {message}"))
 }

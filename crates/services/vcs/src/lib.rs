@@ -1,8 +1,8 @@
-//! Shows source code beside profiles (`vcs.v1.VCSService`). Users log in at GitHub, and files and commits are read on their behalf
-//! (`docs/vcs.md`).
+//! Shows source code beside profiles (`vcs.v1.VCSService`). Users log in at GitHub, and files and commits are read on
+//! their behalf (`docs/vcs.md`).
 //!
-//! A user's token is stored only in that user's encrypted session. This crate stores nothing, knows no role, and calls only the configured
-//! hosts.
+//! A user's token is stored only in that user's encrypted session cookie. This crate stores nothing, does not depend on
+//! any server role, and calls only the configured hosts.
 
 mod config;
 mod session;

@@ -6,7 +6,7 @@ use reqwest::Url;
 const NAME_BYTES_MAX: usize = 100;
 const REFERENCE_BYTES_MAX: usize = 256;
 const PATH_BYTES_MAX: usize = 4096;
-/// The reference to use if the request has an empty one.
+/// The Git reference to use if the request does not specify one.
 const DEFAULT_REFERENCE: &str = "HEAD";
 
 /// A repository on the configured host.
@@ -23,7 +23,7 @@ impl Repository {
         let with_scheme = if text.contains("://") { text.to_owned() } else { format!("{}://{text}", host.scheme()) };
         let url = Url::parse(&with_scheme).map_err(|_| wrong("not a URL"))?;
         if !matches!(url.scheme(), "http" | "https") || !url.username().is_empty() || url.password().is_some() {
-            return Err(wrong("only http and https URLs without a password are read"));
+            return Err(wrong("only http and https URLs without credentials are supported"));
         }
         let same_host = url.host_str() == host.host_str() && (url.port() == host.port());
         if !same_host {
@@ -31,12 +31,13 @@ impl Repository {
         }
         let mut segments = url.path_segments().into_iter().flatten().filter(|segment| !segment.is_empty());
         let (Some(owner), Some(name)) = (segments.next(), segments.next()) else {
-            return Err(wrong("it names no owner and repository"));
+            return Err(wrong("the URL must have the form https://HOST/OWNER/NAME"));
         };
-        Self::new(owner, name.strip_suffix(".git").unwrap_or(name)).ok_or_else(|| wrong("not a name on GitHub"))
+        Self::new(owner, name.strip_suffix(".git").unwrap_or(name))
+            .ok_or_else(|| wrong("the owner or repository name is not valid on GitHub"))
     }
 
-    /// Returns `None` unless both are valid names on GitHub.
+    /// Creates a repository. Returns `None` unless both the owner and the name are valid names on GitHub.
     pub(crate) fn new(owner: &str, name: &str) -> Option<Self> {
         let is_name = |text: &str| {
             let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_.".contains(&byte));

@@ -16,7 +16,7 @@ use crate::config::VcsConfig;
 use crate::error::VcsError;
 use crate::github::{Commit, Github};
 use crate::repository::{Repository, reference};
-use crate::session::{self, Sealer, Session};
+use crate::session::{self, Session, SessionCipher};
 use crate::source_path::{FileRequest, candidate_locations};
 
 const FEATURE_NAME: &str = "the source code view";
@@ -31,7 +31,7 @@ const FORWARDED_PROTO: HeaderName = HeaderName::from_static("x-forwarded-proto")
 /// The dependencies of [`Vcs`].
 #[derive(Clone, Debug)]
 pub struct VcsDeps {
-    /// The clock against which sessions expire.
+    /// The clock that decides when sessions expire.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -47,7 +47,7 @@ pub struct Vcs {
 #[derive(Clone, Debug)]
 struct EnabledVcs {
     github: Github,
-    sealer: std::sync::Arc<Sealer>,
+    sealer: std::sync::Arc<SessionCipher>,
     clock: SharedClock,
 }
 
@@ -64,7 +64,7 @@ impl Vcs {
         )
         .exported_to(&deps.registry);
         let github = Github::new(config, SharedClock::clone(&deps.clock), requests)?;
-        let sealer = std::sync::Arc::new(Sealer::new(config.session_secret.clone()));
+        let sealer = std::sync::Arc::new(SessionCipher::new(config.session_secret.clone()));
         Ok(Self { enabled: Some(EnabledVcs { github, sealer, clock: deps.clock }) })
     }
 
@@ -168,7 +168,8 @@ impl EnabledVcs {
             local_path: request.local_path,
             root_path: request.root_path,
         };
-        let mut missing = StatusError::new(ErrorCode::NotFound, "no place to look at");
+        let mut missing =
+            StatusError::new(ErrorCode::NotFound, "the file path does not map to any location in the repository");
         for location in candidate_locations(&requested)? {
             match self.github.file(&session, &location).await {
                 Ok((content, url)) => return Ok(v1::GetFileResponse { content: STANDARD.encode(content), url }),
@@ -201,7 +202,7 @@ impl EnabledVcs {
         let session = self.valid_session(context)?;
         let repository = Repository::parse(&request.repository_url, &self.github.url)?;
         if request.refs.len() > COMMITS_MAX {
-            let why = format!("{} refs are given, at most {COMMITS_MAX} are allowed", request.refs.len());
+            let why = format!("the request has {} refs, but at most {COMMITS_MAX} are allowed", request.refs.len());
             return Err(StatusError::invalid_argument(why));
         }
         let references = request.refs.iter().map(|text| reference(text)).collect::<Result<Vec<_>, _>>()?;
@@ -270,7 +271,7 @@ impl EnabledVcs {
     }
 }
 
-/// A sealed session, in the forms in which the client receives it.
+/// An encrypted session, in the forms in which the client receives it: as a header, a cookie and a token.
 struct IssuedSession {
     headers: HeaderMap,
     cookie: String,

@@ -1,6 +1,7 @@
-//! The session cookie, which holds a user's GitHub token in sealed form.
+//! The session cookie, which holds a user's GitHub token in encrypted form.
 //!
-//! Each tenant has its own key, derived from the session secret, so that a session opens only for the tenant that it was issued for.
+//! Each tenant has its own key, derived from the session secret, so that a session can be decrypted only for the tenant
+//! that it was issued for.
 
 use flamelake_auth::{CookieCipher, find_cookie};
 use flamelake_config::Secret;
@@ -22,7 +23,7 @@ pub(crate) struct Session {
     /// When the access token expires, in Unix milliseconds. 0 = never.
     #[serde(rename = "e", default)]
     pub(crate) expires_at_ms: i64,
-    /// Empty if the session cannot be renewed.
+    /// The token for renewing the session. Empty if the session cannot be renewed.
     #[serde(rename = "r", default)]
     pub(crate) refresh_token: String,
     /// When the refresh token expires, in Unix milliseconds. 0 = never.
@@ -37,28 +38,29 @@ impl std::fmt::Debug for Session {
     }
 }
 
-/// Seals and opens sessions.
-pub(crate) struct Sealer {
+/// Encrypts sessions into cookie values, and decrypts them.
+pub(crate) struct SessionCipher {
     secret: Secret,
 }
 
-impl std::fmt::Debug for Sealer {
+impl std::fmt::Debug for SessionCipher {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.write_str("Sealer")
+        f.write_str("SessionCipher")
     }
 }
 
-impl Sealer {
+impl SessionCipher {
     pub(crate) fn new(secret: Secret) -> Self {
         Self { secret }
     }
 
     pub(crate) fn seal(&self, tenant: &TenantId, session: &Session) -> Result<String, StatusError> {
         let sealed = self.cipher(tenant)?.seal(CONTEXT, session);
-        sealed.ok_or_else(|| StatusError::internal("seal a session: the cipher refused"))
+        sealed.ok_or_else(|| StatusError::internal("cannot encrypt the GitHub session cookie"))
     }
 
-    /// Returns `None` if the text is invalid, or was sealed for another tenant or with another secret.
+    /// Decrypts a session. Returns `None` if the text is invalid, or was encrypted for another tenant or with another
+    /// secret.
     pub(crate) fn open(&self, tenant: &TenantId, text: &str) -> Result<Option<Session>, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
             return Ok(None);
@@ -68,11 +70,11 @@ impl Sealer {
 
     fn cipher(&self, tenant: &TenantId) -> Result<CookieCipher, StatusError> {
         let cipher = CookieCipher::derive(&self.secret, CONTEXT, tenant.as_str().as_bytes());
-        cipher.ok_or_else(|| StatusError::internal("derive the key of a session"))
+        cipher.ok_or_else(|| StatusError::internal("cannot derive the encryption key for the GitHub session cookie"))
     }
 }
 
-/// Returns the sealed session of a request. Fails with `unauthenticated` if the cookie is missing.
+/// Returns the encrypted session from a request's cookie. Fails with `unauthenticated` if the cookie is missing.
 pub(crate) fn from_headers(headers: &HeaderMap) -> Result<&str, StatusError> {
     let own = find_cookie(headers, COOKIE).map(|value| value.trim().trim_matches('"'));
     own.ok_or_else(|| {
@@ -117,12 +119,12 @@ mod tests {
 
     #[test]
     fn a_session_opens_for_its_tenant_and_with_its_secret_alone() {
-        let sealer = Sealer::new(Secret::new("s".repeat(32)));
+        let sealer = SessionCipher::new(Secret::new("s".repeat(32)));
         let sealed = sealer.seal(&tenant("a"), &session()).unwrap();
         assert_eq!(sealer.open(&tenant("a"), &sealed).unwrap(), Some(session()));
         assert_ne!(sealer.seal(&tenant("a"), &session()).unwrap(), sealed, "a nonce is used once");
         assert_eq!(sealer.open(&tenant("b"), &sealed).unwrap(), None);
-        assert_eq!(Sealer::new(Secret::new("t".repeat(32))).open(&tenant("a"), &sealed).unwrap(), None);
+        assert_eq!(SessionCipher::new(Secret::new("t".repeat(32))).open(&tenant("a"), &sealed).unwrap(), None);
         let clear = format!("{:?} {sealed}", session());
         assert!(!clear.contains("token"));
         let bytes = URL_SAFE_NO_PAD.decode(&sealed).unwrap();
@@ -137,12 +139,13 @@ mod tests {
         }
     }
 
-    /// The cookie was recorded from a running server. Users stay logged in across an upgrade only if it still opens.
+    /// The cookie was recorded from a running server. Users stay logged in across an upgrade only if it can still be
+    /// decrypted.
     #[test]
     fn an_issued_session_stays_valid() {
         const ISSUED: &str = "AfOL07tceskQShyP6ZvWltKchWeEmpPfrSuONJI7NgJhUGmLjJOgRDS-6NxEIfUfK6X1ivSXaHn_Sknx0VxMmdrrmOnPGwtbfGfBCSIleExVUr\
         fIyPjSnrS61yp4Vun0Lvw";
-        let sealer = Sealer::new(Secret::new("s".repeat(32)));
+        let sealer = SessionCipher::new(Secret::new("s".repeat(32)));
         let expected =
             Session { expires_at_ms: 1_798_281_415_508, refresh_expires_at_ms: 1_798_339_015_508, ..session() };
         assert_eq!(sealer.open(&tenant("team-a"), ISSUED).unwrap(), Some(expected));
