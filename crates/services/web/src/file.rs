@@ -5,14 +5,15 @@ use axum::body::Body;
 use axum::response::Response;
 use http::{HeaderMap, HeaderValue, StatusCode, header};
 
-/// The files, sorted by path.
+/// The embedded files of the web UI, sorted by path.
 pub(crate) static FILES: &[File] = include!(concat!(env!("OUT_DIR"), "/files.rs"));
 
 /// Allows only this server's own scripts and styles, no other hosts, and no framing by other sites. `data:` and `blob:` are for the images
 /// and files that the web UI generates.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data: blob:; \
     connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'self'";
-/// Assets can be cached for ever, because their names contain a hash of their content.
+/// The `Cache-Control` value for assets. They can be cached for ever, because their names contain a hash of their
+/// content.
 const CACHE_FOR_EVER: &str = "public, max-age=31536000, immutable";
 
 #[derive(Clone, Copy, Debug)]
@@ -46,7 +47,8 @@ impl File {
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static(cache));
         headers.insert(header::VARY, HeaderValue::from_static("accept-encoding"));
         headers.extend(HeaderValue::from_str(&tag).ok().map(|tag| (header::ETAG, tag)));
-        // A 304 needs these too, because the browser copies its headers into the cached response.
+        // A 304 response needs the security headers too, because the browser copies its headers into the cached
+        // response.
         headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(header::CONTENT_SECURITY_POLICY, HeaderValue::from_static(POLICY));
         headers.insert(header::REFERRER_POLICY, HeaderValue::from_static("no-referrer"));

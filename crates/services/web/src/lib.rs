@@ -1,7 +1,7 @@
-//! Serves the web UI at `/`. Its files are those of `web/dist`, which `make web` builds, embedded in the binary.
+//! Serves the web UI at `/`. Its files come from `web/dist`, which `make web` builds, and are embedded in the binary.
 //!
-//! No folder is read at run time, so a request path cannot reach the file system. This crate knows no API and no tenants. The UI calls the
-//! same port as any other client, and its content security policy forbids other hosts.
+//! No folder is read at run time, so a request path cannot reach the file system. This crate does not depend on the API
+//! or on tenants. The UI calls the same port as any other client, and its content security policy forbids other hosts.
 
 mod file;
 
@@ -30,17 +30,17 @@ pub fn routes() -> Router {
         .route("/ui/{*rest}", get(redirect_to_root))
 }
 
-/// Returns the route of the pages for operators.
+/// Returns the route of the admin UI, `/admin`.
 pub fn admin_routes() -> Router {
     Router::new().route("/admin", get(async |headers: HeaderMap| page("admin.html", &headers)))
 }
 
-/// Leads from the root of the admin port to those pages.
+/// Returns the route that redirects from the root of the admin port to the admin UI.
 pub fn admin_root() -> Router {
     Router::new().route("/", get(async || (StatusCode::FOUND, [(header::LOCATION, "admin")])))
 }
 
-/// Returns the routes of the files that both kinds of pages load.
+/// Returns the routes of the static assets that both the web UI and the admin UI load.
 pub fn file_routes() -> Router {
     Router::new()
         .route("/icon.svg", get(async |headers: HeaderMap| serve_file("icon.svg", &headers)))

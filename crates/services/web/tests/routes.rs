@@ -1,4 +1,4 @@
-//! The page's routes as a browser sees them, with the page or without it.
+//! Tests the web UI's routes as a browser uses them, whether or not the UI is built into the binary.
 
 use axum::body::Body;
 use flamelake_web::{is_built, routes};
@@ -58,7 +58,7 @@ async fn what_the_page_loads_is_there() {
         .unwrap()
         .to_bytes();
     let page = String::from_utf8(page.to_vec()).unwrap();
-    // Relative, so that a proxy may show the page below a path.
+    // Asset URLs must be relative, so that a proxy can serve the UI under a path prefix.
     let loaded: Vec<_> =
         page.split('"').filter_map(|part| part.strip_prefix('.')).filter(|part| part.starts_with('/')).collect();
     assert!(loaded.len() >= 3, "{page}");
