@@ -1,4 +1,5 @@
-//! Trusts the certificates of a file as curl does: as authorities, and each also as the certificate of a server itself.
+//! TLS configuration with custom certificates. As in curl, a trusted certificate is accepted both as a CA and as a
+//! server's own self-signed certificate.
 
 use std::sync::Arc;
 
@@ -11,16 +12,19 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 
-/// The certificates of a client. By default it trusts those of this machine, and has none of its own.
+/// The TLS certificates of an HTTP client. By default, the client trusts the system's CA certificates and has no client
+/// certificate.
 #[derive(Clone, Debug, Default)]
 pub struct Certificates {
-    /// Replaces the library's whole TLS configuration, so it includes the identity.
+    /// The TLS configuration for custom CA certificates. It replaces reqwest's whole configuration, so it includes the
+    /// client certificate.
     own_trust: Option<ClientConfig>,
     identity: Option<Identity>,
 }
 
 impl Certificates {
-    /// `trusted` replaces the CA certificates of this machine. `identity` has a client certificate and its key.
+    /// Parses PEM data. `trusted` replaces the system's CA certificates. `identity` contains a client certificate and
+    /// its private key.
     pub fn from_pem(trusted: Option<&[u8]>, identity: Option<&[u8]>) -> anyhow::Result<Self> {
         let own_trust = trusted.map(|trusted| configure(trusted, identity)).transpose()?;
         Ok(Self { own_trust, identity: identity.map(Identity::from_pem).transpose()? })
@@ -66,7 +70,8 @@ impl ServerCertVerifier for Verifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         match self.usual.verify_server_cert(own, chain, name, ocsp, now) {
-            // OpenSSL marks a self-signed certificate as an authority. Its dates have passed the check before this error.
+            // OpenSSL marks self-signed certificates as CAs, which webpki rejects for a server. Accept one that is
+            // explicitly trusted. webpki has already checked its validity period before it returns this error.
             Err(Error::InvalidCertificate(CertificateError::Other(why)))
                 if format!("{why:?}").contains("CaUsedAsEndEntity") && self.trusted.iter().any(|it| it == own) =>
             {

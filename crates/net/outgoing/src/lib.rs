@@ -1,6 +1,7 @@
-//! Builds the HTTP clients of the server and of the commands, so that all have one rule for proxies, certificates and timeouts.
+//! Builds the HTTP clients of the server and of the commands, so that all handle proxies, certificates and timeouts in
+//! the same way.
 //!
-//! The object store is the exception, because its library builds its own client.
+//! The object store client is the exception, because its library builds its own HTTP client.
 
 mod certificates;
 
@@ -16,39 +17,43 @@ pub use certificates::Certificates;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of redirects within one origin.
 const REDIRECTS_MAX: usize = 3;
-/// The addresses that never go through a proxy. It would take them for its own, and must not get what is meant for this machine.
+/// Local addresses, which always bypass proxies. A proxy would resolve them to its own host, and must not see requests
+/// that are meant for this machine.
 const THIS_MACHINE: &str = "localhost,localhost.,127.0.0.0/8,::1,::ffff:127.0.0.0/104,0.0.0.0,::";
 
-/// What differs between clients.
+/// The settings of an outgoing HTTP client.
 #[derive(Clone, Debug)]
 pub struct HttpOptions {
     /// Maximum time of a request, up to the end of the response's body.
     pub timeout: Duration,
     /// Which redirects are followed.
     pub redirects: Redirects,
-    /// Whom the client trusts, and how it identifies itself.
+    /// The trusted CA certificates and the client certificate.
     pub certificates: Certificates,
-    /// If true, a machine without CA certificates is an error. Otherwise it gets a client for plain HTTP.
+    /// If true, building the client fails on a machine without CA certificates. If false, the client then supports only
+    /// plain HTTP.
     pub needs_tls: bool,
-    /// Sent with each request that does not have a header of the same name.
+    /// Default headers, which are added to each request that does not set a header of the same name.
     pub headers: HeaderMap,
 }
 
-/// Which redirects a client follows. Any other is returned as the response.
+/// Which redirects a client follows. A redirect that is not followed is returned as the response.
 #[derive(Clone, Copy, Debug)]
 pub enum Redirects {
-    /// Credentials and data go only to the configured URL.
+    /// Follow no redirects, so that credentials and data go only to the configured URL.
     Never,
-    /// A configured server cannot send the client to another server.
+    /// Follow redirects within the same origin, so that a server cannot send the client to another server.
     SameOrigin,
-    /// For addresses that a user gives to a command. Credentials are not sent on to another host.
+    /// Follow all redirects. This is for URLs that a user gives to a command. Credentials are not forwarded to another
+    /// host.
     Anywhere,
 }
 
 impl HttpOptions {
     /// The options of a client that trusts the CA certificates of this machine, and follows no redirect.
     pub fn new(timeout: Duration) -> Self {
-        let (certificates, headers) = Default::default();
+        let certificates = Certificates::default();
+        let headers = HeaderMap::new();
         Self { timeout, redirects: Redirects::Never, certificates, needs_tls: false, headers }
     }
 
@@ -80,13 +85,14 @@ impl HttpOptions {
     }
 }
 
-/// Uses the proxies of the environment. The library would read the same variables, but cannot add exceptions to `NO_PROXY`.
+/// Applies the proxy environment variables. reqwest would read the same variables, but offers no way to add entries to
+/// `NO_PROXY`.
 fn with_proxies(builder: ClientBuilder) -> ClientBuilder {
     let read = |name: &str| std::env::var(name).or_else(|_| std::env::var(name.to_ascii_lowercase())).ok();
     let address = |name| read(name).filter(|url| !url.is_empty()).or_else(|| read("ALL_PROXY"));
     let direct = NoProxy::from_string(&format!("{THIS_MACHINE},{}", read("NO_PROXY").unwrap_or_default()));
     let proxies = [address("HTTP_PROXY").map(Proxy::http), address("HTTPS_PROXY").map(Proxy::https)];
-    // A value that is not an address is ignored, so that it does not stop requests to this machine.
+    // Ignore invalid proxy URLs, so that they do not break requests to this machine.
     let proxies = proxies.into_iter().flatten().flatten();
     proxies.fold(builder.no_proxy(), |builder, proxy| builder.proxy(proxy.no_proxy(direct.clone())))
 }
