@@ -363,12 +363,12 @@ tags:
       ```
   - name: Symbols of native programs
     routes:
-      POST /debuginfo.v1alpha1.DebuginfoService/ShouldInitiateUpload: {summary: Says whether the server lacks a binary}
-      POST /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}: {id: upload_debuginfo, summary: Receives its bytes, body: application/octet-stream}
-      HEAD /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}: {id: get_debuginfo_progress, summary: Says how many bytes have arrived}
-      POST /debuginfo.v1alpha1.DebuginfoService/UploadFinished: {summary: Converts it to a table of names}
+      POST /debuginfo.v1alpha1.DebuginfoService/ShouldInitiateUpload: {summary: Returns whether a binary needs to be uploaded}
+      POST /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}: {id: upload_debuginfo, summary: Receives the bytes of a binary, body: application/octet-stream}
+      HEAD /debuginfo.v1alpha1.DebuginfoService/Upload/{gnu_build_id}: {id: get_debuginfo_progress, summary: Returns how many bytes of an upload have arrived}
+      POST /debuginfo.v1alpha1.DebuginfoService/UploadFinished: {summary: Converts an uploaded binary to a symbol table}
       POST /debuginfo.v1alpha1.DebuginfoService/ListDebuginfo: {summary: Lists the binaries}
-      POST /debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo: {summary: Removes one}
+      POST /debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo: {summary: Removes a binary}
     description: |
       `debuginfo.v1alpha1.DebuginfoService` receives binaries, so that addresses get names. Use [`flamelake debuginfo upload`](native.md), which sends these requests:
 
@@ -417,11 +417,11 @@ tags:
       GET /api/v1/admin/tenants: {id: list_tenants, summary: Lists all tenants, returns: TenantList}
       GET /api/v1/admin/tenants/{tenant}: {id: get_tenant, summary: Returns a tenant with its limits, returns: Tenant}
       PUT /api/v1/admin/tenants/{tenant}: {id: put_tenant, summary: "Creates a tenant, or replaces its `title` and all its `limits`", query: PutParameters, body: TenantPatch, returns: Tenant}
-      PATCH /api/v1/admin/tenants/{tenant}: {id: patch_tenant, summary: "Changes its `title` or some `limits`", body: TenantPatch, returns: Tenant}
+      PATCH /api/v1/admin/tenants/{tenant}: {id: patch_tenant, summary: "Changes a tenant's `title` or some `limits`", body: TenantPatch, returns: Tenant}
       DELETE /api/v1/admin/tenants/{tenant}: {id: remove_tenant, summary: Removes a tenant, query: AdminParameters, only: [grace], returns: Tenant}
-      POST /api/v1/admin/tenants/{tenant}/suspend: {id: suspend_tenant, summary: Refuses its pushes and queries, returns: Tenant}
+      POST /api/v1/admin/tenants/{tenant}/suspend: {id: suspend_tenant, summary: Refuses a tenant's pushes and queries, returns: Tenant}
       POST /api/v1/admin/tenants/{tenant}/resume: {id: resume_tenant, summary: "Undoes a removal, or else ends a suspension", returns: Tenant}
-      POST /api/v1/admin/tenants/{tenant}/recount: {id: recount_tenant, summary: Counts its profiles and bytes in the blocks, returns: application/json}
+      POST /api/v1/admin/tenants/{tenant}/recount: {id: recount_tenant, summary: Counts a tenant's profiles and bytes in the blocks, returns: application/json}
       GET /api/v1/admin/tokens: {id: list_tokens, summary: Lists tokens, query: AdminParameters, only: [tenant], returns: TokenList}
       PUT /api/v1/admin/tokens/{name}: {id: create_token, summary: "Creates a token. For the same token again, it replaces the expiry", query: PutParameters, body: TokenRequest, returns: CreatedToken}
       DELETE /api/v1/admin/tokens/{name}: {id: revoke_token, summary: Revokes a token, query: RevokeParameters, returns: Token}
@@ -476,11 +476,11 @@ tags:
       POST /status.v1.StatusService/GetDefaultConfig: {summary: Returns the defaults}
       GET /compactor/status: {id: get_compactor_status, summary: "Lists running merges, when rounds last succeeded, and blocks that cannot be merged", returns: CompactorStatus}
       GET /debug/pprof/: {summary: "Lists the [profiles of the server](operations/monitoring.md#profiles-of-the-server)", returns: text/plain}
-      GET /debug/pprof/profile: {summary: "Returns its CPU profile, as gzip-compressed pprof", returns: application/octet-stream,
-        parameters: {seconds: Its length}}
-      GET /debug/pprof/heap: {summary: Returns its heap profile, returns: application/octet-stream}
+      GET /debug/pprof/profile: {summary: "Returns the server's CPU profile, as gzip-compressed pprof", returns: application/octet-stream,
+        parameters: {seconds: The duration of the profile}}
+      GET /debug/pprof/heap: {summary: Returns the server's heap profile, returns: application/octet-stream}
       POST /ingester/flush: {id: flush, summary: Writes the rows in memory into blocks, status: [204],
-        parameters: {tenant: Only those of this tenant}}
+        parameters: {tenant: Flush only this tenant}}
     description: |
       These routes are for operators and need no tenant.
 
@@ -519,8 +519,8 @@ tags:
       GET /ingester/prepare-instance-ring-downscale: {id: get_downscale, summary: Returns since when pushes are stopped, returns: DownscaleStatus}
       DELETE /ingester/prepare-instance-ring-downscale: {id: cancel_downscale, summary: Accepts pushes again, returns: DownscaleStatus}
       POST /ingester/prepare-shutdown: {id: prepare_shutdown, summary: Lets the next SIGTERM write everything into blocks and leave the ring, status: [204]}
-      GET /ingester/prepare-shutdown: {id: get_shutdown, summary: Returns whether that is set, returns: ShutdownStatus}
-      DELETE /ingester/prepare-shutdown: {id: cancel_shutdown, summary: Reverts it, status: [204]}
+      GET /ingester/prepare-shutdown: {id: get_shutdown, summary: Returns whether a shutdown is prepared, returns: ShutdownStatus}
+      DELETE /ingester/prepare-shutdown: {id: cancel_shutdown, summary: Cancels a prepared shutdown, status: [204]}
       POST /ingester/shutdown: {id: shut_down, summary: "Refuses pushes, writes everything into blocks, and leaves the ring. It returns 204 when done. The process is then not ready, but answers queries until it is stopped", status: [204]}
     description: |
       These routes prepare an ingester for being removed ([procedure](operations/cluster.md)). They are for operators and need no tenant.

@@ -1,4 +1,5 @@
-//! Builds the OpenAPI document from `routes.yaml`, the Rust types and `proto/`. The server serves the file that the test below writes.
+//! Builds the OpenAPI document from `routes.yaml`, the Rust types and `proto/`. This crate's golden test writes the
+//! result to `openapi.json`, which the server serves.
 
 mod types;
 mod messages;
@@ -17,7 +18,7 @@ pub fn build_document() -> anyhow::Result<Value> {
     let methods = messages::describe_messages(&mut schemas)?;
     for tag in document["tags"].as_array_mut().context("routes.yaml has no tags")? {
         let routes = tag.as_object_mut().and_then(|tag| tag.remove("routes")).unwrap_or_default();
-        for (key, route) in routes.as_object().context("a tag has no routes")? {
+        for (key, route) in routes.as_object().context("a tag in routes.yaml has no routes")? {
             let mut words = key.split(' ');
             let method = words.next().unwrap_or_default().to_ascii_lowercase();
             for path in words {

@@ -1,4 +1,4 @@
-//! The schemas of the messages in `proto/`, as the JSON mapping of protobuf writes them.
+//! Builds JSON schemas for the messages in `proto/`, following protobuf's JSON mapping.
 
 use std::collections::BTreeMap;
 
@@ -7,7 +7,8 @@ use prost_types::field_descriptor_proto::{Label, Type};
 use prost_types::{DescriptorProto, EnumDescriptorProto, FieldDescriptorProto, FileDescriptorSet};
 use serde_json::{Map, Value, json};
 
-/// Adds the schemas. Returns the names of the request and of the response for the path of each method.
+/// Adds the schemas of all protobuf messages to `schemas`. Returns the request and response type names of each RPC
+/// method, by its URL path.
 pub(crate) fn describe_messages(schemas: &mut Map<String, Value>) -> anyhow::Result<BTreeMap<String, [String; 2]>> {
     let mut methods = BTreeMap::new();
     for file in FileDescriptorSet::decode(flamelake_api::FILE_DESCRIPTOR_SET)?.file {
@@ -30,7 +31,8 @@ fn add_scope(scope: &str, messages: &[DescriptorProto], enums: &[EnumDescriptorP
         let name = format!("{scope}.{}", message.name());
         add_scope(&name, &message.nested_type, &message.enum_type, all);
         let fields = Map::from_iter(message.field.iter().map(|it| (it.json_name().to_owned(), describe(it, all))));
-        // A map is declared as a list of messages with a key and a value.
+        // Protobuf declares a map field as a repeated message with a key and a value, but JSON represents it as an
+        // object.
         let schema = match message.options.as_ref().is_some_and(prost_types::MessageOptions::map_entry) {
             true => json!({"type": "object", "additionalProperties": fields["value"]}),
             false => json!({"type": "object", "properties": fields}),
@@ -48,7 +50,7 @@ fn describe(field: &FieldDescriptorProto, all: &Map<String, Value>) -> Value {
         Type::Bytes => json!({"type": "string", "contentEncoding": "base64"}),
         Type::Double | Type::Float => json!({"type": "number"}),
         Type::Int32 | Type::Uint32 | Type::Sint32 | Type::Fixed32 | Type::Sfixed32 => json!({"type": "integer"}),
-        // Numbers of 64 bits are written as texts, and read in both forms.
+        // Protobuf's JSON mapping writes 64-bit integers as strings, and accepts both strings and numbers.
         Type::Int64 | Type::Uint64 | Type::Sint64 | Type::Fixed64 | Type::Sfixed64 => {
             json!({"type": ["string", "integer"]})
         }

@@ -1,4 +1,4 @@
-//! Turns a route of `routes.yaml` into operations.
+//! Converts a route from `routes.yaml` into OpenAPI operations.
 
 use std::collections::BTreeMap;
 
@@ -10,27 +10,30 @@ const FORM: &str = "application/x-www-form-urlencoded";
 
 type Schemas = Map<String, Value>;
 
-/// Its key is a method with one or several paths. The method of an RPC service needs only a summary.
+/// One entry of `routes.yaml`. Its key is an HTTP method followed by one or more paths. An RPC method needs only a
+/// summary.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub(crate) struct Route {
-    /// The name of the operation in generated clients. By default, it is made of the path.
+    /// The operation's name in generated clients. By default, it is derived from the path.
     id: Option<String>,
     summary: String,
-    /// The type whose fields are the parameters.
+    /// The name of the Rust type whose fields are the query parameters.
     query: Option<String>,
-    /// Those of its fields that the route reads, if not all.
+    /// The fields of the `query` type that the route reads. Empty means all fields.
     only: Vec<String>,
-    /// Parameters without a type, such as those of Prometheus. Names with one meaning are separated by commas.
+    /// Descriptions of query parameters that have no Rust type, such as those of the Prometheus API. A key may list
+    /// several names, separated by commas.
     parameters: BTreeMap<String, String>,
     /// Whether the parameters can also be sent as a form with `POST`.
     form: bool,
-    /// Like `returns`, it lists names of types and media types. A type is sent as JSON, unless its name ends in `Form`.
+    /// The request body, as a list of type names and media types like `returns`. A type is sent as JSON, unless its
+    /// name ends in `Form`.
     pub(crate) body: String,
     pub(crate) returns: String,
-    /// By default `ServerError`.
+    /// The type of error responses. The default is `ServerError`.
     errors: Option<String>,
-    /// Those of a success, by default 200.
+    /// The status codes of successful responses. The default is 200.
     status: Vec<Value>,
 }
 
@@ -39,7 +42,7 @@ pub(crate) fn refer_to(name: &str) -> Value {
 }
 
 impl Route {
-    /// Returns `item`, which has the operations of a path, with those of this route.
+    /// Adds the operations of this route to `item`, the OpenAPI path item, and returns it.
     pub(crate) fn add_operations(
         &self,
         mut item: Value,
@@ -86,7 +89,7 @@ impl Route {
         let all = schemas
             .get(query)
             .and_then(|it| it["properties"].as_object())
-            .with_context(|| format!("no type {query}"))?;
+            .with_context(|| format!("routes.yaml names the unknown query type {query}: add it to types.rs"))?;
         for name in if self.only.is_empty() { Vec::from_iter(all.keys()) } else { Vec::from_iter(&self.only) } {
             fields.push((name.clone(), all.get(name).with_context(|| format!("{query} has no field {name}"))?.clone()));
         }
@@ -94,7 +97,8 @@ impl Route {
     }
 }
 
-/// Gives `Querier_LabelNames` for a method, and otherwise names such as `get_prometheus_federate`.
+/// Derives an operation ID: `Querier_LabelNames` for an RPC method, and a name such as `get_prometheus_federate` for
+/// other routes.
 fn name_operation(method: &str, path: &str) -> String {
     let words = Vec::from_iter(path.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty()));
     match words[..] {
@@ -116,7 +120,7 @@ fn describe_content(names: &str, schemas: &Schemas) -> anyhow::Result<Value> {
             _ if schemas.contains_key(name) => {
                 (if name.ends_with("Form") { FORM } else { "application/json" }, refer_to(name))
             }
-            _ => anyhow::bail!("no type {name}: add it to types.rs"),
+            _ => anyhow::bail!("routes.yaml names the unknown type {name}: add it to types.rs"),
         };
         content[media_type] = json!({"schema": schema});
     }

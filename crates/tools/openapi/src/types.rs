@@ -1,4 +1,4 @@
-//! The schemas of the Rust types.
+//! Builds JSON schemas for the Rust types of the API's requests and responses.
 
 use flamelake_analysis::compare::Comparison;
 use flamelake_analysis::finding::{FindingList, ReleaseList};
@@ -10,7 +10,7 @@ use schemars::generate::SchemaSettings;
 use schemars::transform::RecursiveTransform;
 use serde_json::{Map, Value, json};
 
-/// Lists the schemas of some types, and of all types in them.
+/// Returns the schemas of the given types, and of all types that they contain.
 macro_rules! describe {
     ($contract:ident: $($name:ty),*) => {{
         let settings = SchemaSettings::draft2020_12().$contract().with_transform(RecursiveTransform(simplify));
@@ -21,7 +21,8 @@ macro_rules! describe {
 }
 
 pub(crate) fn describe_types() -> Map<String, Value> {
-    // A field with a default may be missing in a request, but is always in a response.
+    // Describe requests and responses separately. A field with a default is optional in a request, but always present
+    // in a response.
     let mut schemas = describe!(for_deserialize:
         compare::CompareRequest, deletes::DeleteBody, admin::TenantPatch, admin::TokenRequest, cluster::ForgetForm, admin::AdminParameters,
         admin::PutParameters, admin::RevokeParameters, parameters::ReadingsParameters, parameters::SampleParameters, parameters::FunctionSearchParameters,
@@ -37,12 +38,13 @@ pub(crate) fn describe_types() -> Map<String, Value> {
     schemas
 }
 
-/// Rewrites what only makes sense in Rust, or what generators of clients handle badly.
+/// Rewrites the parts of a schema that are specific to Rust, or that client generators handle badly.
 fn simplify(schema: &mut Schema) {
-    // A default would be sent by generated clients, or count as required.
+    // Remove defaults, because generated clients would send them explicitly or treat the field as required.
     schema.remove("default");
     let mut text = schema.get("description").and_then(Value::as_str).unwrap_or_default().replace('\n', " ");
-    // Variants with comments become a union of constants, but clients make an enum only of a plain list.
+    // schemars turns documented enum variants into a union of constants, but client generators need a plain `enum`
+    // list.
     let variants = schema.get("oneOf").and_then(Value::as_array).cloned().unwrap_or_default();
     let list_names =
         |variant: &Value| variant["enum"].as_array().cloned().unwrap_or_else(|| vec![variant["const"].clone()]);
