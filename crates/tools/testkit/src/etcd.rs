@@ -21,11 +21,11 @@ pub struct Etcd {
     name: String,
     port: u16,
     peer_port: u16,
-    /// All members of its cluster, as `name=url,…`.
+    /// All members of the cluster, as `name=url,…`.
     members: String,
     health_port: u16,
     tls: Option<Tls>,
-    /// Whether it joins an existing cluster instead of forming a new one.
+    /// Whether this member joins an existing cluster instead of forming a new one.
     joins_existing_cluster: bool,
     child: Option<Child>,
 }
@@ -142,16 +142,17 @@ impl Etcd {
         format!("{scheme}127.0.0.1:{}", self.port)
     }
 
-    /// Restarts it after [`kill`](Self::kill), with the same folder and ports, and waits until it is healthy.
+    /// Restarts etcd after [`kill`](Self::kill), with the same folder and ports, and waits until it is healthy.
     ///
     /// # Panics
-    /// If it does not become healthy.
+    /// If etcd does not become healthy.
     pub fn launch(&mut self) {
         self.spawn();
         self.until_healthy();
     }
 
-    /// Restarts it with the same folder and ports, without waiting. Use this when it cannot become healthy until another member is back.
+    /// Restarts etcd with the same folder and ports, without waiting. Use this when it cannot become healthy until
+    /// another member is back.
     ///
     /// # Panics
     /// If the process cannot be spawned.
@@ -172,8 +173,8 @@ impl Etcd {
         let log = std::fs::File::options().create(true).append(true).open(self.log()).expect("open the log");
         let child = Command::new(&self.binary)
             .arg(format!("--name={}", self.name))
-            // A machine that is busy with tests cannot keep up a heartbeat of 50 ms. Leases of 2 s require an election timeout of at most 1
-            // s.
+            // A machine that is busy with tests cannot sustain a 50 ms heartbeat. Leases of 2 s require an election
+            // timeout of at most 1 s.
             .args(["--log-level=warn", "--unsafe-no-fsync", "--heartbeat-interval=100"])
             .args(["--election-timeout=1000", "--auto-tls=false"])
             .arg(format!("--data-dir={}", self.data().display()))
@@ -211,7 +212,7 @@ impl Etcd {
         }
     }
 
-    /// Kills it and deletes its data, so that [`launch`](Self::launch) starts an empty etcd.
+    /// Kills etcd and deletes its data, so that [`launch`](Self::launch) starts an empty etcd.
     pub fn wipe(&mut self) {
         self.kill();
         std::fs::remove_dir_all(self.data()).expect("delete the data");

@@ -88,7 +88,8 @@ impl FrameBuilder {
 
     /// Sets the type, unit and value of the period. Pass empty strings for a profile without a period type.
     pub fn period(mut self, kind: &str, unit: &str, period: i64) -> Self {
-        (self.period_type, self.period) = ((kind.to_owned(), unit.to_owned()), period);
+        self.period_type = (kind.to_owned(), unit.to_owned());
+        self.period = period;
         self
     }
 
@@ -161,7 +162,7 @@ impl Assembler {
         for group in &spec.groups {
             let samples = merged.entry(full_labels(&spec, &group.labels)).or_default();
             for sample in &group.samples {
-                assert_eq!(sample.values.len(), spec.types.len(), "one value a column");
+                assert_eq!(sample.values.len(), spec.types.len(), "a sample must have one value per sample type");
                 let key = (self.stack(&sample.stack), sample.span, sample.trace);
                 let sums = samples.entry(key).or_insert_with(|| vec![0; spec.types.len()]);
                 sums.iter_mut().zip(&sample.values).for_each(|(sum, value)| *sum += value);

@@ -10,7 +10,8 @@ use std::path::Path;
 pub fn assert_golden(dir: &Path, file: &str, actual: &str) {
     let path = dir.join(file);
     if std::env::var_os("UPDATE_GOLDEN").is_some_and(|v| v == "1") {
-        fs::create_dir_all(path.parent().expect("a file lies in a folder")).expect("make the golden folder");
+        fs::create_dir_all(path.parent().expect("the golden file's path has a parent folder"))
+            .expect("make the golden folder");
         fs::write(&path, actual).expect("write the golden file");
         return;
     }
@@ -35,7 +36,7 @@ fn first_difference(expected: &str, actual: &str) -> Option<String> {
             (a, b) => return Some(format!("line {number}: expected {a:?}, got {b:?}")),
         }
     }
-    Some("line ends".to_owned())
+    Some("only the line endings differ".to_owned())
 }
 
 #[cfg(test)]

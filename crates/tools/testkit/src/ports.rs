@@ -23,7 +23,7 @@ pub fn free_port() -> u16 {
     for port in after.chain(before) {
         let Ok(held) = UdpSocket::bind(("127.0.0.1", port)) else { continue };
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            HELD.lock().expect("nobody panics with it").push(held);
+            HELD.lock().expect("the lock of reserved ports is not poisoned").push(held);
             return port;
         }
     }

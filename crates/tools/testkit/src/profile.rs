@@ -330,8 +330,8 @@ fn split_line(name: &str) -> (&str, i64) {
 /// Compresses with gzip at a level from 0 to 9.
 pub fn gzip(bytes: &[u8], level: u32) -> Vec<u8> {
     let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(level));
-    encoder.write_all(bytes).expect("a Vec takes every byte");
-    encoder.finish().expect("a Vec takes every byte")
+    encoder.write_all(bytes).expect("writing to a Vec cannot fail");
+    encoder.finish().expect("writing to a Vec cannot fail")
 }
 
 /// Decompresses gzip. Other bytes are returned unchanged.
@@ -343,7 +343,8 @@ pub fn gunzip(bytes: &[u8]) -> Vec<u8> {
         return bytes.to_vec();
     }
     let mut out = Vec::new();
-    std::io::Read::read_to_end(&mut flate2::read::MultiGzDecoder::new(bytes), &mut out).expect("whole gzip");
+    std::io::Read::read_to_end(&mut flate2::read::MultiGzDecoder::new(bytes), &mut out)
+        .expect("the gzip data is valid");
     out
 }
 

@@ -58,11 +58,11 @@ impl S3Server {
                 return Ok(Some(server));
             }
         }
-        Err(io::Error::other("versitygw does not start"))
+        Err(io::Error::other("the S3 test server versitygw failed to start"))
     }
 
-    /// Restarts it after [`kill`](Self::kill), with the same folder and port. Returns false if it exits or does not start listening in
-    /// time.
+    /// Restarts the server after [`kill`](Self::kill), with the same folder and port. Returns false if it exits or does
+    /// not start listening in time.
     ///
     /// # Errors
     /// If the process cannot be spawned.

@@ -74,8 +74,8 @@ fn read_head(client: &mut TcpStream) -> io::Result<(String, Vec<u8>)> {
     }
 }
 
-/// Rewrites a request head without the condition. It adds `Connection: close`, because a second request on the connection would pass
-/// through unchanged.
+/// Rewrites a request head without `If-None-Match`. It adds `Connection: close`, because a second request on the
+/// connection would pass through unchanged.
 fn without_condition(head: &str) -> String {
     let mut lines = head.trim_end().split("\r\n");
     let request = lines.next().unwrap_or_default();

@@ -3,8 +3,8 @@
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
-/// Returns the seed of this run and prints it after `who`. The seed is `FLAMELAKE_SEED`, or 1 by default, so that normal runs are
-/// deterministic.
+/// Returns the seed of this run and prints it, prefixed with the test name `who`. The seed is `FLAMELAKE_SEED`, or 1 by
+/// default, so that normal runs are deterministic.
 ///
 /// # Panics
 /// If the variable is not a number.
@@ -23,7 +23,7 @@ pub fn seeded_rng(who: &str) -> StdRng {
     StdRng::seed_from_u64(seed(who))
 }
 
-/// Returns how many seeded rounds a long test plays: `short` in `make test`, and `full` in `make test-release`.
+/// Returns how many seeded rounds a long test runs: `short` in `make test`, and `full` in `make test-release`.
 pub fn rounds(short: u64, full: u64) -> u64 {
     if std::env::var_os("FLAMELAKE_FULL_TESTS").is_some() { full } else { short }
 }

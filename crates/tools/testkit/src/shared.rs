@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use crate::skips::{SkipKind, skip};
 
-/// The folder `../shared` next to the workspace, or the one that `FLAMELAKE_SHARED` names. If it is absent, reports that `who` skips.
+/// Returns the folder `../shared` next to the workspace, or the one that `FLAMELAKE_SHARED` names. If it is absent,
+/// reports the test `who` as skipped.
 pub fn shared_dir(who: &str) -> Option<PathBuf> {
     let dir = std::env::var_os("FLAMELAKE_SHARED").map_or_else(default_shared_dir, PathBuf::from);
     if dir.is_dir() {
@@ -14,7 +15,8 @@ pub fn shared_dir(who: &str) -> Option<PathBuf> {
     None
 }
 
-/// The path of a file or folder in the shared folder, such as `field/files`. If it is absent, reports that `who` skips.
+/// Returns the path of a file or folder in the shared folder, such as `field/files`. If it is absent, reports the test
+/// `who` as skipped.
 pub fn shared_path(who: &str, path: &str) -> Option<PathBuf> {
     let found = shared_dir(who)?.join(path);
     if found.exists() {
@@ -24,7 +26,8 @@ pub fn shared_path(who: &str, path: &str) -> Option<PathBuf> {
     None
 }
 
-/// Reads a file in the shared folder, such as `corpus/pprof/go-cpu-small.pb.gz`. If it cannot be read, reports that `who` skips.
+/// Reads a file in the shared folder, such as `corpus/pprof/go-cpu-small.pb.gz`. If it cannot be read, reports the test
+/// `who` as skipped.
 pub fn shared_file(who: &str, path: &str) -> Option<Vec<u8>> {
     let bytes = std::fs::read(shared_path(who, path)?);
     bytes.inspect_err(|error| skip(who, SkipKind::SharedData, format!("cannot read {path}: {error}"))).ok()

@@ -39,7 +39,8 @@ impl SkipKind {
 /// If `kind` is [`SkipKind::Tool`] and `CI=true`, or if the file of skips cannot be written.
 pub fn skip(who: &str, kind: SkipKind, reason: impl Display) {
     let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
-    // Helpers share one `who` between tests, so only the runner's name lets the summary count tests correctly.
+    // Prefer the test name from nextest. Helper functions pass the same `who` for several tests, so the summary would
+    // count too few.
     let test = match (variable("NEXTEST_BINARY_ID"), variable("NEXTEST_TEST_NAME")) {
         (Some(binary), Some(test)) => format!("{binary} {test}"),
         _ => who.to_owned(),

@@ -1,4 +1,5 @@
-//! Runs the object stores of other makers, each with an empty bucket. The Python package `scripts/lib/stores` knows how to start them.
+//! Runs third-party object stores for tests, each with an empty bucket. The Python package `scripts/lib/stores` starts
+//! them.
 
 use std::io::{BufRead as _, BufReader};
 use std::process::{Child, Command, Stdio};
@@ -8,7 +9,7 @@ use crate::{package_dir, tools};
 /// A kind of object store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StoreKind {
-    /// MinIO.
+    /// MinIO, with an ordinary bucket.
     Minio,
     /// MinIO, with a bucket that keeps old versions.
     MinioVersioned,
@@ -24,7 +25,7 @@ pub enum StoreKind {
 #[derive(Debug)]
 pub struct Store {
     launcher: Child,
-    /// The flags, separated by tabs.
+    /// The server flags for connecting to the store, separated by tabs.
     flags: String,
 }
 
@@ -63,7 +64,8 @@ impl Store {
         Some(store)
     }
 
-    /// Returns the flags that reach the bucket, without their leading dashes. They include an endpoint and static credentials.
+    /// Returns the server flags for connecting to the bucket, without their leading dashes. They include an endpoint
+    /// and static credentials.
     pub fn flags(&self) -> impl Iterator<Item = &str> {
         self.flags.trim_end().split('\t').map(|flag| flag.trim_start_matches('-'))
     }

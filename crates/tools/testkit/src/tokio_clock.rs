@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flamelake_runtime::clock::{Clock, SharedClock};
 
-/// A [`Clock`] that follows tokio's time. Both of its readings begin at 0.
+/// A [`Clock`] that follows tokio's time. Its Unix time and its monotonic time both start at 0.
 #[derive(Debug)]
 pub struct TokioClock {
     started: tokio::time::Instant,

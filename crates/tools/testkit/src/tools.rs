@@ -71,8 +71,10 @@ pub fn clock_shift_s() -> i64 {
     text.and_then(|text| text.trim().parse().ok()).unwrap_or(0)
 }
 
-/// Reports a skip if the clock is shifted, for a test with a part that cannot follow it: programs in Go and the times of files keep the
-/// real clock, and Chromium, rustc and Python's sleep stall or fail. A few minutes do no harm; S3 refuses signatures from 15 minutes away.
+/// Returns false and reports a skip if libfaketime has shifted the clock by more than ten minutes.
+///
+/// Some tests cannot run with a shifted clock. Go programs and file timestamps keep the real time, and Chromium, rustc
+/// and Python's `sleep` stall or fail. A few minutes do no harm, but S3 rejects signatures that are 15 minutes off.
 pub fn has_real_clock(who: &str) -> bool {
     let is_real = clock_shift_s().abs() <= 600;
     if !is_real {
