@@ -29,7 +29,7 @@ pub(crate) enum Node {
 #[derive(Debug)]
 pub(crate) struct Document {
     pub(crate) root: Node,
-    /// The blocks that merge keys refer to.
+    /// The blocks that merge keys (`<<`) in the document refer to.
     pub(crate) merged: Vec<Node>,
 }
 

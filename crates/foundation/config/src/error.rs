@@ -14,7 +14,7 @@ pub enum ConfigError {
     /// A value of the wrong type.
     #[error("{key} is {given} in {origin}, expected {expected}")]
     BadValue {
-        /// The key.
+        /// The configuration key that has the invalid value.
         key: String,
         /// The quoted value, or the word `wrong` if the value is a secret or came from a variable.
         given: String,
@@ -26,19 +26,19 @@ pub enum ConfigError {
     /// One source sets the same key twice, possibly under different names.
     #[error("{key} is given twice in {origin}: as {first} and as {second}; keep one")]
     GivenTwice {
-        /// The key.
+        /// The configuration key that is set twice.
         key: String,
         /// The source that sets it twice.
         origin: String,
-        /// One spelling.
+        /// The name under which the key was set first.
         first: String,
-        /// The other spelling.
+        /// The name under which the key was set again.
         second: String,
     },
     /// A file that cannot be read.
-    #[error("read {path}")]
+    #[error("cannot read {path}")]
     ReadFile {
-        /// The file.
+        /// The path of the unreadable file.
         path: PathBuf,
         /// The I/O error.
         #[source]
@@ -47,7 +47,7 @@ pub enum ConfigError {
     /// A file that is not valid YAML.
     #[error("{origin} is not valid YAML")]
     Yaml {
-        /// The file.
+        /// The name of the file with the syntax error.
         origin: String,
         /// The parser's error, with the position.
         #[source]
@@ -56,9 +56,9 @@ pub enum ConfigError {
     /// Valid YAML with the wrong structure, such as a list in place of a block.
     #[error("{path} in {origin} is {found}, expected {expected}")]
     Shape {
-        /// The key.
+        /// The dotted path of the key whose value has the wrong structure.
         path: String,
-        /// The file.
+        /// The name of the file that contains the key.
         origin: String,
         /// The kind of node that was found.
         found: &'static str,
@@ -70,47 +70,47 @@ pub enum ConfigError {
         "{key} in {origin} needs the environment variable {variable}, which is not set; set it or write ${{{variable}:default}}"
     )]
     UnsetVariable {
-        /// The key.
+        /// The configuration key whose value uses the variable.
         key: String,
-        /// The file.
+        /// The name of the file that contains the key.
         origin: String,
-        /// The variable.
+        /// The name of the environment variable that is not set.
         variable: String,
     },
     /// A `${` lacks its closing brace or a valid name.
     #[error(
-        "{key} in {origin} has a broken variable in {text:?}; write ${{VAR}} or ${{VAR:default}}, and $${{ for a plain ${{"
+        "{key} in {origin} has a malformed variable reference in {text:?}; write ${{VAR}} or ${{VAR:default}}, and $${{ for a plain ${{"
     )]
     BrokenVariable {
-        /// The key.
+        /// The configuration key whose value has the malformed variable reference.
         key: String,
-        /// The file.
+        /// The name of the file that contains the key.
         origin: String,
-        /// The text as written.
+        /// The value as written in the file.
         text: String,
     },
     /// A command-line argument that is not a flag.
     #[error("{argument:?} is not a flag; flags are written --key=value, see --help-all")]
     NotAFlag {
-        /// The argument.
+        /// The command-line argument as it was given.
         argument: String,
     },
     /// A flag that requires a value but has none.
     #[error("flag --{key} needs a value: --{key}={expected}")]
     NoValue {
-        /// The key.
+        /// The name of the flag, without leading dashes.
         key: String,
-        /// The type of its value.
+        /// The type of the flag's value, such as `duration`.
         expected: &'static str,
     },
     /// An invalid tenant id in the runtime configuration file.
-    #[error("overrides of {tenant:?} in {origin}: {source}")]
+    #[error("invalid tenant id {tenant:?} under overrides in {origin}: {source}")]
     Tenant {
-        /// The id as written.
+        /// The tenant id as written in the file.
         tenant: String,
-        /// The file.
+        /// The name of the runtime configuration file.
         origin: String,
-        /// Why it is invalid.
+        /// Why the tenant id is invalid.
         #[source]
         source: flamelake_model::TenantIdError,
     },

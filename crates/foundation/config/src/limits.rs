@@ -153,12 +153,13 @@ fn list_labels(meanings: &[Meaning]) -> Vec<String> {
 }
 
 impl Limits {
-    /// The age from which profiles are replaced by hourly sums, if they are.
+    /// The age at which profiles are replaced by hourly sums. `None` if the tenant does not use hourly sums.
     pub fn hourly_after(&self) -> Option<Duration> {
         Some(self.retention_period).filter(|age| !age.is_zero() && *age < self.hourly_retention_period)
     }
 
-    /// Refuses a second retention that is shorter than the first. That is a slip such as `13m` for months, and would let all sums expire.
+    /// Refuses an `hourly-retention-period` that is shorter than `retention-period`. Such a value is usually a mistake, such as `13m` meant
+    /// as months, and would make all hourly sums expire.
     pub fn check_retentions(&self, origin: &str) -> Result<(), crate::ConfigError> {
         if self.hourly_retention_period.is_zero() || self.hourly_retention_period >= self.retention_period {
             return Ok(());
@@ -174,7 +175,7 @@ impl Limits {
         })
     }
 
-    /// How long anything is kept. 0 = forever.
+    /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
     pub fn whole_retention(&self) -> Duration {
         self.hourly_after().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
@@ -185,14 +186,14 @@ pub trait LimitsSource: Debug + Send + Sync {
     /// The current limits of a tenant.
     fn for_tenant(&self, tenant: &TenantId) -> Arc<Limits>;
     /// The tenants that have overrides.
-    fn named(&self) -> Vec<TenantId>;
+    fn tenants_with_overrides(&self) -> Vec<TenantId>;
     /// The limits of all tenants without overrides.
     fn default_limits(&self) -> Arc<Limits>;
-    /// The life that each name is in.
+    /// The table of each tenant name's current life. A tenant that is removed and created again under the same name starts a new life.
     fn lives(&self) -> flamelake_model::Lives {
         flamelake_model::Lives::default()
     }
-    /// Whether the admin API has set a retention of this tenant, which releases without that API would ignore.
+    /// Whether a retention period of this tenant was set through the admin API. Older releases without that API would ignore it.
     fn has_stored_retention(&self, _tenant: &TenantId) -> bool {
         false
     }
@@ -204,7 +205,7 @@ impl LimitsSource for Arc<Limits> {
         Self::clone(self)
     }
 
-    fn named(&self) -> Vec<TenantId> {
+    fn tenants_with_overrides(&self) -> Vec<TenantId> {
         Vec::new()
     }
 

@@ -2,12 +2,13 @@
 
 use flamelake_model::StatusError;
 
-/// A checked `max_nodes`; `None` = unlimited.
+/// A validated limit on the number of nodes in a flame graph. `None` means unlimited.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MaxNodes(pub Option<usize>);
 
 impl MaxNodes {
-    /// `requested` = 0 selects `default`. If `max` is not 0, values above it and negative values are refused.
+    /// Validates the node limit of a request. A `requested` value of 0 selects `default`. If `max` is not 0, values above it and negative
+    /// values are refused.
     pub fn check(requested: i64, default: i64, max: i64) -> Result<Self, StatusError> {
         let requested = if requested == 0 { default } else { requested };
         if max > 0 && requested > max {
@@ -23,7 +24,7 @@ impl MaxNodes {
         Ok(Self::as_given(requested))
     }
 
-    /// Applies no default and no maximum. 0 and negative values mean unlimited.
+    /// Uses the requested node limit without applying a default or a maximum. 0 and negative values mean unlimited.
     pub fn as_given(requested: i64) -> Self {
         Self(usize::try_from(requested).ok().filter(|nodes| *nodes > 0))
     }

@@ -91,7 +91,7 @@ impl FromText for String {
 
 impl FromText for Vec<String> {
     const KIND: &'static str = "list";
-    const EXPECTED: &'static str = "texts with commas between";
+    const EXPECTED: &'static str = "a comma-separated list";
 
     fn from_text(text: &str) -> Option<Self> {
         Some(text.split(',').map(str::trim).filter(|part| !part.is_empty()).map(str::to_owned).collect())

@@ -55,7 +55,7 @@ impl FromText for StaticRules {
             return String::new();
         }
         let config: Vec<RuleConfig> = self.iter().map(|(_, rule)| RuleConfig::from(rule)).collect();
-        serde_json::to_string(&config).expect("texts are JSON")
+        serde_json::to_string(&config).expect("recording rules contain only strings, which always serialise to JSON")
     }
 }
 

@@ -22,7 +22,8 @@ impl FromText for RelabelRules {
         if self.is_empty() {
             return String::new();
         }
-        serde_json::to_string(&self.configs().collect::<Vec<_>>()).expect("texts and numbers are JSON")
+        serde_json::to_string(&self.configs().collect::<Vec<_>>())
+            .expect("strings and numbers always serialise to JSON")
     }
 }
 

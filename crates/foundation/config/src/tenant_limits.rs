@@ -1,4 +1,5 @@
-//! Per-tenant limits: the configured defaults, then a file that is reloaded when it changes, and then what the admin API has set.
+//! Resolves the limits of each tenant from three layers: the configured defaults, the runtime configuration file, and the values set
+//! through the admin API. Later layers override earlier ones.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -25,11 +26,11 @@ struct State {
     content: Option<String>,
     of_file: BTreeMap<TenantId, FileLimits>,
     stored: BTreeMap<TenantId, BTreeMap<String, String>>,
-    /// The result of both.
+    /// The effective limits of each tenant that has overrides in the file or from the admin API.
     overrides: Arc<BTreeMap<TenantId, Arc<Limits>>>,
 }
 
-/// The limits of a tenant in the file, and the names of those that it sets.
+/// A tenant's limits according to the runtime configuration file, and the names of the limits that the file sets explicitly.
 type FileLimits = (Arc<Limits>, Vec<&'static str>);
 
 const HOURLY_RETENTION: &str = "hourly_retention_period";
@@ -48,11 +49,12 @@ impl State {
 }
 
 fn with_stored(below: &Limits, texts: &BTreeMap<String, String>) -> Limits {
-    // A value that a later release has accepted must not cost the tenant its other limits.
+    // Skip a stored value that this release cannot parse, for example one from a newer release, so that the other limits still apply.
     texts.iter().fold(below.clone(), |limits, (name, text)| set_limit(&limits, name, text).unwrap_or(limits))
 }
 
-/// The text is taken as it is, so a caller of the API cannot read the server's variables or files with it.
+/// Returns `limits` with one limit set to `text`. Variables and `-file` keys are not resolved, so a caller of the admin API cannot use them
+/// to read the server's environment or files.
 fn set_limit(limits: &Limits, name: &str, text: &str) -> Result<Limits, ConfigError> {
     let mut values = Values::new(NO_VALUES.spec_of(name).into_iter().filter(|spec| !spec.secret).cloned().collect());
     values.add(
@@ -132,13 +134,10 @@ impl TenantLimits {
         with_stored(below, texts).check_retentions("the request").map_err(|error| error.to_string())
     }
 
-    /// Replaces what the admin API has set for a tenant.
+    /// Replaces the limits that were set for a tenant through the admin API. `texts` maps the names of limits to their values.
     pub fn set_stored(&self, tenant: &str, texts: &BTreeMap<String, String>) {
-        let (Ok(tenant), mut state) =
-            (TenantId::parse(tenant), self.state.write().unwrap_or_else(PoisonError::into_inner))
-        else {
-            return;
-        };
+        let Ok(tenant) = TenantId::parse(tenant) else { return };
+        let mut state = self.state.write().unwrap_or_else(PoisonError::into_inner);
         let before = if texts.is_empty() {
             state.stored.remove(&tenant)
         } else {
@@ -177,7 +176,7 @@ impl LimitsSource for TenantLimits {
         self.overrides().get(tenant).map_or_else(|| Arc::clone(&self.defaults), Arc::clone)
     }
 
-    fn named(&self) -> Vec<TenantId> {
+    fn tenants_with_overrides(&self) -> Vec<TenantId> {
         self.overrides().keys().cloned().collect()
     }
 
@@ -246,7 +245,8 @@ fn limits_of(value: &Node, origin: &str, defaults: &Limits) -> Result<FileLimits
     values.add_parsed(value, origin, &Environment::Process)?;
     let given: Vec<_> = values.specs().iter().filter(|spec| values.is_given(spec.key)).map(|spec| spec.field).collect();
     let limits = Limits::load_over(defaults.clone(), &mut values)?;
-    // A tenant may keep its profiles for longer than others keep their sums.
+    // Compare the two retention periods only if this tenant sets the hourly one. Its own `retention_period` may exceed the default
+    // `hourly_retention_period`.
     if given.contains(&HOURLY_RETENTION) {
         limits.check_retentions(origin)?;
     }

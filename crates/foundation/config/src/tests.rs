@@ -7,22 +7,22 @@ use std::time::Duration;
 use crate::{ByteSize, Environment, Flags, Limits, LimitsSource, Secret, Section, Show, TenantLimits, Values};
 
 crate::section! {
-    /// Oven: bakes things.
+    /// Oven: an example section with one key of each common type.
     pub struct Oven {
         /// How long to bake. 0 = no limit.
         "oven.bake-time" => pub bake_time: Duration = Duration::from_secs(5400),
-        /// How much fits in.
+        /// The capacity of the oven.
         "oven.room" | "room" => pub room: ByteSize = ByteSize(64 << 20),
-        /// Hot air.
+        /// If true, the fan runs.
         "oven.fan-enabled" => pub fan_enabled: bool = false,
-        /// Plates.
+        /// The number of plates in the oven.
         "oven.plates" => pub plates: u16 = 4,
-        /// What goes in.
+        /// The names of the dishes to bake.
         "oven.dishes" => pub dishes: Vec<String> = Vec::new(),
-        /// Opens the door.
+        /// The secret code that opens the door.
         "oven.door-code" => pub door_code: Secret = Secret::default(),
         nested {
-            /// What holds for everybody.
+            /// The default limits for all tenants.
             pub limits: Limits,
         }
     }

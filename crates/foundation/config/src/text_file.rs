@@ -32,7 +32,7 @@ fn utf8(bytes: &[u8]) -> Result<String> {
         Ok(text) => Ok(text.to_owned()),
         Err(error) => {
             let line = 1 + bytes[..error.valid_up_to()].iter().filter(|byte| **byte == b'\n').count();
-            Err(not_text(format!("line {line} is not UTF-8: save the file in this encoding")))
+            Err(not_text(format!("line {line} is not UTF-8: save the file as UTF-8")))
         }
     }
 }
@@ -42,7 +42,9 @@ fn utf16(bytes: &[u8], unit: fn([u8; 2]) -> u16) -> Result<String> {
     let text: std::result::Result<String, _> = char::decode_utf16(pairs.iter().map(|pair| unit(*pair))).collect();
     match text {
         Ok(text) if rest.is_empty() => Ok(text),
-        _ => Err(not_text("the file begins as UTF-16 but is not: save it as UTF-8".to_owned())),
+        _ => {
+            Err(not_text("the file has a UTF-16 byte-order mark but is not valid UTF-16: save it as UTF-8".to_owned()))
+        }
     }
 }
 
@@ -88,7 +90,7 @@ mod tests {
 
     #[test]
     fn other_encodings_are_refused_with_the_line() {
-        assert_eq!(read(b"a: 1\nb: Gr\xf6\xdfe\n").unwrap_err(), "line 2 is not UTF-8: save the file in this encoding");
+        assert_eq!(read(b"a: 1\nb: Gr\xf6\xdfe\n").unwrap_err(), "line 2 is not UTF-8: save the file as UTF-8");
         assert!(read(b"\xff\xfea\0b").unwrap_err().contains("save it as UTF-8"));
     }
 }

@@ -21,7 +21,7 @@ impl FromText for UsageGroups {
         if self.is_empty() {
             return String::new();
         }
-        serde_json::to_string(&self.configs()).expect("texts are JSON")
+        serde_json::to_string(&self.configs()).expect("strings always serialise to JSON")
     }
 }
 
@@ -42,6 +42,6 @@ impl FromText for Sampling {
         if self.is_empty() {
             return String::new();
         }
-        serde_json::to_string(self).expect("texts and finite numbers are JSON")
+        serde_json::to_string(self).expect("strings and finite numbers always serialise to JSON")
     }
 }

@@ -55,7 +55,7 @@ impl Values {
         Self { specs, names, given: BTreeMap::new() }
     }
 
-    /// The known keys.
+    /// The descriptions of all keys that can be set.
     pub fn specs(&self) -> &[KeySpec] {
         &self.specs
     }
@@ -129,7 +129,7 @@ impl Values {
     }
 
     fn nearest(&self, name: &str) -> Option<String> {
-        // Consider both the canonical keys and all their aliases.
+        // Suggest the most similar name among the canonical keys and all their aliases.
         nearest(name, self.specs.iter().map(|spec| spec.key).chain(self.names.keys().map(String::as_str)))
             .map(str::to_owned)
     }

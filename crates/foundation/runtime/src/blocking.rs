@@ -19,7 +19,7 @@ pub fn spawn_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'stat
 
 type AnyOutput = Box<dyn Any + Send>;
 
-/// The result of [`spawn_blocking`]. The work goes on if this is dropped.
+/// A future for the result of [`spawn_blocking`]. Dropping it does not cancel the work.
 #[derive(Debug)]
 pub struct BlockingTask<T>(JoinHandle<AnyOutput>, PhantomData<fn() -> T>);
 
@@ -31,7 +31,7 @@ impl<T: 'static> Future for BlockingTask<T> {
     }
 }
 
-/// Tokio compiles its whole life cycle for each type of task, so all work has one type.
+/// Spawns type-erased work. Tokio's task code is compiled once per task type, so using a single type saves compile time and binary size.
 #[expect(clippy::disallowed_methods, reason = "all other code calls this function instead")]
 fn spawn_erased(work: Box<dyn FnOnce() -> AnyOutput + Send>) -> JoinHandle<AnyOutput> {
     match Handle::current().runtime_flavor() {

@@ -52,7 +52,7 @@ pub struct SystemClock {
     started: std::time::Instant,
 }
 
-#[expect(clippy::disallowed_methods, reason = "this is the door itself")]
+#[expect(clippy::disallowed_methods, reason = "all other code reads the system time through this type")]
 impl SystemClock {
     /// Creates a shared system clock.
     pub fn shared() -> SharedClock {
@@ -60,7 +60,7 @@ impl SystemClock {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "this is the door itself")]
+#[expect(clippy::disallowed_methods, reason = "all other code reads the system time through this type")]
 impl Clock for SystemClock {
     fn unix_nanos(&self) -> i64 {
         let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).unwrap_or_default();

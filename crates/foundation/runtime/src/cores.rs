@@ -2,7 +2,7 @@
 
 use std::sync::LazyLock;
 
-/// At least 1. It is determined once, because that reads the files of the control group.
+/// Returns the number of usable CPU cores, at least 1. The result is cached, because computing it reads cgroup files.
 pub fn cores() -> usize {
     static CORES: LazyLock<usize> = LazyLock::new(|| std::thread::available_parallelism().map_or(1, usize::from));
     *CORES

@@ -1,6 +1,6 @@
-//! The ways in which a task can bring down its process.
+//! The error that ends a process when one of its supervised tasks fails, panics or returns early.
 
-/// Why a process ended without being told to stop.
+/// Why a process stopped although no shutdown was requested.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SupervisorError {
     /// A task returned an error.
@@ -8,7 +8,7 @@ pub enum SupervisorError {
     Failed {
         /// The name of the task.
         part: &'static str,
-        /// Its error with all causes.
+        /// The task's error message, including all causes.
         message: String,
     },
     /// A task panicked.
@@ -19,8 +19,8 @@ pub enum SupervisorError {
         /// The panic message.
         message: String,
     },
-    /// A task returned before it was told to stop.
-    #[error("{part} ended by itself")]
+    /// A task returned although it had not been asked to stop.
+    #[error("{part} stopped unexpectedly")]
     Ended {
         /// The name of the task.
         part: &'static str,

@@ -23,8 +23,8 @@ use std::task::{Context, Poll, Wake, Waker};
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-/// All counts are halved each time this many turns have been taken. Only the last second or so matters then, and a new key cannot have all
-/// turns to itself for longer than that.
+/// The per-key turn counts are halved each time this many turns have been taken. Only about the last second of history then matters, so a
+/// new key cannot monopolise the turns for longer than that.
 const DECAY_EVERY: u64 = 256;
 
 /// Identifies the party to which turns are counted, such as a tenant.
@@ -115,7 +115,7 @@ impl<K: Key> FairTurns<K> {
                 }
                 inner.enqueue(key)
             };
-            // Senders are dropped unused only together with the whole semaphore. Simply try again.
+            // The receive fails only if the sender was dropped without granting a turn. In that case, queue again.
             if let Ok(turn) = turn.await {
                 return turn;
             }

@@ -1,7 +1,7 @@
 //! Finds out how much memory this process may use, and whether it is close to that limit.
 //!
-//! The limits of single components rest on estimates, so their sum can be wrong. The kernel kills a process for its actual usage, so that
-//! is checked as well.
+//! The memory limits of individual components are based on estimates, so they do not guarantee a total. The kernel kills a process based on
+//! its actual usage, so this module measures the resident memory as well.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -36,18 +36,18 @@ struct Monitor {
 }
 
 impl MemoryPressure {
-    /// Never reports pressure.
+    /// Creates an instance that never reports memory pressure.
     pub fn never() -> Self {
         Self(None)
     }
 
     /// Reports pressure when the process uses more than `max` bytes.
     pub fn above(max: u64) -> Self {
-        Self::of(max, resident_bytes)
+        Self::with_probe(max, resident_bytes)
     }
 
     /// Like [`above`](Self::above), with a custom function that measures the process.
-    pub fn of(max: u64, resident: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
+    pub fn with_probe(max: u64, resident: impl Fn() -> Option<u64> + Send + Sync + 'static) -> Self {
         let requested = AtomicU64::new(0);
         let is_high = AtomicBool::new(false);
         Self(Some(Arc::new(Monitor { max, resident: Box::new(resident), requested, is_high })))
@@ -86,7 +86,7 @@ mod tests {
     fn pressure_is_seen_and_ends() {
         let resident = Arc::new(AtomicU64::new(50));
         let seen = Arc::clone(&resident);
-        let pressure = MemoryPressure::of(100, move || Some(seen.load(Ordering::Relaxed)));
+        let pressure = MemoryPressure::with_probe(100, move || Some(seen.load(Ordering::Relaxed)));
         resident.store(101, Ordering::Relaxed);
         assert_eq!(pressure.exceeded(1), None, "not looked at yet");
         assert_eq!(pressure.exceeded(MEASURE_EVERY_BYTES), Some(100));

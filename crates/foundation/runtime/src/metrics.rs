@@ -1,7 +1,7 @@
 //! Declares and registers Prometheus metrics.
 //!
-//! Names are literals, so an invalid one is a bug, and panics. A registration never stops the process: if the registry already has a name,
-//! the second metric works without being exported, and a warning says so.
+//! Metric names are literals, so an invalid name is a bug and panics. A failed registration does not stop the process: a metric whose name
+//! is already registered still works but is not exported, and a warning is logged.
 
 use prometheus::core::Collector;
 use prometheus::{
@@ -35,7 +35,7 @@ macro_rules! metrics {
                 Self {
                     $($field: {
                         let options = prometheus::HistogramOpts::new($name, $help)$(.buckets($buckets))?;
-                        $crate::metrics::Metric::exported_to($crate::metrics::Metric::of(options, &[$($($label),*)?]), registry)
+                        $crate::metrics::Metric::exported_to($crate::metrics::Metric::from_options(options, &[$($($label),*)?]), registry)
                     },)*
                 }
             }
@@ -46,11 +46,11 @@ macro_rules! metrics {
 /// A counter, gauge or histogram, with or without labels.
 pub trait Metric: Collector + Clone + 'static {
     /// Creates the metric. It ignores buckets and labels if its kind does not have them.
-    fn of(options: HistogramOpts, labels: &[&str]) -> Self;
+    fn from_options(options: HistogramOpts, labels: &[&str]) -> Self;
 
     /// Creates a metric that is not exported yet.
     fn named(name: &str, help: &str, labels: &[&str]) -> Self {
-        Self::of(HistogramOpts::new(name, help), labels)
+        Self::from_options(HistogramOpts::new(name, help), labels)
     }
 
     /// Exports the metric, and returns it.
@@ -63,7 +63,7 @@ pub trait Metric: Collector + Clone + 'static {
 macro_rules! create {
     ($($kind:ty),* => |$options:ident, $labels:pat_param| $create:expr) => {
         $(impl Metric for $kind {
-            fn of($options: HistogramOpts, $labels: &[&str]) -> Self {
+            fn from_options($options: HistogramOpts, $labels: &[&str]) -> Self {
                 $create.expect("the literal name, labels and buckets of a metric are valid")
             }
         })*
@@ -88,7 +88,7 @@ pub fn exponential(first: f64, factor: f64, count: usize) -> Vec<f64> {
     std::iter::successors(Some(first), |bound| Some(bound * factor)).take(count).collect()
 }
 
-/// Creates the series of a counter with one label, so that their first event shows as an increase.
+/// Initialises the counter to 0 for each of these values of its only label, so that Prometheus sees the first event as an increase.
 pub fn start_at_zero(counters: &IntCounterVec, values: &[&str]) {
     values.iter().for_each(|value| drop(counters.with_label_values(&[value])));
 }

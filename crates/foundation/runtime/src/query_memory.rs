@@ -26,7 +26,7 @@ const SMALL_SHARE: u64 = 64;
 const QUIET_SHARE: u64 = 8;
 /// Maximum number of attempts per query, including the first.
 const ATTEMPTS_MAX: u32 = 3;
-/// How long a charge waits for memory that is about to be freed. The allocator returns freed memory to the system after a second.
+/// How long a query waits for memory that is about to be freed. The allocator returns freed memory to the system after a second.
 const WAIT_MAX: Duration = Duration::from_secs(3);
 const CHECK_EVERY: Duration = Duration::from_millis(20);
 
@@ -84,7 +84,7 @@ struct Attempt {
 #[derive(Clone, Debug, Default)]
 pub struct QueryMemory(Option<(Arc<QueryBudget>, Arc<Attempt>)>);
 
-/// Bytes that count against a query until this is dropped.
+/// A memory reservation that counts against a query's budget until it is dropped.
 #[derive(Debug)]
 pub struct Charge {
     memory: QueryMemory,
@@ -102,9 +102,16 @@ pub async fn within_budget<F: Future>(attempt: impl Fn() -> F) -> Result<F::Outp
 impl QueryBudget {
     /// Creates a budget of `bytes_max` for all queries together. Queries must also keep the process below the limit of `pressure`.
     pub fn new(bytes_max: u64, pressure: MemoryPressure, clock: SharedClock) -> Arc<Self> {
-        let (accounts, restart_lock) = Default::default();
-        let [next_id, restarts, refusals] = Default::default();
-        Arc::new(Self { bytes_max, pressure, clock, accounts, restart_lock, next_id, restarts, refusals })
+        Arc::new(Self {
+            bytes_max,
+            pressure,
+            clock,
+            accounts: Mutex::default(),
+            restart_lock: tokio::sync::Mutex::default(),
+            next_id: AtomicU64::default(),
+            restarts: AtomicU64::default(),
+            refusals: AtomicU64::default(),
+        })
     }
 
     /// Makes this the budget that [`within_budget`] uses. Call it once, at startup.
@@ -209,7 +216,7 @@ impl QueryBudget {
             _ if leaving >= bytes => {}
             Some((held, other)) if !other.is_frugal && (attempt.is_frugal || *held > wanted) => other.dropped.cancel(),
             Some(_) => attempt.dropped.cancel(),
-            // No other large query is to blame. Wait, because the allocator may be about to return memory.
+            // No other large query can be cancelled. Wait instead, because the allocator may be about to return memory to the system.
             None => {}
         }
         false
@@ -252,7 +259,7 @@ impl Charge {
     }
 
     /// Charges `bytes` to the current query, as [`set`](Self::set) does.
-    pub async fn of(bytes: usize) -> Self {
+    pub async fn reserve(bytes: usize) -> Self {
         let mut charge = Self::empty();
         charge.set(bytes).await;
         charge
@@ -270,7 +277,8 @@ impl Charge {
         self.bytes = bytes;
     }
 
-    /// Adds `bytes` if they fit now, for a thread that cannot wait. After a refusal, the query should wait for them with [`set`](Self::set).
+    /// Adds `bytes` to the charge without waiting, and returns whether they fit. This is for threads that cannot await. After `false`, the
+    /// query should wait for the memory with [`set`](Self::set).
     pub fn try_add(&mut self, bytes: usize) -> bool {
         let Some((budget, attempt)) = &self.memory.0 else { return true };
         let bytes = bytes as u64 / STEP_BYTES * STEP_BYTES;

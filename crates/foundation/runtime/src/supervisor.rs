@@ -1,7 +1,7 @@
 //! Supervises the parts of a process. Parts start one after another and stop in reverse order, each within its timeout. Parts of the same
 //! stage stop concurrently.
 //!
-//! A part is either a task that runs until it is told to stop, or a stop hook for something that is already running. A task that returns
+//! A part is either a task that runs until it is cancelled, or a stop hook for something that is already running. A task that returns
 //! early, fails or panics ends the process, because a restart is better than a server with a part missing.
 
 use std::fmt;
@@ -104,7 +104,7 @@ impl Supervisor {
             Some(error) = self.ended.recv() => Err(error),
         };
         if let Err(error) = &outcome {
-            error!(%error, "a part of the process is gone, stopping the rest");
+            error!(%error, "a component of the server has failed; stopping all other components");
         }
         // After a failure, stop quickly: the broken part may block the others, and a restart fixes it.
         let within_max = if outcome.is_ok() { Duration::MAX } else { STOP_TIMEOUT_AFTER_FAILURE };
@@ -134,7 +134,7 @@ impl Part {
             Work::Hook(stop) => times_out(clock, within, stop).await,
         };
         if late {
-            warn!(part = self.name, within = ?within, "did not stop in time and was cut off");
+            warn!(part = self.name, within = ?within, "a component did not stop within its shutdown timeout and was aborted");
         }
     }
 }

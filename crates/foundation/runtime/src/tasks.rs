@@ -1,5 +1,5 @@
-//! Background tasks that a component runs for its whole lifetime. If one of them ends without being told to, the component has failed, and
-//! its supervisor learns that from [`Tasks::failed`].
+//! Background tasks that a component runs for its whole lifetime. If a task ends before it is cancelled, the component has failed, and
+//! [`Tasks::failed`] reports the failure to the supervisor.
 
 use std::any::Any;
 use std::panic::AssertUnwindSafe;
@@ -55,7 +55,7 @@ impl Tasks {
         }
     }
 
-    /// Waits until all tasks have ended. The caller must tell them to stop first.
+    /// Waits until all tasks have ended. The caller must cancel their stop token first.
     pub async fn join(&self) {
         let running = std::mem::take(&mut *self.running.lock());
         for task in running {
@@ -91,7 +91,7 @@ pub(crate) async fn panic_if_injected<T>(name: &'static str, work: impl Future<O
 
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no text".to_owned())
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "the panic has no message".to_owned())
 }
 
 #[cfg(test)]
@@ -112,6 +112,6 @@ mod tests {
         tasks.join().await;
         let tasks = Tasks::default();
         tasks.spawn("short", &CancellationToken::new(), async {});
-        assert_eq!(tasks.failed().await.to_string(), "short ended by itself");
+        assert_eq!(tasks.failed().await.to_string(), "short stopped unexpectedly");
     }
 }

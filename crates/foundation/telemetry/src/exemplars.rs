@@ -28,7 +28,7 @@ struct Exemplar {
 
 impl Exemplars {
     /// Records an observation of the histogram `name`. `labels` must be sorted by name, and `bounds` are the upper bounds of its buckets.
-    pub fn note(
+    pub fn record(
         &self,
         name: &str,
         labels: &[(&str, &str)],
@@ -116,7 +116,7 @@ mod tests {
         for (value, trace) in [(0.7, "aa"), (0.8, "bb"), (5.0, "cc")] {
             wait.with_label_values(&["GET", "/x/{*rest}"]).observe(value);
             let ids = TraceIds { trace: trace.to_owned(), span: "01".to_owned() };
-            exemplars.note("wait_seconds", &[("method", "GET"), ("route", "/x/{*rest}")], &bounds, value, ids, 7.25);
+            exemplars.record("wait_seconds", &[("method", "GET"), ("route", "/x/{*rest}")], &bounds, value, ids, 7.25);
         }
         served.inc();
         let text = exemplars.open_metrics(&crate::encode(&registry).unwrap());

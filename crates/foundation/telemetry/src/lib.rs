@@ -1,4 +1,4 @@
-//! The process's own telemetry: server logs, traces, metrics and build information. It knows nothing about profiles.
+//! The process's own telemetry: server logs, traces, metrics and build information. Nothing in this crate is specific to profiles.
 
 mod build_info;
 mod config;
@@ -15,5 +15,5 @@ pub use config::TelemetryConfig;
 pub use exemplars::{Exemplars, OPEN_METRICS};
 pub use logs::{TelemetryError, TelemetryGuard, check, init};
 pub use metrics::{encode, encode_for, new_registry};
-pub use spans::{SPAN, TraceIds, continue_trace, trace_headers, trace_of};
+pub use spans::{SPAN, TraceIds, continue_trace, exported_trace_ids, trace_headers};
 pub use tenants::OTHER_TENANTS;

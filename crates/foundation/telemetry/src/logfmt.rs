@@ -11,11 +11,11 @@ use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
 use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::registry::LookupSpan;
 
-/// Formats whole events.
+/// Formats a log event as one logfmt line.
 #[derive(Debug)]
 pub(crate) struct Logfmt;
 
-/// Formats the fields of spans the same way.
+/// Formats the fields of a span as logfmt `key=value` pairs.
 #[derive(Debug)]
 pub(crate) struct LogfmtFields;
 

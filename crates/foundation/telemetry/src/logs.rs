@@ -18,7 +18,7 @@ pub enum TelemetryError {
     /// `log.level` cannot be parsed.
     #[error("log.level {level:?} is neither a level nor a list of module=level")]
     Level {
-        /// The configured value.
+        /// The configured value of `log.level`.
         level: String,
         /// The parser's error.
         #[source]
@@ -27,20 +27,20 @@ pub enum TelemetryError {
     /// `log.format` is unknown.
     #[error("log.format {format:?} is unknown: use logfmt or json")]
     Format {
-        /// The configured value.
+        /// The configured value of `log.format`.
         format: String,
     },
     /// The OTLP exporter refused its endpoint.
     #[error("tracing.otlp-endpoint {endpoint:?} cannot be used")]
     Endpoint {
-        /// The configured value.
+        /// The configured value of `tracing.otlp-endpoint`.
         endpoint: String,
         /// The exporter's error.
         #[source]
         source: opentelemetry_otlp::ExporterBuildError,
     },
     /// A global subscriber is already installed.
-    #[error("logs are set up twice in one process")]
+    #[error("cannot set up logging: it is already initialised in this process")]
     AlreadyInitialised,
 }
 

@@ -47,7 +47,7 @@ pub fn trace_headers(set: impl FnMut(&str, String)) {
 }
 
 /// The ids of a span, or `None` if it is not exported.
-pub fn trace_of(span: &Span) -> Option<TraceIds> {
+pub fn exported_trace_ids(span: &Span) -> Option<TraceIds> {
     if span.is_disabled() {
         return None;
     }
@@ -115,7 +115,7 @@ mod tests {
         with_tracer(|| {
             let span = tracing::trace_span!(target: SPAN, "request");
             continue_trace(&span, |name| (name == "traceparent").then_some(PARENT));
-            let ids = trace_of(&span).unwrap();
+            let ids = exported_trace_ids(&span).unwrap();
             assert_eq!(ids.trace, "0af7651916cd43dd8448eb211c80319c");
             assert_ne!(ids.span, "b7ad6b7169203331");
             let headers = span.in_scope(sent);
@@ -128,12 +128,12 @@ mod tests {
         with_tracer(|| {
             let span = tracing::trace_span!(target: SPAN, "request");
             continue_trace(&span, |_| Some("nonsense"));
-            assert_eq!(trace_of(&span).unwrap().trace.len(), 32);
+            assert_eq!(exported_trace_ids(&span).unwrap().trace.len(), 32);
             let span = tracing::trace_span!(target: SPAN, "request");
             continue_trace(&span, |name| {
                 (name == "traceparent").then_some("00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-00")
             });
-            assert_eq!(trace_of(&span), None);
+            assert_eq!(exported_trace_ids(&span), None);
         });
     }
 
@@ -141,6 +141,6 @@ mod tests {
     fn without_traces_there_is_nothing() {
         let span = tracing::trace_span!(target: SPAN, "request");
         continue_trace(&span, |_| Some(PARENT));
-        assert_eq!((trace_of(&span), span.in_scope(sent)), (None, HashMap::new()));
+        assert_eq!((exported_trace_ids(&span), span.in_scope(sent)), (None, HashMap::new()));
     }
 }

@@ -64,14 +64,14 @@ async fn a_query_that_never_fits_is_told_how_to_narrow_it() {
 
 #[tokio::test(start_paused = true)]
 async fn only_small_queries_run_in_a_process_that_is_full() {
-    let budget = budget(MemoryPressure::of(100, || Some(100)));
+    let budget = budget(MemoryPressure::with_probe(100, || Some(100)));
     assert_eq!(grow(&budget, 2).await, Ok(false));
     assert!(grow(&budget, 3).await.is_err());
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
-    let budget = budget(MemoryPressure::of(10 << 20, || Some(0)));
+    let budget = budget(MemoryPressure::with_probe(10 << 20, || Some(0)));
     let query = || async {
         let mut charge = Charge::empty();
         let granted = [10, 11].map(|mebibytes| charge.try_add(mebibytes * MIB));
@@ -82,7 +82,7 @@ async fn a_thread_that_cannot_wait_gets_memory_only_if_it_fits() {
 
 #[tokio::test(start_paused = true)]
 async fn small_queries_do_not_measure_the_process() {
-    let budget = budget(MemoryPressure::of(100, || panic!("measured")));
+    let budget = budget(MemoryPressure::with_probe(100, || panic!("measured")));
     assert_eq!(grow(&budget, 2).await, Ok(false));
 }
 
@@ -90,7 +90,7 @@ async fn small_queries_do_not_measure_the_process() {
 async fn a_query_within_a_query_is_a_part_of_it() {
     let budget = budget(MemoryPressure::never());
     let outer = || async {
-        let _held = Charge::of(100 * MIB).await;
+        let _held = Charge::reserve(100 * MIB).await;
         grow(&budget, 30).await
     };
     assert!(budget.run(outer).await.is_err());
