@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use prost_types::{FileDescriptorSet, method_options::IdempotencyLevel};
 
-/// Written by hand in `src/generated/stack_trace_selector.rs`.
+/// The protobuf message that is not generated, because `src/generated/stack_trace_selector.rs` implements it manually.
 const SELECTOR: &str = ".types.v1.StackTraceSelector";
 
 type Result<T> = std::result::Result<T, Box<dyn std::error::Error>>;
@@ -88,7 +88,8 @@ fn json(descriptors: &[u8], out: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Makes a generated line that writes 64-bit integers use `src/decimals.rs`. Any other line is returned as it is.
+/// Rewrites a generated line that serialises 64-bit integers so that it uses the allocation-free wrappers of `src/decimals.rs`. Other lines
+/// are returned unchanged.
 fn without_allocation(line: &str) -> String {
     if let Some(start) = line.strip_suffix(".iter().map(ToString::to_string).collect::<Vec<_>>())?;") {
         return format!("{}))?;", start.replace("&self.", "&crate::decimals::Decimals(&self."));

@@ -1,6 +1,7 @@
-//! Writes 64-bit integers as proto3 JSON wants them, which is as strings.
+//! Serialises 64-bit integers as strings, as proto3 JSON requires.
 //!
-//! The generated code would allocate a string for each one, and a flame graph or a profile is little else. `build.rs` makes it call this.
+//! The generated code would allocate a string per integer, and flame graphs and profiles consist mostly of integers. `build.rs` rewrites
+//! that code to use these wrappers.
 
 use serde::{Serialize, Serializer};
 

@@ -23,7 +23,7 @@ pub struct Document {
     metadata: Metadata,
     timeline: Option<Timeline>,
     groups: Option<BTreeMap<String, Timeline>>,
-    /// Always `null`.
+    /// An unused field of the flamebearer format, which is always `null`.
     heatmap: Option<()>,
     #[serde(skip_serializing_if = "is_zero")]
     left_ticks: i64,
@@ -41,7 +41,7 @@ pub struct Timeline {
     pub samples: Vec<u64>,
     /// Width of a bar in seconds.
     pub duration_delta: i64,
-    /// Always `null`.
+    /// An unused field of the flamebearer format, which is always `null`.
     pub watermarks: Option<()>,
 }
 

@@ -9,7 +9,9 @@ pub fn go_pgo_refusal(profile: &Profile) -> Option<&'static str> {
     };
     let mut types = profile.sample_type.iter().map(|own| (text(own.r#type), text(own.unit)));
     if !types.any(|own| matches!(own, ("samples", "count") | ("cpu", "nanoseconds"))) {
-        return Some("go build -pgo takes CPU profiles only: choose a type of cpu in nanoseconds, or of samples");
+        return Some(
+            "go build -pgo takes CPU profiles only: choose a profile type with the sample type cpu:nanoseconds or samples:count",
+        );
     }
     if profile.function.iter().all(|function| function.start_line == 0) {
         return Some(

@@ -5,7 +5,7 @@ use flamelake_pprof::reader::{Fault, Reader};
 
 use self::Kind::{Bool, Message, Messages, Number, Numbers, Texts};
 
-/// The name and the kind of each field of a message, by its number from 1.
+/// The JSON name and the type of each field of a protobuf message. The entry at index `i` describes field number `i + 1`.
 type Fields = &'static [(&'static str, Kind)];
 
 #[derive(Clone, Copy)]
@@ -41,7 +41,8 @@ const PROFILE: Fields = &[
     ("defaultSampleType", INT),
 ];
 
-/// Converts a profile that this program has written: without default values, and with the entries of each list next to each other.
+/// Converts a protobuf-encoded profile to JSON. The input must come from Flamelake's own encoder, which omits default values and writes the
+/// entries of each repeated field consecutively.
 pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
     let mut writer =
         Writer { out: Vec::with_capacity(encoded.len() * 4), small: vec![[0; 8]; encoded.len().min(SMALL_MAX)] };
@@ -51,13 +52,13 @@ pub fn profile_to_json(encoded: &[u8]) -> Result<Vec<u8>, StatusError> {
     Ok(writer.out)
 }
 
-/// A smaller number fits into eight bytes with its quotes and a comma.
+/// The JSON text of numbers below this value is cached. With its quotes and a comma, it fits into eight bytes.
 const SMALL_MAX: usize = 100_000;
 
 struct Writer {
-    /// Every value is followed by a comma, which the end of its list or object replaces.
+    /// The JSON output. A comma is written after every value, and the last comma of a list or object is replaced by the closing bracket.
     out: Vec<u8>,
-    /// The text of each small number so far, padded with zeros. Stacks repeat the same ids many times.
+    /// A cache of the JSON text of small numbers, indexed by value and padded with zeros. Stacks repeat the same ids many times.
     small: Vec<[u8; 8]>,
 }
 
@@ -68,21 +69,23 @@ impl Writer {
         let mut seen = 0_u32;
         while !reader.is_empty() {
             let (number, wire) = reader.tag()?;
-            let (name, kind) = *fields.get(number as usize - 1).ok_or("a field is unknown")?;
+            let (name, kind) = *fields.get(number as usize - 1).ok_or("the profile has an unknown protobuf field")?;
             if matches!((kind, reader.rest), (Numbers { .. }, [0, ..])) {
                 reader.bytes()?;
                 continue;
             }
             if number != open_list {
                 if seen >> number & 1 == 1 {
-                    return Err("a field occurs twice");
+                    return Err("a protobuf field of the profile occurs twice");
                 }
                 self.close_list(open_list);
-                (open_list, seen) =
-                    (if matches!(kind, Numbers { .. } | Messages(_) | Texts) { number } else { 0 }, seen | 1 << number);
+                let is_list = matches!(kind, Numbers { .. } | Messages(_) | Texts);
+                open_list = if is_list { number } else { 0 };
+                seen |= 1 << number;
                 self.out.push(b'"');
                 self.out.extend_from_slice(name.as_bytes());
                 self.out.extend_from_slice(b"\":[");
+                // Only a list keeps the opening bracket.
                 self.out.truncate(self.out.len() - usize::from(open_list == 0));
             }
             match kind {
@@ -95,8 +98,10 @@ impl Writer {
                     self.out.push(b',');
                 }
                 Texts => {
-                    let text = std::str::from_utf8(reader.bytes()?).map_err(|_| "a string is not UTF-8")?;
-                    serde_json::to_writer(&mut self.out, text).map_err(|_| "a string cannot be written")?;
+                    let text = std::str::from_utf8(reader.bytes()?)
+                        .map_err(|_| "a string of the profile is not valid UTF-8")?;
+                    serde_json::to_writer(&mut self.out, text)
+                        .map_err(|_| "a string of the profile cannot be written as JSON")?;
                     self.out.push(b',');
                 }
             }

@@ -1,7 +1,7 @@
-//! Encodes the answer with a flame graph as protobuf, in one pass over its numbers.
+//! A fast protobuf encoder for responses that contain a flame graph. It makes a single pass over the graph's numbers.
 //!
-//! The generated code measures each number once for every message around it, and then writes it byte by byte. That took a tenth of a
-//! query.
+//! The generated encoder computes the length of each number once per enclosing message, and then writes it byte by byte. That would take
+//! about a tenth of the time of a query.
 
 use flamelake_pprof::VarintWriter;
 use prost::bytes::{Buf, BufMut};
@@ -11,10 +11,10 @@ use serde::Serialize;
 
 use crate::querier::v1::{FlameGraph, Level, SelectMergeStacktracesResponse};
 
-/// The tag and the length of a flame graph between 16 KiB and 2 MiB need this, and most are that large.
+/// The size of the protobuf tag and length prefix of a flame graph between 16 KiB and 2 MiB, which covers most flame graphs.
 const HEADER_BYTES_USUAL: usize = 4;
 
-/// A response that has the same bytes and the same JSON as the message within.
+/// A wrapper that encodes a `SelectMergeStacktracesResponse` faster. Its protobuf and JSON output equal those of the wrapped message.
 #[derive(Clone, Debug, Default, Serialize)]
 #[serde(transparent)]
 pub struct StacktracesAnswer(pub SelectMergeStacktracesResponse);
@@ -63,7 +63,7 @@ impl Message for StacktracesAnswer {
 
 fn put_graph(FlameGraph { names, levels, total, max_self }: &FlameGraph, bytes: &mut Vec<u8>) {
     let numbers: usize = levels.iter().map(|level| level.values.len()).sum();
-    // Most numbers have at most four bytes.
+    // Reserve four bytes per number, which is enough for most varints in a flame graph.
     bytes.reserve(string::encoded_len_repeated(1, names) + 4 * numbers);
     string::encode_repeated(1, names, bytes);
     let mut packed = Vec::new();
@@ -101,7 +101,7 @@ mod tests {
         let levels = [&numbers[..], &[], &[0], &numbers[..50]].map(|values| Level { values: values.to_vec() }).into();
         let full =
             FlameGraph { names: vec!["total".into(), String::new(), "größe".into()], levels, total: -7, max_self: 9 };
-        // Their lengths need three and four bytes.
+        // The length prefixes of these two graphs take three and four bytes.
         let [usual, huge] =
             [20_000, 3 << 20].map(|bytes| FlameGraph { names: vec!["a".repeat(bytes)], ..full.clone() });
         for flamegraph in [None, Some(FlameGraph::default()), Some(full), Some(usual), Some(huge)] {

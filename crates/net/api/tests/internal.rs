@@ -338,7 +338,7 @@ fn a_call_trie_is_sent_only_to_a_querier_that_lacks_it() {
     assert_eq!(send(&second, &first).1.unwrap_err().code, ErrorCode::Internal);
 }
 
-/// Such a release skips the fields that it does not know.
+/// An older release skips unknown protobuf fields, so a new query must select the same rows without them.
 #[test]
 fn an_earlier_release_reads_new_queries_as_ones_with_the_same_rows() {
     let as_before = |mut asked: PartialQuery| {

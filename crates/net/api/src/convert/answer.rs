@@ -37,7 +37,7 @@ pub struct AnswerAssembler {
     data: Vec<u8>,
     bytes_max: usize,
     end: Option<v1::AnswerEnd>,
-    /// It has the call tries that the answer may name without sending them.
+    /// The query's demand. It holds the call tries that the caller has cached, which the answer may refer to by id instead of sending them.
     demand: Demand,
 }
 
@@ -51,11 +51,11 @@ impl AnswerAssembler {
     /// Appends the next chunk. Fails with `resource_exhausted` if the answer exceeds the size limit.
     pub fn push(&mut self, chunk: v1::AnswerChunk) -> Result<(), StatusError> {
         if self.end.is_some() {
-            return Err(incomplete_answer("a piece came after the end"));
+            return Err(incomplete_answer("a chunk arrived after the end marker"));
         }
         if self.data.len() + chunk.data.len() > self.bytes_max {
             return Err(StatusError::resource_exhausted(format!(
-                "a partial answer is larger than {} bytes: ask for a shorter time or fewer series",
+                "a partial answer is larger than {} bytes (rpc.message-bytes-max): query a shorter time range or fewer series",
                 self.bytes_max
             )));
         }
@@ -64,20 +64,21 @@ impl AnswerAssembler {
         Ok(())
     }
 
-    /// Estimates the memory needed to decode the chunks received so far. A tree node takes about six bytes encoded and thirty decoded.
-    /// A call trie only doubles.
+    /// Estimates the memory needed to decode the chunks received so far. A tree node takes about six bytes encoded and thirty decoded,
+    /// whereas a call trie only doubles in size.
     pub fn decoded_bytes_estimate(&self) -> usize {
         self.data.len() * if self.demand.whole.is_some() { 3 } else { 6 }
     }
 
     /// Decodes the answer. Fails with `unavailable` if it is incomplete.
     pub fn finish(self) -> Result<PartialAnswer, StatusError> {
-        let end = self.end.ok_or_else(|| incomplete_answer("it ended without an end mark"))?;
+        let end = self.end.ok_or_else(|| incomplete_answer("the stream closed before the end marker arrived"))?;
         if end.bytes != self.data.len() as u64 {
-            return Err(incomplete_answer("pieces are missing"));
+            return Err(incomplete_answer("the received size differs from the size in the end marker"));
         }
-        let result = v1::PartialResult::decode(Bytes::from(self.data))
-            .map_err(|error| StatusError::internal(format!("a partial answer does not decode: {error}")))?;
+        let result = v1::PartialResult::decode(Bytes::from(self.data)).map_err(|error| {
+            StatusError::internal(format!("cannot decode the partial query result from another process: {error}"))
+        })?;
         Ok(PartialAnswer { result: decode_result(result, self.demand)?, stats: end.stats.unwrap_or_default().into() })
     }
 }
@@ -124,7 +125,9 @@ impl From<PartialResult> for v1::PartialResult {
 
 fn decode_result(result: v1::PartialResult, demand: Demand) -> Result<PartialResult, StatusError> {
     let Some(result) = result.result else {
-        return Err(StatusError::internal("a partial answer of a kind that this version does not know"));
+        return Err(StatusError::internal(
+            "another process sent a kind of query result that this version does not support: finish the upgrade",
+        ));
     };
     Ok(match result {
         kind::Result::Strings(strings) => PartialResult::Strings(strings.strings.into_iter().collect()),

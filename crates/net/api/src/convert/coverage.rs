@@ -1,4 +1,4 @@
-//! Converts the pushes of processes, and filters by process, to and from `flamelake.query.v1`.
+//! Converts coverage (which processes pushed profiles, and when) and process filters to and from `flamelake.query.v1`.
 
 use flamelake_model::coverage::{Coverage, GroupSums, ProcessCoverage, PushSummary};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
@@ -100,7 +100,9 @@ impl TryFrom<v1::ProcessCoverage> for ProcessCoverage {
             sums.bursts.len() == sums.sums.len() && sums.bursts.iter().all(|summary| (*summary as usize) < count)
         };
         if count == 0 || !process.groups.iter().all(fits) {
-            return Err(StatusError::internal("the sums of a partial answer do not match its pushes"));
+            return Err(StatusError::internal(
+                "the query result from another process is malformed: its sums refer to pushes that it does not list",
+            ));
         }
         let summary = |summary: process_coverage::Burst| PushSummary {
             first_ms: summary.first_ms,

@@ -166,5 +166,5 @@ fn timestamps(columns: &v1::FunctionPoints) -> Result<Vec<TimestampMs>, StatusEr
 }
 
 fn malformed_columns() -> StatusError {
-    StatusError::internal("functions of a partial answer have columns that do not fit each other")
+    StatusError::internal("the query result from another process is malformed: its function columns are inconsistent")
 }

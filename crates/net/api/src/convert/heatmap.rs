@@ -61,7 +61,10 @@ impl TryFrom<v1::HeatmapDots> for HeatmapDots {
         let sets: Vec<Labels> = columns.label_sets.iter().map(Labels::from).collect();
         let labels_at = |at: usize| match columns.labels.get(at) {
             None => Ok(Labels::default()),
-            Some(&set) => sets.get(set as usize).cloned().ok_or_else(|| malformed_columns("labels that are not there")),
+            Some(&set) => sets
+                .get(set as usize)
+                .cloned()
+                .ok_or_else(|| malformed_columns("an index of a label set that does not exist")),
         };
         let dot = |at: usize| {
             let key = DotKey {
@@ -83,5 +86,5 @@ fn id_at(column: &[u8], at: usize) -> [u8; 16] {
 }
 
 fn malformed_columns(what: &str) -> StatusError {
-    StatusError::internal(format!("a partial heatmap has {what}"))
+    StatusError::internal(format!("the heatmap from another process is malformed: it has {what}"))
 }

@@ -1,4 +1,4 @@
-//! Converts local top-k lists and the demands for them to and from `flamelake.query.v1`.
+//! Converts the heaviest nodes of a tree (`LocalTopK`), and the request for them (`Demand`), to and from `flamelake.query.v1`.
 
 use std::sync::Arc;
 
@@ -12,7 +12,7 @@ impl From<&LocalTopK> for v1::Treetop {
     fn from(top: &LocalTopK) -> Self {
         let nodes = top.nodes();
         let unit = common_divisor(nodes.iter().flat_map(|node| [node.value, node.rest]));
-        // A whole tree has no rests, and a list has no values either.
+        // Send an all-zero column as empty. `rests` is all zeros for a complete tree, and `values` is too for a plain list of paths.
         let column = |number: fn(&LocalTopKNode) -> i64| match nodes.iter().any(|node| number(node) != 0) {
             true => nodes.iter().map(|node| number(node) / unit).collect(),
             false => Vec::new(),
@@ -43,7 +43,7 @@ impl TryFrom<v1::Treetop> for LocalTopK {
                 rest: number(&top.rests, at)?,
             })
         };
-        // Without any node, the local top-k is refused as malformed.
+        // If a column is malformed, `nodes` stays empty, and `LocalTopK::new` then returns the error.
         let nodes = (0..top.parent_distances.len()).map(node).collect::<Option<Vec<_>>>().unwrap_or_default();
         Self::new(top.names, nodes, top.bound)
     }

@@ -37,7 +37,7 @@ impl From<&PartialQuery> for v1::PartialQuery {
             }
             PartialQuery::Tree { filter, .. } => (Some(filter), Kind::Tree(kind::Tree::default())),
             PartialQuery::TreeSet { filter, demand, .. } => {
-                // An earlier release is quicker to send all nodes if it has no demand.
+                // Omit the demand if all nodes are requested, because older releases answer faster without one.
                 let is_all = demand.heaviest == usize::MAX && demand.whole.is_some();
                 let whole = demand.whole.as_ref().map(Into::into);
                 (Some(filter), Kind::Tree(kind::Tree { demand: (!is_all).then(|| demand.into()), whole }))
@@ -195,7 +195,7 @@ fn check_step(step_ms: i64) -> Result<(), StatusError> {
 }
 
 fn missing(what: &str) -> StatusError {
-    StatusError::invalid_argument(format!("the query has no {what}"))
+    StatusError::invalid_argument(format!("the query from another process is incomplete: it has no {what}"))
 }
 
 impl From<&Selection> for v1::Selection {
@@ -235,7 +235,9 @@ impl TryFrom<v1::Selection> for Selection {
                 v1::matcher::Op::Match => MatchOp::Matches,
                 v1::matcher::Op::NotMatch => MatchOp::MatchesNot,
                 v1::matcher::Op::Unspecified => {
-                    return Err(StatusError::invalid_argument("a matcher's operator is unknown to this version"));
+                    return Err(StatusError::invalid_argument(
+                        "the query has a label matcher with an operator that this version does not support",
+                    ));
                 }
             };
             Matcher::new(&matcher.name, op, &matcher.value)

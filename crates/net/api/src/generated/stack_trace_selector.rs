@@ -1,4 +1,5 @@
-//! `types.v1.StackTraceSelector`. Generated code would drop a filter that it does not know, and the answer would be unfiltered in silence.
+//! A manual implementation of `types.v1.StackTraceSelector` that records unknown fields. Generated code would drop an unknown filter, and
+//! the query would silently return unfiltered results.
 
 use std::collections::BTreeMap;
 
@@ -14,13 +15,13 @@ use crate::types::v1::{GoPgo, Location};
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct StackTraceSelector {
-    /// The start of the stacks, root first. Empty selects all.
+    /// Selects the stacks that start with these frames, root first. An empty list selects all stacks.
     #[serde(alias = "call_site", skip_serializing_if = "Vec::is_empty")]
     pub call_site: Vec<Location>,
     /// How to trim the stacks for the Go compiler. If it is set, `call_site` is ignored.
     #[serde(alias = "go_pgo", skip_serializing_if = "Option::is_none")]
     pub go_pgo: Option<GoPgo>,
-    /// A further field that the request had.
+    /// The name or number of an unsupported field in the request, if there was one, so that the request can be refused.
     #[serde(flatten, skip_serializing, deserialize_with = "first_field")]
     pub unknown_field: Option<String>,
 }

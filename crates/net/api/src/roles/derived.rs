@@ -6,27 +6,28 @@ use async_trait::async_trait;
 use flamelake_model::selector::Selector;
 use flamelake_model::{StatusError, TenantId, TimeRange};
 
-/// A block of single profiles that a delete, the retention or hourly sums may take profiles from.
+/// A block of individual profiles from which a delete, retention or the conversion to hourly sums may remove profiles.
 #[derive(Clone, Copy, Debug)]
 pub struct LeavingBlock {
     /// The block's ULID.
     pub id: u128,
-    /// The time of its earliest profile, in Unix nanoseconds.
+    /// The time of the block's earliest profile, in Unix nanoseconds.
     pub min_time_ns: i64,
-    /// The time of its latest profile, in Unix nanoseconds.
+    /// The time of the block's latest profile, in Unix nanoseconds.
     pub max_time_ns: i64,
 }
 
 /// Stored data that is derived from profiles.
 #[async_trait]
 pub trait DerivedData: Debug + Send + Sync {
-    /// Called while the blocks are still live. It can be called several times for the same block.
+    /// Called before profiles are removed from these blocks, while the blocks can still be read. It can be called several times for the
+    /// same block.
     async fn before_removal(&self, _tenant: &TenantId, _blocks: &[LeavingBlock]) {}
 
     /// Called when the removal has ended, whether or not it has changed the blocks. A crash can prevent this call.
     async fn after_removal(&self, _tenant: &TenantId, _blocks: &[LeavingBlock]) {}
 
-    /// Removes every stored copy of what may come from the matching profiles. The profiles are no longer in any answer.
+    /// Removes all stored data that may be derived from the matching profiles. Queries already exclude these profiles when it is called.
     ///
     /// It is called several times for one delete, with the same `delete_id`.
     async fn erase(

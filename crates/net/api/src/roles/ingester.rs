@@ -29,7 +29,7 @@ pub struct AppendFrame {
     pub encoded: Bytes,
     /// Chooses the shard if the frame's service is spread over several ingesters.
     pub shard_key: u64,
-    /// Saves an ingester in the same process from decoding the frame again.
+    /// The decoded frame, if available, so that an ingester in the same process need not decode it again.
     pub decoded: Option<Arc<Frame>>,
 }
 
@@ -87,9 +87,11 @@ pub trait IngesterQueryApi: Send + Sync {
 /// Moves an ingester's rows into blocks on request.
 #[async_trait]
 pub trait IngesterAdminApi: Send + Sync {
-    /// Writes and commits the head of one tenant, or of all tenants. For one tenant, it also opens its marks again if they were lost.
+    /// Writes the in-memory rows (the head) of one tenant, or of all tenants, into blocks and commits them. For a single tenant, it also
+    /// restores the ingester's open marks in the tenant's catalog if they were lost.
     async fn flush(&self, tenant: Option<TenantId>) -> Result<(), StatusError>;
-    /// Flushes all tenants and deletes the covered log. Fails if the logs still hold anything that was acknowledged before the call.
+    /// Flushes all tenants and deletes the parts of the write-ahead log that blocks now cover. Fails if the log still holds data that was
+    /// acknowledged before the call.
     async fn purge_log(&self) -> Result<(), StatusError>;
 }
 
@@ -101,8 +103,8 @@ impl<T: IngesterAppendApi + IngesterQueryApi + IngesterAdminApi> IngesterApi for
 /// The ingesters that accept pushes, according to the ring at this moment.
 #[async_trait]
 pub trait AppendTargets: Send + Sync {
-    /// At most `count` ingesters for a service whose tenant uses `tenant_shards` ingesters: the service's owner first, then the others of
-    /// its tenant, then their neighbours. Empty if no ingester accepts pushes.
+    /// Returns up to `count` ingesters for a service whose tenant is spread over `tenant_shards` ingesters. The service's owner comes
+    /// first, then the tenant's other ingesters, then their neighbours on the ring. Empty if no ingester accepts pushes.
     fn for_service(
         &self,
         tenant: &TenantId,
@@ -110,8 +112,8 @@ pub trait AppendTargets: Send + Sync {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<Member<dyn IngesterAppendApi>>;
-    /// The number of ingesters on which all distributors agree for a profile of this time, of a service or else of the whole tenant.
-    /// `needed` is what this distributor's own traffic calls for.
+    /// Returns the number of ingesters over which all distributors spread a service, or the whole tenant if `service` is `None`, for a
+    /// profile with the timestamp `time_ns`. `needed` is the number that this distributor's own traffic requires.
     fn agree_on_shards(&self, _tenant: &TenantId, _service: Option<&str>, needed: usize, _time_ns: i64) -> usize {
         needed
     }
@@ -124,9 +126,10 @@ pub trait AppendTargets: Send + Sync {
 pub struct IngesterSet {
     /// Increases with every change of membership. It is 0 if the server runs without a ring.
     pub epoch: u64,
-    /// A complete answer requires a response from each of them, unless it is in `marking`.
+    /// The ingesters. A complete query result requires a response from each of them, except possibly those in `marking`.
     pub members: Vec<Member<dyn IngesterQueryApi>>,
-    /// The names of the members that hold rows of a tenant only while they have an open mark in its catalog.
+    /// The names of the ingesters that record in a tenant's catalog (with an open mark) whenever they hold its rows. A query can skip such
+    /// an ingester if the catalog has no open mark for it.
     pub marking: BTreeSet<String>,
 }
 
@@ -159,7 +162,8 @@ pub trait QueryTargets: Send + Sync {
 /// The ingesters that a delete must flush and purge.
 #[async_trait]
 pub trait AdminTargets: Send + Sync {
-    /// Learns of all ingesters that have acknowledged a push so far, even without etcd. Fails with the name of one that does not answer.
+    /// Refreshes the list of ingesters, even without etcd, so that it includes every ingester that has acknowledged a push so far. The
+    /// error names an ingester that did not respond.
     async fn confirm(&self) -> Result<(), (String, StatusError)> {
         Ok(())
     }

@@ -1,37 +1,38 @@
-//! Requests to all members for what each keeps in memory. They are rare and small, so they travel as JSON.
+//! Broadcast requests to cluster members for state that each keeps in memory. These requests are rare and small, so they are encoded as
+//! JSON.
 
 use async_trait::async_trait;
 use flamelake_model::StatusError;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// What a request is about, which decides who gets it.
+/// The subject of a broadcast request, which determines the members that receive it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Topic {
-    /// The directory and usage, for all members.
+    /// The directory of tenants and tokens, and usage counts. Sent to all members.
     Admin = 1,
-    /// Refusals, costs and cardinality, for distributors.
+    /// Refused pushes, costs and label cardinality. Sent to distributors.
     Pushes = 2,
-    /// The size of each tenant, for compactors.
+    /// The stored size of each tenant. Sent to compactors.
     StoredBytes = 3,
 }
 
 /// Answers the requests of one topic.
 #[async_trait]
 pub trait Respondent: Send + Sync {
-    /// Both are JSON.
+    /// Handles a JSON-encoded request and returns the JSON-encoded response.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError>;
 }
 
-/// Reaches the respondents of all healthy members, including this process.
+/// Broadcasts a request to the handlers of all healthy members, including this process.
 #[async_trait]
 pub trait Inquiries: Send + Sync {
-    /// Returns the name and the answer of each member. A member of an earlier release fails with `unimplemented`.
+    /// Sends a JSON request and returns each member's name and response. A member that runs an older release fails with `unimplemented`.
     async fn ask_in_json(&self, topic: Topic, request: Vec<u8>) -> Vec<(String, Result<Vec<u8>, StatusError>)>;
 }
 
 impl dyn Inquiries {
-    /// Like [`Inquiries::ask_in_json`], with types.
+    /// Like [`Inquiries::ask_in_json`], but serialises the request and deserialises the responses.
     pub async fn ask<A: DeserializeOwned>(
         &self,
         topic: Topic,
@@ -49,6 +50,9 @@ pub fn to_json(value: &impl Serialize) -> Vec<u8> {
 
 /// Decodes a request or an answer.
 pub fn from_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, StatusError> {
-    serde_json::from_slice(json)
-        .map_err(|error| StatusError::unimplemented(format!("another release wrote this message: {error}")))
+    serde_json::from_slice(json).map_err(|error| {
+        StatusError::unimplemented(format!(
+            "cannot decode a message from another cluster member, which probably runs a different release: {error}"
+        ))
+    })
 }

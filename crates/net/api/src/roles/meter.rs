@@ -1,4 +1,4 @@
-//! What one role of one process has done for each tenant and service, today and yesterday (docs/design/admin.md#usage).
+//! Counts the work that one role of this process has done for each tenant and service, today and yesterday (docs/design/admin.md#usage).
 
 use std::collections::BTreeMap;
 
@@ -7,14 +7,14 @@ use flamelake_wire::admin::Work;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
-/// Further services of a tenant count as [`OTHER_SERVICES`].
+/// The maximum number of services per tenant that are counted by name. Further services are counted as [`OTHER_SERVICES`].
 pub const SERVICES_MAX: usize = 10_000;
-/// See [`SERVICES_MAX`].
+/// The service name under which a tenant's services beyond [`SERVICES_MAX`] are counted.
 pub const OTHER_SERVICES: &str = "other";
-/// With this many services in a day, a tenant only gets [`SERVICES_RESERVED`]. With half as many again, only tenants are added. With twice
-/// as many entries, nothing is.
+/// Limits the memory of one day's counts. From this many entries on, each tenant gets only [`SERVICES_RESERVED`] named services. From 1.5
+/// times as many, new services are counted as [`OTHER_SERVICES`]. From twice as many, new tenants are not counted.
 const ENTRIES_MAX: usize = 50_000;
-/// So many services of a tenant keep their names although other tenants have used up [`ENTRIES_MAX`].
+/// The number of services per tenant that are still counted by name after the day has reached [`ENTRIES_MAX`] entries.
 const SERVICES_RESERVED: usize = 100;
 const NAME_BYTES_MAX: usize = 256;
 
@@ -23,7 +23,7 @@ const NAME_BYTES_MAX: usize = 256;
 pub struct MeteredDay(pub BTreeMap<String, BTreeMap<String, Work>>);
 
 impl MeteredDay {
-    /// Adds the work of all lives of one name, or of all names.
+    /// Adds the counts of `other`, either for all tenants or only for `tenant`, including its other lives (keys of the form `name@…`).
     pub fn add(&mut self, other: &Self, tenant: Option<&str>) {
         let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
         // `A` follows `@`, so the range has exactly the keys that begin with `name@`.
@@ -35,22 +35,22 @@ impl MeteredDay {
     }
 }
 
-/// Counts in memory. Days are numbered from 1970, in UTC.
+/// In-memory usage counters per day, tenant and service. Days are numbered from 1970, in UTC.
 #[derive(Debug)]
 pub struct Meter {
     lives: Lives,
-    /// Each day with its number of entries.
+    /// The counts of each day, and how many pairs of tenant and service they contain.
     days: Mutex<BTreeMap<i64, (MeteredDay, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
 }
 
 impl Meter {
-    /// Counts for the life that each name is in.
+    /// Creates an empty meter. `lives` maps each tenant name to its current life, so that a recreated tenant is counted separately.
     pub fn new(lives: Lives) -> Self {
         Self { lives, days: Mutex::default(), stored_bytes: Mutex::default() }
     }
 
-    /// Counts work that is done now.
+    /// Applies `change` to today's counters for a tenant's service, and drops the days before yesterday.
     pub fn count(&self, now_ms: i64, tenant: &TenantId, service: &str, change: impl FnOnce(&mut Work)) {
         let life = self.lives.current(tenant).to_string();
         let mut days = self.days.lock();
@@ -69,7 +69,7 @@ impl Meter {
         }
     }
 
-    /// The name under which a service is counted.
+    /// Truncates a service name to the length under which it is counted.
     pub fn shorten(service: &str) -> &str {
         &service[..service.floor_char_boundary(NAME_BYTES_MAX)]
     }
@@ -79,19 +79,19 @@ impl Meter {
         self.days.lock().iter().for_each(|(day, (own, _))| days.entry(*day).or_default().add(own, tenant));
     }
 
-    /// The size of a tenant's blocks, as a compactor last reported it. It is known only if the tenant has a limit on it.
+    /// The size of a tenant's blocks, as a compactor last reported it. Sizes are reported only for tenants with a storage limit.
     pub fn stored_bytes(&self, tenant: &TenantId) -> Option<u64> {
         self.stored_bytes.lock().get(&self.lives.current(tenant)).copied()
     }
 
-    /// Records newer sizes.
+    /// Records the latest size of each tenant's blocks, by tenant name.
     pub fn note_stored_bytes(&self, sizes: &BTreeMap<String, u64>) {
         let of_life = |(name, bytes): (&String, &u64)| Some((self.lives.current(&TenantId::parse(name).ok()?), *bytes));
         self.stored_bytes.lock().extend(sizes.iter().filter_map(of_life));
     }
 }
 
-/// How many services of a tenant keep their names when the day has `entries` already.
+/// How many services per tenant are counted by name if the day already has `entries` entries.
 fn count_named_services(entries: usize) -> usize {
     if entries < ENTRIES_MAX {
         SERVICES_MAX

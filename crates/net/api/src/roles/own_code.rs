@@ -1,4 +1,4 @@
-//! What tenants have said about the own code of their services.
+//! Access to the rules with which tenants correct which stack frames count as a service's own code, as opposed to libraries.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -7,7 +7,7 @@ use async_trait::async_trait;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{StatusError, TenantId};
 
-/// The stored corrections of own code.
+/// The store of the rules that correct which stack frames count as a service's own code.
 #[async_trait]
 pub trait OwnCodeCorrections: Send + Sync {
     /// Returns a tenant's corrections by service. A change in another process can take some seconds to show.

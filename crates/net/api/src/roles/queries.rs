@@ -27,7 +27,7 @@ pub trait MergeStacktraces: Send + Sync {
 pub struct WindowQuery {
     /// The tenant whose profiles are read.
     pub tenant: TenantId,
-    /// Type of the profiles to add up.
+    /// The type of the profiles whose values are added up.
     pub profile_type: ProfileType,
     /// Restricts the series by their labels.
     pub selector: Selector,
@@ -48,20 +48,21 @@ pub struct WindowQuery {
 pub struct GroupTotal {
     /// Values of the `group_by` labels, in the same order; `None` if the series lack the label.
     pub group: Vec<Option<String>>,
-    /// In the unit of the profile type.
+    /// The sum or average, in the unit of the profile type.
     pub total: i64,
 }
 
-/// Asks whether a tenant has no profiles at all in a time range.
+/// A query that checks whether a tenant has no profiles at all in a time range.
 #[derive(Clone, Debug)]
 pub struct SilenceQuery {
-    /// The tenant whose profiles are looked for.
+    /// The tenant to check.
     pub tenant: TenantId,
     /// Start in Unix milliseconds, exclusive.
     pub start_ms: i64,
     /// End in Unix milliseconds, inclusive.
     pub end_ms: i64,
-    /// If false, the answer may come from an outdated catalog and miss new blocks. It then needs no request to the bucket.
+    /// If true, the latest catalog is read from the bucket. If false, a cached catalog is used, which saves a request but may miss new
+    /// blocks.
     pub is_confirmed: bool,
 }
 
@@ -80,13 +81,14 @@ pub trait WindowTotals: Send + Sync {
 /// Whether a client waits for the answer of a query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Urgency {
-    /// A client waits.
+    /// A client is waiting for the result.
     Interactive,
-    /// The query lets the queries of clients go first.
+    /// No client is waiting, so interactive queries run first.
     Background,
 }
 
-/// Exact results, for services that analyse profiles themselves. The caller must keep ranges within the retention.
+/// Runs queries with exact results, for services that analyse profiles themselves. The caller must keep time ranges within the retention
+/// period.
 #[async_trait]
 pub trait ProfileReads: WindowTotals {
     /// Returns the merged result of a query. It fails if any data could not be read.
@@ -97,7 +99,8 @@ pub trait ProfileReads: WindowTotals {
         urgency: Urgency,
     ) -> Result<PartialResult, StatusError>;
 
-    /// Returns the pushes of each process in cells of `cell_ms`, and the labels that do not belong to processes.
+    /// Returns when each process pushed profiles, in time buckets of `cell_ms`. Also returns the sample labels, which vary within a push
+    /// and so do not identify a process.
     async fn read_pushes(
         &self,
         tenant: &TenantId,

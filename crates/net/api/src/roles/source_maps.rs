@@ -1,22 +1,23 @@
-//! What a distributor asks of the uploaded source maps.
+//! The interface through which a distributor resolves JavaScript stack frames with uploaded source maps.
 
 use async_trait::async_trait;
 use flamelake_model::TenantId;
 use flamelake_model::source_map::ScriptFrame;
 
-/// What the source maps say of the frames of one profile.
+/// The result of looking up the stack frames of one profile in source maps.
 #[derive(Clone, Debug, Default)]
 pub struct Originals {
-    /// For each frame, the function that its author wrote, if a map knows it. Empty if the maps could not be read.
+    /// The original source position of each frame, or `None` if no map covers the frame. Empty if the maps could not be read.
     pub frames: Vec<Option<ScriptFrame>>,
-    /// Why a map of one of the scripts had no effect.
+    /// An explanation for the user if a source map of one of the scripts could not be applied.
     pub problem: Option<String>,
 }
 
 /// The source maps of all tenants.
 #[async_trait]
 pub trait SourceMaps: std::fmt::Debug + Send + Sync {
-    /// Looks up the frames of one profile. A push must not fail for want of names, so maps that cannot be read soon are left out.
+    /// Looks up the original positions of one profile's frames. Maps that cannot be read quickly are skipped, because missing names must
+    /// not fail a push.
     async fn find_originals(
         &self,
         tenant: &TenantId,
