@@ -46,7 +46,7 @@ impl SignOnConfig {
         for (key, text) in [("issuer-url", &self.issuer_url), ("external-url", &self.external_url)] {
             let is_url =
                 url::Url::parse(text).is_ok_and(|url| matches!(url.scheme(), "http" | "https") && url.has_host());
-            ensure!(is_url, "auth.oidc.{key} is not an http or https address");
+            ensure!(is_url, "auth.oidc.{key} is not an http or https URL");
         }
         self.read_ca_certificates().map(drop)
     }
@@ -55,7 +55,7 @@ impl SignOnConfig {
     pub(crate) fn read_ca_certificates(&self) -> anyhow::Result<Certificates> {
         let path = &self.tls_ca_path;
         let pem = (!path.is_empty()).then(|| std::fs::read(path)).transpose();
-        let pem = pem.with_context(|| format!("read auth.oidc.tls-ca-path {path}"))?;
+        let pem = pem.with_context(|| format!("cannot read auth.oidc.tls-ca-path {path}"))?;
         Certificates::from_pem(pem.as_deref(), None)
             .with_context(|| format!("auth.oidc.tls-ca-path {path} does not contain a certificate in PEM format"))
     }

@@ -20,7 +20,7 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
         unauthenticated("a token is needed: send Authorization: Bearer TOKEN, or Basic with the token as password")
     })?;
     if values.next().is_some() {
-        return Err(unauthenticated("more than one Authorization header"));
+        return Err(unauthenticated("the request has more than one Authorization header: send only one"));
     }
     parse(value.as_bytes()).ok_or_else(|| {
         unauthenticated(
@@ -29,9 +29,9 @@ pub(crate) fn token(headers: &HeaderMap) -> Result<Vec<u8>, StatusError> {
     })
 }
 
-/// Moves what Datadog's profilers can send to the usual headers (docs/agents.md#datadog). They cannot set a header of their own choice.
-///
-/// Some send the user and password of their URL, Java's sends `DD_API_KEY`, and the one for Node.js only `DD_EXTERNAL_ENV`.
+/// Moves the credentials of Datadog's profilers into the `Authorization` and tenant headers (docs/agents.md#datadog). These profilers
+/// cannot set custom headers. Some send the user and password of their URL, the Java profiler sends `DD_API_KEY`, and the Node.js profiler
+/// sends only `DD_EXTERNAL_ENV`.
 pub fn translate_datadog_credentials(headers: &mut HeaderMap, has_tenants: bool) {
     let key = headers.remove("dd-api-key");
     let environment = headers.remove("datadog-external-env");
@@ -51,7 +51,8 @@ pub fn translate_datadog_credentials(headers: &mut HeaderMap, has_tenants: bool)
     }
 }
 
-/// Returns the user of basic authentication, unless it is empty. Without a password, the user could be a misplaced token, and is left out.
+/// Returns the user name of basic authentication, if both it and the password are non-empty. A user name without a password could be a
+/// misplaced token.
 fn find_basic_user(headers: &HeaderMap) -> Option<HeaderValue> {
     let pair = STANDARD.decode(headers.get(header::AUTHORIZATION)?.as_bytes().strip_prefix(b"Basic ")?).ok()?;
     let colon = pair.iter().position(|byte| *byte == b':').filter(|at| *at > 0 && at + 1 < pair.len())?;
@@ -114,11 +115,11 @@ mod tests {
         for (value, token) in [
             ("Bearer abc", Some("abc")),
             ("bearer  abc ", Some("abc")),
-            // user:abc, :abc, user:a:c
+            // These values decode to `user:abc`, `:abc` and `user:a:c`.
             ("Basic dXNlcjphYmM=", Some("abc")),
             ("BASIC OmFiYw==", Some("abc")),
             ("Basic dXNlcjphOmM=", Some("a:c")),
-            // user (no colon), user: (no password)
+            // These values decode to `user` (no colon) and `user:` (no password).
             ("Basic dXNlcg==", None),
             ("Basic dXNlcjo=", None),
             ("Basic !!!", None),

@@ -1,4 +1,4 @@
-//! What the guard needs from the tenants and tokens that operators manage through the admin API.
+//! The interface through which the guard looks up the tenants and tokens that operators manage with the admin API.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -16,40 +16,41 @@ pub fn list_possible_secrets(header: &[u8]) -> impl Iterator<Item = &[u8]> {
     words.filter(|word| word.len() >= SECRET_BYTES_MIN)
 }
 
-/// A request with a token, or one that was refused.
+/// The record of one request that carried a token or was refused. The admin API shows these records.
 #[derive(Debug)]
-pub struct Visit<'a> {
-    /// The name of its token, or empty if that is unknown.
+pub struct RequestRecord<'a> {
+    /// The name of the request's token. Empty if the name is unknown.
     pub token: &'a str,
-    /// The hexadecimal SHA-256 of its token, or empty if it has none. Unlike a name, it belongs to only one token.
+    /// The hexadecimal SHA-256 of the request's token, or empty without a token. Unlike the name, the hash is unique.
     pub sha256: &'a str,
-    /// Where it came from.
+    /// The client's network address.
     pub address: String,
     /// The tenant header, or the only tenant of the token.
     pub tenant: &'a str,
-    /// Why it was refused.
+    /// Why the request was refused. `None` if it was admitted.
     pub refusal: Option<&'a str>,
 }
 
 /// What the admin API has stored for the hash of a token.
 #[derive(Debug)]
 pub struct StoredToken {
-    /// Its name in lists and audit logs.
+    /// The token's name in lists and audit logs.
     pub name: Arc<str>,
-    /// What it allows, or why it no longer does.
+    /// The token's tenants and rights, or the error to return if the token is no longer valid.
     pub grant: Result<TokenGrant, StatusError>,
-    /// Who has stored it.
+    /// The kind of caller that stored the token.
     pub author: TokenAuthor,
 }
 
-/// Who has stored a token. The author can choose the hash, so only an operator's token may affect the requests of other tenants.
+/// The kind of caller that stored a token. That caller can choose any hash, so only tokens stored by an operator may affect the requests of
+/// other tenants.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TokenAuthor {
     /// A caller with the right `admin` for all tenants.
     Operator,
     /// A caller with the right `admin` for some tenants.
     Customer,
-    /// Releases up to 0.3.0 did not record the author.
+    /// The token was stored by a release up to 0.3.0, which did not record the author.
     Unknown,
 }
 
@@ -59,11 +60,11 @@ pub trait Gate: Debug + Send + Sync {
     fn find_token(&self, sha256: &str) -> Option<StoredToken>;
     /// Checks whether the state of a tenant allows a request.
     fn check_tenant(&self, tenant: &TenantId, right: Right) -> Result<(), StatusError>;
-    /// The number of the tenant's current life. A tenant that is removed and created again under the same name begins a new life. `None`
-    /// from the start of the removal's erasure until the tenant is created again.
+    /// Returns the number of the tenant's current life. A tenant that is removed and created again under the same name starts a new life.
+    /// Returns `None` from when the erasure of a removed tenant starts until the tenant is created again.
     fn find_life(&self, tenant: &TenantId) -> Option<u64>;
-    /// Records a request.
-    fn note(&self, visit: Visit<'_>);
+    /// Records the use of a token or a refused request, for display in the admin API.
+    fn record_request(&self, record: RequestRecord<'_>);
 }
 
 /// The life of each of a request's tenants when the request was admitted. If a tenant is removed and its name is used again, a slow

@@ -1,7 +1,7 @@
 //! Decides whether a request may proceed: by its token or session, or, if the server requires no tokens, by where it comes from
 //! (`docs/security.md`).
 //!
-//! This module knows no paths. The server supplies a function that returns the required access for each path.
+//! This module does not define any paths. The server supplies a function that returns the required access for each path.
 
 use std::sync::Arc;
 
@@ -14,24 +14,26 @@ use crate::session::SESSION_PREFIX;
 use crate::tenant::unauthenticated;
 use crate::tokens::{Identity, looks_like_token};
 use crate::{
-    AdmittedLives, Gate, Right, SessionSealer, StoredToken, TENANT_HEADER, Tenancy, TenantScope, TokenAuthor,
-    TokenGrant, Tokens, VisibleTenants, Visit, credentials, hash_token, list_possible_secrets,
+    AdmittedLives, Gate, RequestRecord, Right, SessionSealer, StoredToken, TENANT_HEADER, Tenancy, TenantScope,
+    TokenAuthor, TokenGrant, Tokens, VisibleTenants, credentials, hash_token, list_possible_secrets,
 };
 
 /// The credentials that a path requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// No credentials are required. For probes and scrapers, for example.
+    /// No credentials are required. Health probes and metrics scrapers use such paths.
     Open,
-    /// Any valid token.
+    /// Any valid token is sufficient, whatever its rights.
     AnyToken,
-    /// A token with this right.
+    /// The token must have this right.
     Needs(Right),
-    /// The right `query` or `admin`, whatever the state of the tenant. For its limits and usage.
+    /// The token must have the right `query` or `admin`, and the tenant may be in any state. This is used to read a tenant's limits and
+    /// usage.
     Account,
-    /// The right `admin` for all tenants. Otherwise a token could create a stronger one.
+    /// The token must have the right `admin` for all tenants, because these paths can create tokens for any tenant.
     Operator,
-    /// The right `admin`. If it is only for some tenants, the handler must keep to [`Admission::own_tenants`].
+    /// The token must have the right `admin`. If it has it only for some tenants, the handler must restrict itself to
+    /// [`Admission::own_tenants`].
     TenantAdmin,
 }
 
@@ -59,7 +61,7 @@ pub struct Guard {
     gate: Option<Arc<dyn Gate>>,
 }
 
-/// What the port knows about a request in addition to its path and headers.
+/// Information about a request that only the listening port can provide, such as its route and its origin.
 pub trait PortChecks {
     /// Whether a route matches the path.
     fn is_routed(&self) -> bool;
@@ -82,7 +84,7 @@ pub struct Admission {
     pub caller_name: Option<Arc<str>>,
     /// The tenants whose metrics this caller may see.
     pub visible_tenants: VisibleTenants,
-    /// For [`Access::TenantAdmin`], the tenants of a caller who is not an operator.
+    /// The tenants that the caller may administer. Set only for [`Access::TenantAdmin`] paths, and `None` for an operator.
     pub own_tenants: Option<Vec<TenantId>>,
     /// The lives of the request's tenants. The request is stopped if one of these tenants is removed.
     pub lives: AdmittedLives,
@@ -109,17 +111,11 @@ struct CallerIdentity {
 impl Guard {
     /// Creates a guard that requires tokens. `access` returns what a path requires. For unknown paths it should return the strictest
     /// access.
-    ///
-    /// # Errors
-    /// If the guard's metric is already registered.
     pub fn new(tokens: Arc<Tokens>, access: fn(&str) -> Access, registry: &Registry) -> Self {
         Self::build(Some(tokens), access, Operators::Local, registry)
     }
 
     /// Creates a guard that requires no tokens. Every client may push, query and write settings. Only `operators` may do the rest.
-    ///
-    /// # Errors
-    /// If the guard's metric is already registered.
     pub fn without_tokens(operators: Operators, access: fn(&str) -> Access, registry: &Registry) -> Self {
         Self::build(None, access, operators, registry)
     }
@@ -212,10 +208,9 @@ impl Guard {
         ((self.access)(request.uri().path()), self.find_name(request.headers()))
     }
 
-    /// Tenants appear in messages, lists, metrics and paths, so a misplaced token must never become one.
-    ///
-    /// This refuses the request, so it must not depend on what a customer has stored. A customer can store the hash of any text, also that
-    /// of another tenant's name.
+    /// Whether the tenant header contains a token. Tenant names appear in messages, metrics and paths, so a misplaced token must never
+    /// become a tenant name. Tokens stored by customers are ignored here: a customer could store the hash of another tenant's name, and so
+    /// get that tenant's requests refused.
     fn names_a_token(&self, headers: &HeaderMap) -> bool {
         let Some(tenants) = headers.get(TENANT_HEADER) else { return false };
         let is_token = |word: &[u8]| {
@@ -250,7 +245,7 @@ impl Guard {
             Access::Needs(right) if caller.is_some() && right != Right::Admin => {
                 TenantId::parse_list(tenant).iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, right))
             }
-            // A suspended tenant keeps what it has, but gets no new tokens.
+            // A suspended tenant keeps its existing tokens, but may not create new ones.
             Access::TenantAdmin => {
                 let own = caller.and_then(|caller| find_own_tenants(caller.token.as_ref()?, tenancy));
                 own.into_iter().flatten().try_for_each(|tenant| gate.check_tenant(tenant, Right::Admin))
@@ -266,7 +261,7 @@ impl Guard {
             let secret =
                 credentials::token(headers).ok().filter(|secret| !secret.starts_with(SESSION_PREFIX.as_bytes()));
             let sha256 = secret.map(|secret| hash_token(&secret)).unwrap_or_default();
-            gate.note(Visit { token, sha256: &sha256, address: port.address(), tenant, refusal });
+            gate.record_request(RequestRecord { token, sha256: &sha256, address: port.address(), tenant, refusal });
         }
         checked.and(admitted)
     }
@@ -287,12 +282,13 @@ impl Guard {
         self.gate.as_ref()?.find_token(&hash_token(token))
     }
 
-    /// Looks a token up in the API and in the file. If both have it, the API wins, so that a revoked token stays revoked.
+    /// Looks up a token among those stored by the admin API and those in the file. If both have it, the stored token takes precedence, so
+    /// that a revoked token stays revoked.
     fn find_token(&self, file: &Tokens, token: &[u8]) -> Option<Result<Identity, StatusError>> {
         let Some(StoredToken { name, grant, author }) = self.find_stored(token) else {
             return file.find(token).map(Ok);
         };
-        // The file's tokens work while the API's cannot be read, and a customer must not take over a line of the file.
+        // The file takes precedence in two cases: while the stored tokens cannot be read, and if a customer has stored the same hash.
         let is_unreadable = grant.as_ref().is_err_and(|error| error.code == ErrorCode::Unavailable);
         if (is_unreadable || author == TokenAuthor::Customer)
             && let Some(identity) = file.find(token)
@@ -352,7 +348,7 @@ impl Guard {
         if let Access::Needs(right) = required
             && !identity.has(right)
         {
-            return Err(denied(format!("this token lacks the right {}", right.name())));
+            return Err(denied(format!("this token lacks the right {}, which this request requires", right.name())));
         }
         let tenants = match tenancy {
             Tenancy::Single => check_single_tenant(&identity, required),
@@ -363,7 +359,9 @@ impl Guard {
 
     /// Identifies the caller by the `Authorization` header, which holds a token or a session, or else by the session cookie.
     fn identify(&self, headers: &HeaderMap, required: Access) -> Result<Identity, StatusError> {
-        let unknown = || unauthenticated("the token is not known here");
+        let unknown = || {
+            unauthenticated("the token is not known to this server: check that it is correct and has not been deleted")
+        };
         let expired = || unauthenticated("the session has expired: sign in again");
         let tokens = self.tokens.as_ref().ok_or_else(unknown)?;
         let user = |text: &str| self.sign_on.as_ref().and_then(|seal| seal.open_session(text));
@@ -382,7 +380,12 @@ impl Guard {
             Access::Needs(right) => Some(right),
             _ => None,
         };
-        let none = || denied(format!("none of the groups of {} may do anything here", user.name));
+        let none = || {
+            denied(format!(
+                "none of the groups of {} has any rights on this server: ask the operator to add one to auth.tokens-file",
+                user.name
+            ))
+        };
         tokens.identify_user(&user, needed).ok_or_else(none)
     }
 
@@ -469,7 +472,7 @@ fn check_single_tenant(identity: &Identity, required: Access) -> Result<Option<H
     };
     if about_data && !identity.grant.tenants.allows(&TenantId::anonymous()) {
         return Err(denied(
-            "this token is for other tenants than anonymous, the only one while auth.multitenancy-enabled is off"
+            "this token does not allow the tenant anonymous, which owns all data while auth.multitenancy-enabled is false"
                 .to_owned(),
         ));
     }
@@ -484,13 +487,15 @@ fn tenant_header(grant: &TokenGrant, headers: &HeaderMap) -> Result<Option<Heade
         Some(_) => {
             let named = Tenancy::Multi.tenants(headers)?;
             if let Some(other) = named.iter().find(|tenant| !grant.tenants.allows(tenant)) {
-                return Err(denied(format!("this token does not allow the tenant {other} of X-Scope-OrgID")));
+                return Err(denied(format!(
+                    "this token does not allow the tenant {other}, which the header X-Scope-OrgID names"
+                )));
             }
             Some(named.iter().map(TenantId::as_str).collect::<Vec<_>>().join("|"))
         }
     };
     let value = text.as_deref().map(HeaderValue::from_str).transpose();
-    value.map_err(|_| StatusError::internal("a tenant id does not fit into a header"))
+    value.map_err(|_| StatusError::internal("the tenant id contains characters that are not valid in an HTTP header"))
 }
 
 fn denied(message: String) -> StatusError {

@@ -1,4 +1,4 @@
-//! Who a caller is and what the caller may do: tenants, tokens, rights, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
+//! Authentication and authorisation: tenants, tokens, rights, sessions and sign-on (`docs/security.md`, `docs/sign-on.md`).
 //!
 //! This crate decides from the headers of a request. It opens no port and defines no routes: `flamelake-rpc` applies the [`Guard`] to every
 //! request, and the server binds the steps of [`SignOn`] to paths.
@@ -19,7 +19,7 @@ mod sign_on;
 pub use cipher::CookieCipher;
 pub use config::SignOnConfig;
 pub use credentials::{find_cookie, translate_datadog_credentials};
-pub use gate::{AdmittedLives, Gate, StoredToken, TokenAuthor, Visit, list_possible_secrets};
+pub use gate::{AdmittedLives, Gate, RequestRecord, StoredToken, TokenAuthor, list_possible_secrets};
 pub use guard::{Access, Admission, Guard, Operators, PortChecks};
 pub use pkce::{pkce_challenge, random_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};

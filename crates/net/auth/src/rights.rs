@@ -1,4 +1,4 @@
-//! What a token may do, and for whom.
+//! The permissions of a token: its rights, and the tenants to which they apply.
 
 use std::fmt;
 
@@ -11,7 +11,7 @@ pub enum Right {
     Push,
     /// Query profiles.
     Query,
-    /// For all tenants: operate the server. For some: manage their tokens.
+    /// Operate the server, if granted for all tenants. If granted only for some tenants, manage the tokens of those tenants.
     Admin,
     /// Delete data.
     Delete,
@@ -83,7 +83,9 @@ impl TenantScope {
             return Ok(Self::All);
         }
         let tenants = text.split(',').map(TenantId::parse).collect::<Result<Vec<_>, _>>();
-        tenants.map(Self::Some).map_err(|error| format!("tenants {text:?}: {error}; use ids with commas, or *"))
+        tenants.map(Self::Some).map_err(|error| {
+            format!("invalid tenants {text:?}: {error}; use comma-separated tenant ids, or * for all tenants")
+        })
     }
 
     /// Whether the scope includes `tenant`.
@@ -112,7 +114,7 @@ impl fmt::Display for TenantScope {
     }
 }
 
-/// What one token allows.
+/// The permissions of one token: its tenants and its rights.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TokenGrant {
     /// The tenants for which the token may act.

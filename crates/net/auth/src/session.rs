@@ -34,7 +34,7 @@ pub struct SessionSealer {
 
 #[derive(Serialize, Deserialize)]
 struct Expiring<T> {
-    /// Unix milliseconds.
+    /// The expiry time in Unix milliseconds.
     #[serde(rename = "e")]
     expires_at_ms: i64,
     #[serde(rename = "v")]
@@ -46,9 +46,10 @@ impl SessionSealer {
     pub fn new(secret: &Secret, clock: SharedClock) -> Result<Self, String> {
         let min = CookieCipher::SECRET_CHARS_MIN;
         if secret.expose().chars().count() < min {
-            return Err(format!("needs at least {min} characters, for example of openssl rand -hex 32"));
+            return Err(format!("needs at least {min} characters: generate a secret with `openssl rand -hex 32`"));
         }
-        let cipher = CookieCipher::derive(secret, KEY_SALT, b"key").ok_or("no key can be derived from it")?;
+        let cipher = CookieCipher::derive(secret, KEY_SALT, b"key")
+            .ok_or("cannot be used to derive the encryption key for sessions")?;
         Ok(Self { cipher, clock })
     }
 

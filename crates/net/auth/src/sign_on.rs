@@ -28,18 +28,19 @@ use provider::{AuthorizationRequest, Provider};
 const SIGN_IN_LIFETIME: Duration = Duration::from_secs(15 * 60);
 /// How long the command line may take to fetch its session.
 const CODE_LIFETIME: Duration = Duration::from_secs(60);
-/// Starts the name of each cookie that holds a sealed [`PendingSignIn`]. Every sign-in has its own, so that tabs do not disturb each other.
+/// The name prefix of the cookies that hold a sealed [`PendingSignIn`]. Each sign-in has its own cookie, so that browser tabs do not
+/// interfere.
 const SIGN_IN_COOKIE_PREFIX: &str = "flamelake_sign_in";
-/// The maximum size of these cookies together, which is enough for ten. By default, nginx refuses a header above 8 kB.
+/// The maximum total size of the cookies of pending sign-ins, which is enough for ten. By default, nginx refuses a header above 8 kB.
 const SIGN_IN_COOKIES_BYTES_MAX: usize = 5000;
-/// Holds the user's name. Unlike the other cookies, the scripts of the web UI may read it.
+/// The cookie that holds the user's name. Unlike the other cookies, it can be read by the scripts of the web UI.
 const USER_COOKIE: &str = "flamelake_person";
 /// The purposes for which [`PendingSignIn`] and [`SessionCode`] are sealed.
 const SIGN_IN_PURPOSE: &str = "sign-in";
 const FETCH_PURPOSE: &str = "fetch";
-/// Browsers limit a cookie to 4096 bytes. This leaves room for its name and attributes.
+/// The maximum length of a sealed session. Browsers limit a cookie to 4096 bytes, including its name and attributes.
 const SESSION_BYTES_MAX: usize = 3800;
-/// With a longer address of the page to return to, a [`PendingSignIn`] would not fit into a cookie.
+/// The maximum length of the path to open after signing in. With a longer path, a [`PendingSignIn`] would not fit into a cookie.
 const RETURN_PATH_BYTES_MAX: usize = 2000;
 
 /// The steps of single sign-on, with one method per route below `/auth`. Cheap to clone.
@@ -178,7 +179,7 @@ impl SignOn {
         let sealed = self
             .sealer
             .seal(SIGN_IN_PURPOSE, &sign_in, SIGN_IN_LIFETIME)
-            .ok_or_else(|| StatusError::internal("seal a sign-in"))?;
+            .ok_or_else(|| StatusError::internal("cannot encrypt the sign-in cookie"))?;
         let name = format!("{SIGN_IN_COOKIE_PREFIX}_{}", &sign_in.state[..8]);
         let mut response = redirect(&address)?;
         for old in surplus_sign_ins(headers, name.len() + sealed.len()) {
@@ -211,12 +212,15 @@ impl SignOn {
         })?;
         let session =
             self.sealer.issue_session(&person, self.session_lifetime).filter(|text| text.len() <= SESSION_BYTES_MAX);
-        let session = session.ok_or_else(|| StatusError::internal("this person has too many groups for a cookie"))?;
+        let session = session.ok_or_else(|| {
+            StatusError::internal("cannot create the session: the user's list of groups is too large for a cookie")
+        })?;
         info!(audit = "sign-in", person = person.name, groups = person.groups.join(","), "a person signed in");
         let mut response = match sign_in.command {
             Some(WaitingCommand { port, challenge }) => {
                 let sealed = self.sealer.seal(FETCH_PURPOSE, &SessionCode { session, challenge }, CODE_LIFETIME);
-                let sealed = sealed.ok_or_else(|| StatusError::internal("seal a session"))?;
+                let sealed =
+                    sealed.ok_or_else(|| StatusError::internal("cannot encrypt the session for flamelake login"))?;
                 redirect(&format!("http://127.0.0.1:{port}/?code={sealed}"))?
             }
             None => {
@@ -248,8 +252,12 @@ impl SignOn {
     pub fn token(&self, request: &SessionRequest) -> Result<Session, StatusError> {
         let fetched = self.sealer.open::<SessionCode>(FETCH_PURPOSE, &request.code);
         let fetched = fetched.filter(|fetched| fetched.challenge == pkce_challenge(&request.verifier));
-        let fetched = fetched
-            .ok_or_else(|| StatusError::new(ErrorCode::PermissionDenied, "this code is over, or of another command"))?;
+        let fetched = fetched.ok_or_else(|| {
+            StatusError::new(
+                ErrorCode::PermissionDenied,
+                "the sign-in code has expired or belongs to another login command: run flamelake login again",
+            )
+        })?;
         Ok(Session { token: fetched.session, expires_in: self.session_lifetime.as_secs() })
     }
 
@@ -289,7 +297,9 @@ fn surplus_sign_ins(headers: &HeaderMap, new_bytes: usize) -> Vec<&str> {
 }
 
 fn redirect(to: &str) -> Result<Response<()>, StatusError> {
-    let to = HeaderValue::from_str(to).map_err(|_| StatusError::internal("an address does not fit into a header"))?;
+    let to = HeaderValue::from_str(to).map_err(|_| {
+        StatusError::internal("the redirect URL contains characters that are not valid in an HTTP header")
+    })?;
     let mut response = empty_response(StatusCode::FOUND);
     response.headers_mut().insert(header::LOCATION, to);
     response.headers_mut().insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));

@@ -42,7 +42,7 @@ enum Holder {
 #[derive(Debug, thiserror::Error)]
 pub enum TokensError {
     /// The file cannot be read.
-    #[error("read auth.tokens-file {path}")]
+    #[error("cannot read auth.tokens-file {path}")]
     Read {
         /// The tokens file.
         path: PathBuf,
@@ -102,7 +102,7 @@ impl Identity {
 /// One token of the file.
 #[derive(Debug)]
 pub struct FileToken {
-    /// Several lines can have the same name.
+    /// The token's name, which need not be unique.
     pub name: Arc<str>,
     /// The hash of the token, in hexadecimal digits.
     pub sha256: String,
@@ -252,7 +252,10 @@ fn parse(text: &str) -> Result<HashMap<Holder, Identity>, TokensError> {
         let wrong = |problem: String| TokensError::Line { line: at + 1, problem };
         let (holder, identity) = parse_line(line).map_err(wrong)?;
         if grants.insert(holder, identity).is_some() {
-            return Err(wrong("this token has a line above already: give it all tenants and rights in one".to_owned()));
+            return Err(wrong(
+                "an earlier line already defines this token or group: list all its tenants and rights on one line"
+                    .to_owned(),
+            ));
         }
     }
     Ok(grants)
@@ -261,7 +264,10 @@ fn parse(text: &str) -> Result<HashMap<Holder, Identity>, TokensError> {
 fn parse_line(line: &str) -> Result<(Holder, Identity), String> {
     let mut words = line.split_ascii_whitespace();
     let (Some(digits), Some(tenants), Some(rights)) = (words.next(), words.next(), words.next()) else {
-        return Err("wants SHA-256, tenants and rights: flamelake token writes such lines".to_owned());
+        return Err(
+            "expected a SHA-256, tenants and rights, separated by spaces: generate the line with `flamelake token`"
+                .to_owned(),
+        );
     };
     let identity = |is_exact, words: std::str::SplitAsciiWhitespace<'_>| {
         let grant = TokenGrant { tenants: TenantScope::parse(tenants)?, rights: Rights::parse(rights)? };
@@ -306,10 +312,12 @@ pub fn generate_datadog_token(grant: &TokenGrant, name: &str) -> Result<NewToken
 
 fn draw_token<const BYTES: usize>(prefix: &str, grant: &TokenGrant, name: &str) -> Result<NewToken, String> {
     if name.contains(|char: char| char.is_control()) {
-        return Err(format!("the name {name:?} holds line breaks or the like"));
+        return Err(format!("the token name {name:?} must not contain line breaks or other control characters"));
     }
     let mut bytes = [0; BYTES];
-    SystemRandom::new().fill(&mut bytes).map_err(|_| "the machine has no random numbers".to_owned())?;
+    SystemRandom::new()
+        .fill(&mut bytes)
+        .map_err(|_| "the operating system's random number generator failed".to_owned())?;
     let token = format!("{prefix}{}", hex::encode(bytes));
     let line = format!("{EXACT_PREFIX}{} {} {} {name}", hash_token(token.as_bytes()), grant.tenants, grant.rights);
     Ok(NewToken { token: Secret::new(token), line: line.trim_end().to_owned() })
@@ -404,10 +412,12 @@ mod tests {
         let told = |line: &str| parse(&format!("#\n{line}")).unwrap_err().to_string();
         assert!(told("flk_s3cret team-a push").starts_with("auth.tokens-file line 2: the first word is not a SHA-256"));
         assert!(!told("flk_s3cret team-a push").contains("s3cret"));
-        assert!(told(ABC).contains("wants SHA-256, tenants and rights"));
+        assert!(told(ABC).contains("expected a SHA-256, tenants and rights"));
         assert!(told(&format!("{ABC} team/a push")).contains("tenants \"team/a\""));
         assert!(told(&format!("{ABC} a read")).contains("right \"read\" is unknown: use push, query, admin"));
-        assert!(told(&format!("{ABC} a push\n{ABC} b push")).contains("line 3: this token has a line above"));
+        assert!(
+            told(&format!("{ABC} a push\n{ABC} b push")).contains("line 3: an earlier line already defines this token")
+        );
     }
 
     #[test]

@@ -8,7 +8,7 @@ use crate::TenantScope;
 /// visible.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum VisibleTenants {
-    /// No tenant is named.
+    /// The metrics show no tenant by name.
     #[default]
     None,
     /// The tenants that the token may query.

@@ -26,7 +26,7 @@ pub(super) enum NoGroup {
     )]
     NestedClaim { claim: String, paths: String },
     #[error(
-        "the claim {claim} is neither a text nor a list of texts: change it at the provider, or change auth.oidc.groups-claim"
+        "the claim {claim} is neither a string nor a list of strings: change it at the provider, or change auth.oidc.groups-claim"
     )]
     WrongType { claim: String },
     #[error(
@@ -126,7 +126,8 @@ impl Claims {
         self.text("email").is_some_and(|address| address.eq_ignore_ascii_case(group))
     }
 
-    /// Some providers send the flag as a text. Others never send it, so its absence means nothing.
+    /// Whether the provider marks the email address as unverified. Some providers send `email_verified` as a string. Others never send it,
+    /// so a missing claim does not count as unverified.
     fn is_address_unverified(&self) -> bool {
         self.0.get("email_verified").is_some_and(|flag| flag != true && flag != "true")
     }
@@ -147,7 +148,7 @@ fn find<'a>(claims: &'a Map<String, Value>, path: &str) -> Option<&'a Value> {
     claims.get(path).filter(|value| !value.is_null()).or_else(nested)
 }
 
-/// Returns the texts of a list, or a single text. Empty ones are left out.
+/// Returns the strings of a claim that is a list or a single string. Empty strings are left out.
 fn texts(value: &Value) -> Vec<&str> {
     let items = value.as_array().map_or(std::slice::from_ref(value), Vec::as_slice);
     items.iter().filter_map(Value::as_str).filter(|text| !text.is_empty()).collect()

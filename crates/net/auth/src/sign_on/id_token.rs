@@ -55,13 +55,13 @@ impl KeySet {
     /// Returns the claims of the token if it is correctly signed and they match `expected`.
     pub(super) fn verify(&self, token: &str, expected: ExpectedClaims<'_>) -> anyhow::Result<Map<String, Value>> {
         // An algorithm that `jsonwebtoken` does not know, such as `none`, makes the whole header unreadable.
-        let header =
-            jsonwebtoken::decode_header(token).context("it is not a JWT, or its algorithm is not supported")?;
-        let key = self.find(&header).context("it is signed by a key that the provider does not list")?;
+        let header = jsonwebtoken::decode_header(token)
+            .context("the ID token is not a JWT, or its algorithm is not supported")?;
+        let key = self.find(&header).context("the ID token is signed by a key that the provider does not list")?;
         let decoded = jsonwebtoken::decode(token, &key.for_algorithm(header.alg)?, &signature_only(header.alg));
         let decoded = decoded.map_err(|error| match error.kind() {
-            ErrorKind::InvalidSignature => anyhow!("its signature is wrong"),
-            ErrorKind::InvalidToken if header.crit.is_some() => anyhow!("its crit header is not supported"),
+            ErrorKind::InvalidSignature => anyhow!("the ID token's signature is invalid"),
+            ErrorKind::InvalidToken if header.crit.is_some() => anyhow!("the ID token's crit header is not supported"),
             _ => error.into(),
         })?;
         check_claims(&decoded.claims, expected)?;
@@ -75,7 +75,9 @@ impl PublicKey {
         Ok(match (self.kty.as_str(), algorithm.family()) {
             ("RSA", AlgorithmFamily::Rsa) => DecodingKey::from_rsa_components(&self.n, &self.e)?,
             ("EC", AlgorithmFamily::Ec) => DecodingKey::from_ec_components(&self.x, &self.y)?,
-            (kind, _) => bail!("it is signed by \"{algorithm:?}\" with a key of kind {kind:?}, which is not supported"),
+            (kind, _) => {
+                bail!("the ID token is signed by \"{algorithm:?}\" with a key of kind {kind:?}, which is not supported")
+            }
         })
     }
 }
@@ -92,21 +94,25 @@ fn signature_only(algorithm: Algorithm) -> Validation {
 
 fn check_claims(claims: &Map<String, Value>, expected: ExpectedClaims<'_>) -> anyhow::Result<()> {
     let text = |name: &str| claims.get(name).and_then(Value::as_str);
-    ensure!(text("iss") == Some(expected.issuer), "it is of another issuer");
+    ensure!(text("iss") == Some(expected.issuer), "the ID token is from another issuer than auth.oidc.issuer-url");
     let is_for_us = match claims.get("aud") {
         Some(Value::String(audience)) => audience == expected.client_id,
         Some(Value::Array(audiences)) => audiences.iter().any(|audience| audience == expected.client_id),
         _ => false,
     };
-    ensure!(is_for_us && text("azp").is_none_or(|client| client == expected.client_id), "it is for another client");
-    let expires = claims.get("exp").and_then(Value::as_f64).context("it says not when it expires")?;
-    ensure!((expected.unix_seconds - LEEWAY_SECONDS) as f64 <= expires, "it has expired");
+    ensure!(
+        is_for_us && text("azp").is_none_or(|client| client == expected.client_id),
+        "the ID token was issued for another client than auth.oidc.client-id"
+    );
+    let expires =
+        claims.get("exp").and_then(Value::as_f64).context("the ID token does not state when it expires (exp)")?;
+    ensure!((expected.unix_seconds - LEEWAY_SECONDS) as f64 <= expires, "the ID token has expired");
     if let Some(not_before) = claims.get("nbf").filter(|value| !value.is_null()) {
-        let not_before = not_before.as_f64().context("its nbf claim is not a number")?;
-        ensure!(not_before <= (expected.unix_seconds + LEEWAY_SECONDS) as f64, "it is not valid yet");
+        let not_before = not_before.as_f64().context("the ID token's nbf claim is not a number")?;
+        ensure!(not_before <= (expected.unix_seconds + LEEWAY_SECONDS) as f64, "the ID token is not valid yet");
     }
-    ensure!(text("nonce") == Some(expected.nonce), "it is of another sign-in");
-    ensure!(text("sub").is_some_and(|subject| !subject.is_empty()), "it does not name a user");
+    ensure!(text("nonce") == Some(expected.nonce), "the ID token's nonce belongs to another sign-in");
+    ensure!(text("sub").is_some_and(|subject| !subject.is_empty()), "the ID token does not name a user (sub)");
     Ok(())
 }
 

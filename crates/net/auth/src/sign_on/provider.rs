@@ -20,7 +20,8 @@ use crate::config::SignOnConfig;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
-/// How long the metadata and keys are cached. A sign-in that fails, or an ID token that the keys do not match, ends this time early.
+/// How long the provider's metadata and keys are cached. They are fetched earlier after a failed sign-in, or if they do not match an ID
+/// token.
 const CACHE_LIFETIME: Duration = Duration::from_secs(3600);
 
 #[derive(Debug)]
@@ -71,7 +72,7 @@ impl Provider {
         let certificates = config.read_ca_certificates()?;
         let needs_tls = config.issuer_url.starts_with("https:");
         let http = HttpOptions { certificates, needs_tls, ..HttpOptions::new(TIMEOUT) }.build().context(
-            "set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
+            "cannot set up TLS for single sign-on: install the package ca-certificates, or check auth.oidc.tls-ca-path",
         )?;
         Ok(Self { http, config, clock, cache: Mutex::default() })
     }
@@ -87,8 +88,8 @@ impl Provider {
     /// Returns the provider's URL to which the browser is redirected to sign in.
     pub(super) async fn authorization_url(&self, request: &AuthorizationRequest<'_>) -> anyhow::Result<String> {
         let info = self.discover().await?;
-        let mut url =
-            Url::parse(&info.metadata.authorization_endpoint).context("authorization_endpoint of the provider")?;
+        let mut url = Url::parse(&info.metadata.authorization_endpoint)
+            .context("the provider's authorization_endpoint is not a valid URL")?;
         url.query_pairs_mut()
             .append_pair("response_type", "code")
             .append_pair("client_id", &self.config.client_id)
@@ -132,7 +133,7 @@ impl Provider {
         }
         let form = self.token_form(code, verifier, !by_header);
         let request = request.header(header::CONTENT_TYPE, "application/x-www-form-urlencoded").body(form);
-        self.fetch_json(request).await.context("exchange the code for an ID token")
+        self.fetch_json(request).await.context("cannot exchange the authorization code for an ID token")
     }
 
     fn token_form(&self, code: &str, verifier: &str, with_client: bool) -> String {
@@ -199,7 +200,7 @@ impl Provider {
             self.fetch_json(self.http.get(format!("{issuer}/.well-known/openid-configuration"))).await?;
         ensure!(
             metadata.issuer.trim_end_matches('/') == issuer,
-            "the provider calls itself {}, and auth.oidc.issuer-url is {issuer}",
+            "the provider reports the issuer {}, but auth.oidc.issuer-url is {issuer}: they must be the same",
             metadata.issuer
         );
         let keys = self.fetch_json(self.http.get(&metadata.jwks_uri)).await?;
@@ -223,12 +224,13 @@ impl Provider {
             }
             match serde_json::from_slice::<ErrorResponse>(&body) {
                 Ok(ErrorResponse { error, error_description }) => {
-                    bail!("the provider answers {status}: {error} {error_description}")
+                    bail!("the OpenID Connect provider returned {status}: {error} {error_description}")
                 }
-                Err(_) => bail!("the provider answers {status}"),
+                Err(_) => bail!("the OpenID Connect provider returned {status}"),
             }
         }
-        serde_json::from_slice(&body).map_err(|error| anyhow!("the provider's answer is not understood: {error}"))
+        serde_json::from_slice(&body)
+            .map_err(|error| anyhow!("cannot parse the response of the OpenID Connect provider: {error}"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Tests of which groups count, and of the explanation when there are not any.
+//! Tests of which of a user's groups grant rights, and of the error message if no group does.
 
 use serde_json::json;
 
@@ -42,7 +42,7 @@ fn each_cause_has_its_own_explanation() {
         ("groups", json!({"hasgroups": true}), "groups overage"),
         ("roles", json!({"_claim_names": {"groups": "src1"}}), "the provider sent no claim roles"),
         ("groups", json!({"groups": []}), "the claim groups is empty"),
-        ("groups", json!({"groups": [{"name": "team-a"}]}), "neither a text nor a list of texts"),
+        ("groups", json!({"groups": [{"name": "team-a"}]}), "neither a string nor a list of strings"),
         ("groups", json!({"groups": ["/team-a"]}), "names the group /team-a, but auth.tokens-file names it team-a"),
         ("groups", json!({"groups": ["/sales/admins"]}), "if they are the same group, write group:/sales/admins there"),
         ("groups", json!({"groups": ["CORP\\Team B"]}), "write group:CORP\\Team%20B there"),

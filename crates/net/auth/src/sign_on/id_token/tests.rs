@@ -120,7 +120,7 @@ fn every_rsa_algorithm_is_verified() {
 fn es384_is_verified_with_its_own_curve() {
     let signer = EcSigner::new(&signature::ECDSA_P384_SHA384_FIXED_SIGNING, "P-384");
     assert!(signer.keys.verify(&signer.token(json!({"alg": "ES384"}), json!({})), EXPECTED).is_ok());
-    assert_eq!(signer.outcome(json!({}), json!({})), "its signature is wrong");
+    assert_eq!(signer.outcome(json!({}), json!({})), "the ID token's signature is invalid");
 }
 
 #[test]
@@ -152,11 +152,11 @@ fn a_token_is_valid_from_nbf_until_exp_with_leeway() {
         (json!({"nbf": 900}), "ok"),
         (json!({"nbf": null}), "ok"),
         (json!({"nbf": 1060, "exp": 2000}), "ok"),
-        (json!({"nbf": 1061, "exp": 2000}), "it is not valid yet"),
-        (json!({"nbf": "1061", "exp": 2000}), "its nbf claim is not a number"),
+        (json!({"nbf": 1061, "exp": 2000}), "the ID token is not valid yet"),
+        (json!({"nbf": "1061", "exp": 2000}), "the ID token's nbf claim is not a number"),
         (json!({"exp": 940}), "ok"),
         (json!({"exp": 940.5}), "ok"),
-        (json!({"exp": 939.5}), "it has expired"),
+        (json!({"exp": 939.5}), "the ID token has expired"),
     ] {
         assert_eq!(signer.outcome(json!({}), change.clone()), expected, "{change}");
     }
@@ -167,7 +167,7 @@ fn an_unknown_header_is_ignored_unless_it_is_critical() {
     let signer = EcSigner::p256();
     assert_eq!(signer.outcome(json!({"ver": 2, "vendor": {"region": "eu"}}), json!({})), "ok");
     for header in [json!({"ver": 2, "crit": ["ver"]}), json!({"crit": []})] {
-        assert_eq!(signer.outcome(header, json!({})), "its crit header is not supported");
+        assert_eq!(signer.outcome(header, json!({})), "the ID token's crit header is not supported");
     }
 }
 
@@ -176,9 +176,9 @@ fn there_may_be_several_audiences_but_only_one_issuer() {
     let signer = EcSigner::p256();
     for (change, expected) in [
         (json!({"aud": ["other", "flamelake"], "azp": "flamelake"}), "ok"),
-        (json!({"aud": null}), "it is for another client"),
-        (json!({"iss": ["https://sso"]}), "it is of another issuer"),
-        (json!({"iss": null}), "it is of another issuer"),
+        (json!({"aud": null}), "the ID token was issued for another client than auth.oidc.client-id"),
+        (json!({"iss": ["https://sso"]}), "the ID token is from another issuer than auth.oidc.issuer-url"),
+        (json!({"iss": null}), "the ID token is from another issuer than auth.oidc.issuer-url"),
     ] {
         assert_eq!(signer.outcome(json!({}), change.clone()), expected, "{change}");
     }
