@@ -1,7 +1,7 @@
 //! Measures rings of 1 to 1,000 ingesters: shares, services moved by a join, bytes in etcd and lookup time. It uses the real token and
 //! lookup code, but no etcd.
-#![expect(clippy::print_stdout, reason = "a table is what it is for")]
-#![expect(clippy::disallowed_methods, reason = "it measures")]
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results as a table")]
+#![expect(clippy::disallowed_methods, reason = "the benchmark measures real time")]
 
 use std::hint::black_box;
 use std::sync::Arc;
@@ -43,7 +43,7 @@ fn snapshot(members: &[Member]) -> Snapshot {
 
 fn keys() -> Vec<RingKey> {
     let tenant = TenantId::anonymous();
-    (0..KEYS).map(|number| RingKey::of_service(&tenant, &format!("service-{number}"))).collect()
+    (0..KEYS).map(|number| RingKey::for_service(&tenant, &format!("service-{number}"))).collect()
 }
 
 fn owners(snapshot: &Snapshot, keys: &[RingKey]) -> Vec<MemberId> {

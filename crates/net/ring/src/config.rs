@@ -30,7 +30,7 @@ flamelake_config::section! {
         /// continue without it. If false, it stays a member, and queries may have to wait until it is back or recovered.
         "ring.unregister-on-shutdown" => pub unregister_on_shutdown: bool = true,
         nested {
-            /// Where the members are kept.
+            /// The connection to etcd, which stores the member list.
             pub etcd: EtcdConfig,
         }
     }

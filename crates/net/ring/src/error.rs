@@ -16,7 +16,7 @@ pub enum StoreError {
         message: String,
     },
     /// The store has compacted the changes after this revision. List the keys again.
-    #[error("watch from revision {after}: compacted")]
+    #[error("cannot watch the member list from revision {after}: etcd has compacted that revision")]
     Compacted {
         /// The revision after which the watch was to start.
         after: i64,
@@ -53,7 +53,7 @@ pub enum RingError {
     #[error("ring: {0}")]
     Refused(String),
     /// The transaction kept conflicting with concurrent changes by other members.
-    #[error("ring: too many others changed the ring at the same time; try again")]
+    #[error("ring: the update conflicted with concurrent changes by other members; try again")]
     Contended,
     /// The configuration is invalid.
     #[error("ring: {0}")]

@@ -199,7 +199,7 @@ async fn next_batch(stream: &mut WatchStream, keys: &Keys, after: Revision) -> R
     let cut = |message: &str| StoreError::Unavailable { action: "watch members", message: message.to_owned() };
     let answer = loop {
         let answer = stream.message().await.map_err(|error| store_error("watch members", &error))?;
-        let answer = answer.ok_or_else(|| cut("the stream ended"))?;
+        let answer = answer.ok_or_else(|| cut("etcd closed the watch stream"))?;
         if !answer.created() || answer.canceled() {
             break answer;
         }

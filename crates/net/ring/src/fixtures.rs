@@ -27,7 +27,8 @@ pub(crate) fn member(name: &str, roles: &[Role]) -> Member {
     }
 }
 
-/// `size` members that are ingester, store-gateway and compactor, with 64 tokens each, spread over `zones` if any are given.
+/// Creates `size` members that are each an ingester, a store-gateway and a compactor. They have 64 tokens each, and are spread over `zones`
+/// if any are given.
 pub(crate) fn cluster(size: usize, zones: &[&str]) -> Vec<Member> {
     let mut members: Vec<Member> = Vec::new();
     for index in 0..size {

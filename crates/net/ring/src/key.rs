@@ -10,37 +10,37 @@ pub struct RingKey(pub u32);
 
 impl RingKey {
     /// The key that assigns a tenant's service to an ingester, so that one ingester holds all its symbols.
-    pub fn of_service(tenant: &TenantId, service: &str) -> Self {
+    pub fn for_service(tenant: &TenantId, service: &str) -> Self {
         Self::of(&[b"service", tenant.as_str().as_bytes(), service.as_bytes()])
     }
 
     /// The key that assigns a block to a store-gateway.
-    pub fn of_block(block: Ulid) -> Self {
+    pub fn for_block(block: Ulid) -> Self {
         Self::of(&[b"block", &block.to_bytes()])
     }
 
     /// The key that assigns a tenant to a compactor.
-    pub fn of_tenant(tenant: &TenantId) -> Self {
+    pub fn for_tenant(tenant: &TenantId) -> Self {
         Self::of(&[b"tenant", tenant.as_str().as_bytes()])
     }
 
-    /// The key of a tenant's first ingester. It differs from [`of_tenant`](Self::of_tenant), because one process can have both roles.
-    pub fn of_home(tenant: &TenantId) -> Self {
+    /// The key of a tenant's first ingester. It differs from [`for_tenant`](Self::for_tenant), because one process can have both roles.
+    pub fn for_first_ingester(tenant: &TenantId) -> Self {
         Self::of(&[b"home", tenant.as_str().as_bytes()])
     }
 
     /// An ingester's score for a service in rendezvous hashing among the ingesters of its tenant.
-    pub fn of_service_and_member(service: &str, id: &str) -> Self {
+    pub fn for_service_and_member(service: &str, id: &str) -> Self {
         Self::of(&[b"service and member", service.as_bytes(), id.as_bytes()])
     }
 
     /// A member's score for a tenant in rendezvous hashing, which is used for roles without tokens.
-    pub fn of_tenant_and_member(tenant: &TenantId, id: &str) -> Self {
+    pub fn for_tenant_and_member(tenant: &TenantId, id: &str) -> Self {
         Self::of(&[b"tenant and member", tenant.as_str().as_bytes(), id.as_bytes()])
     }
 
     /// The key that selects the ingester that recovers a lost member's log.
-    pub fn of_member(id: &str) -> Self {
+    pub fn for_member(id: &str) -> Self {
         Self::of(&[b"member", id.as_bytes()])
     }
 
@@ -54,14 +54,14 @@ impl RingKey {
 mod tests {
     use super::*;
 
-    /// These numbers must never change, or members of different versions would disagree.
+    /// The hash values must never change, or members of different versions would route to different owners.
     #[test]
     fn keys_stay_where_they_are() {
         let tenant = TenantId::anonymous();
         let keys = [
-            RingKey::of_service(&tenant, "checkout"),
-            RingKey::of_block(Ulid::from_parts(1, 2)),
-            RingKey::of_tenant(&tenant),
+            RingKey::for_service(&tenant, "checkout"),
+            RingKey::for_block(Ulid::from_parts(1, 2)),
+            RingKey::for_tenant(&tenant),
         ];
         assert_eq!(keys, [RingKey(325_758_979), RingKey(703_362_212), RingKey(520_474_859)]);
     }

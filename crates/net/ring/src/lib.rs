@@ -4,8 +4,8 @@
 //! nothing else changes (promise P6 in `ARCHITECTURE.md`). Data safety never depends on the ring: the ring decides which member *tries* to
 //! write, and put-if-absent decides which one wins.
 //!
-//! This crate knows nothing about the roles' work, the write-ahead log or the catalog. The model ([`Snapshot`], [`TokenRing`],
-//! [`choose_tokens`]) does no I/O.
+//! This crate does not depend on the roles, the write-ahead log or the catalog. The model ([`Snapshot`], [`TokenRing`], [`choose_tokens`])
+//! does no I/O.
 //!
 //! Terms that the modules use:
 //!
@@ -49,7 +49,7 @@ pub use ring::{ForgetOutcome, Ring, RingDeps, RingHandle};
 pub use snapshot::{MemberStatus, Snapshot};
 pub use spread::Spread;
 pub use store::{
-    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, RevisedValue, Revision, Transaction, Write,
+    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Transaction, VersionedValue, Write,
 };
 pub use token_ring::TokenRing;
 pub use tokens::choose_tokens;

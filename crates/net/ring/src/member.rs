@@ -23,7 +23,9 @@ impl MemberId {
     pub fn parse(text: &str) -> Result<Self, String> {
         let good = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if text.is_empty() || text.len() > ID_BYTES_MAX || matches!(text, "." | "..") || !text.chars().all(good) {
-            return Err(format!("member id {text:?} is not 1 to {ID_BYTES_MAX} letters, digits, '-', '_' or '.'"));
+            return Err(format!(
+                "member id {text:?} must consist of 1 to {ID_BYTES_MAX} letters, digits, '-', '_' or '.'"
+            ));
         }
         Ok(Self(text.to_owned()))
     }
@@ -48,7 +50,7 @@ impl fmt::Display for MemberId {
     }
 }
 
-/// What a member does.
+/// A function that a process performs in the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -116,11 +118,11 @@ impl State {
     }
 }
 
-/// What a member tells the others while it runs.
+/// State that a member publishes to the other members, and updates while it runs.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Announcement {
-    /// The highest format of any catalog that it has read or written.
+    /// The highest format version of any catalog that the member has read or written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stored_format: Option<u32>,
     /// The tenants and services that need more than one ingester.
@@ -139,35 +141,37 @@ pub struct Member {
     pub incarnation: Ulid,
     /// The roles that the process runs.
     pub roles: Vec<Role>,
-    /// Host and port of its internal gRPC server.
+    /// The host and port of the member's internal gRPC server.
     pub address: String,
     /// The failure domain: members of one zone can fail together. Empty if there is no zone.
     #[serde(default)]
     pub zone: String,
     /// The lifecycle state.
     pub state: State,
-    /// The location of its write-ahead log. `None` if there is nothing to recover when the member is lost.
+    /// The location of the member's write-ahead log. `None` if there is nothing to recover when the member is lost.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub log_url: Option<String>,
-    /// Whether it records in a tenant's catalog that it holds rows of that tenant, with an open mark. Queries can then skip it for other
-    /// tenants. If not, every query must reach it.
+    /// If true, the member writes an open mark to a tenant's catalog while it holds rows of that tenant, so queries for other tenants can
+    /// skip it. If false, every query must reach the member.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub opens_marks: bool,
-    /// The highest format of catalogs and blocks that it reads and allows. Releases that know only format 1 do not state it.
+    /// The highest format version of catalogs and blocks that the member can read and that its settings allow. `None` in releases that
+    /// support only format 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage_format: Option<u32>,
-    /// The highest format that its release reads, whatever its settings allow. Use [`Member::readable_format`].
+    /// The highest format version that the member's release can read, regardless of its settings. Read it through
+    /// [`Member::readable_format`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub reads_format: Option<u32>,
-    /// What it has announced to the other members since it started.
+    /// The state that the member has published since it started.
     #[serde(flatten)]
     pub announcement: Announcement,
     /// The time of the first registration, in Unix milliseconds.
     pub registered_at_ms: i64,
-    /// When it stopped accepting writes, in Unix milliseconds.
+    /// When the member was switched to read-only mode, in Unix milliseconds. `None` if it accepts writes.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub read_only_since_ms: Option<i64>,
-    /// Its positions on the token ring, in ascending order.
+    /// The member's positions on the token ring, in ascending order.
     pub tokens: Vec<u32>,
 }
 
@@ -177,7 +181,8 @@ impl Member {
         self.roles.contains(&role)
     }
 
-    /// The highest format of catalogs and blocks that its release reads. Earlier releases differ in whether they state any format.
+    /// The highest format version of catalogs and blocks that the member's release can read. Older releases do not report it: they read
+    /// format 2 if they set `storage_format`, and otherwise format 1.
     pub fn readable_format(&self) -> u32 {
         self.reads_format.unwrap_or(if self.storage_format.is_some() { 2 } else { 1 })
     }
@@ -189,20 +194,29 @@ impl Member {
 
     /// Encodes the record in the stored format.
     pub fn to_json(&self) -> Vec<u8> {
-        serde_json::to_vec(self).expect("a struct of texts and numbers is JSON")
+        serde_json::to_vec(self).expect("a struct of strings and numbers always serialises to JSON")
     }
 
     /// Decodes the record stored under `id`. The error says why it is unusable.
     pub fn from_json(id: &MemberId, bytes: &[u8]) -> Result<Self, String> {
         let mut member: Self = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
         if member.format > FORMAT {
-            return Err(format!("format {} is newer than {FORMAT}", member.format));
+            return Err(format!(
+                "the member record has format {}, which is newer than the supported format {FORMAT}",
+                member.format
+            ));
         }
         if member.id != *id {
-            return Err(format!("it names itself {}", member.id));
+            return Err(format!(
+                "the member record contains the id {}, which differs from the id in its key",
+                member.id
+            ));
         }
         if member.tokens.len() > TOKENS_MAX {
-            return Err(format!("{} tokens are more than {TOKENS_MAX}", member.tokens.len()));
+            return Err(format!(
+                "the member record has {} tokens, more than the maximum of {TOKENS_MAX}",
+                member.tokens.len()
+            ));
         }
         member.tokens.sort_unstable();
         member.tokens.dedup();
@@ -215,7 +229,7 @@ impl Member {
 pub struct Alive {
     /// The incarnation of the member that is alive.
     pub incarnation: Ulid,
-    /// When that incarnation started, in Unix milliseconds.
+    /// When this run of the member's process started, in Unix milliseconds.
     pub started_at_ms: i64,
 }
 
@@ -242,8 +256,14 @@ mod tests {
         let member = Member::from_json(&id("a-0"), newer.as_bytes()).unwrap();
         assert_eq!((member.roles[1], member.state), (Role::Unknown, State::Unknown));
         let error = |text: &str| Member::from_json(&id("a-0"), text.as_bytes()).unwrap_err();
-        assert_eq!(error(&STORED.replace(":1,\"id", ":2,\"id")), "format 2 is newer than 1");
-        assert_eq!(error(&STORED.replace("a-0\",\"inc", "b\",\"inc")), "it names itself b");
+        assert_eq!(
+            error(&STORED.replace(":1,\"id", ":2,\"id")),
+            "the member record has format 2, which is newer than the supported format 1"
+        );
+        assert_eq!(
+            error(&STORED.replace("a-0\",\"inc", "b\",\"inc")),
+            "the member record contains the id b, which differs from the id in its key"
+        );
         assert!(!error("{}").is_empty());
     }
 

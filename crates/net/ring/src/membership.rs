@@ -25,7 +25,7 @@ const LONGEST_BACKOFF: Duration = Duration::from_millis(1000);
 /// The identity under which this process registers.
 #[derive(Clone, Debug)]
 pub struct Instance {
-    /// Unique in the cluster, and the same after a restart.
+    /// The member's name, which is unique in the cluster and stays the same after a restart.
     pub id: MemberId,
     /// Identifies this run of the process. The epoch of its write-ahead log is a suitable value.
     pub incarnation: Ulid,
@@ -37,11 +37,11 @@ pub struct Instance {
     pub zone: String,
     /// The location of the write-ahead log, if this process has one.
     pub log_url: Option<String>,
-    /// Whether this process's ingester opens marks in the catalogs of its tenants.
+    /// Whether this process's ingester writes an open mark to a tenant's catalog while it holds rows of that tenant.
     pub opens_marks: bool,
-    /// See [`Member::storage_format`].
+    /// The highest storage format that this process can read and that its settings allow. See [`Member::storage_format`].
     pub storage_format: Option<u32>,
-    /// See [`Member::reads_format`].
+    /// The highest storage format that this release can read. See [`Member::reads_format`].
     pub reads_format: Option<u32>,
 }
 
@@ -104,7 +104,7 @@ impl Membership {
         self.registrar.update(|own| own.state = state).await
     }
 
-    /// Publishes an announcement in the place of the last one.
+    /// Publishes an announcement to the other members, replacing the previous one.
     #[boxed]
     pub async fn announce(&self, announcement: &Announcement) -> Result<(), RingError> {
         self.registrar.update(|own| own.announcement.clone_from(announcement)).await
@@ -216,7 +216,7 @@ impl Registrar {
             let mut own = self.own.lock().await;
             match self.register(&mut own, true).await {
                 Err(RingError::Store(error @ StoreError::Unavailable { .. })) => {
-                    warn!(%error, "this process cannot register yet; trying again");
+                    warn!(%error, "cannot register this process in the ring; retrying");
                 }
                 outcome => return outcome,
             }
@@ -308,7 +308,7 @@ impl Registrar {
 
     fn mark_superseded(&self, id: &MemberId) -> RingError {
         if !self.superseded.is_cancelled() {
-            error!(member = %id, "another process registered under this id; this one must stop");
+            error!(member = %id, "another process registered under this process's ring.instance-id; this process must stop");
         }
         self.superseded.cancel();
         self.shared.set_own(None);
@@ -328,7 +328,7 @@ impl Registrar {
             // A heartbeat is not cancelled at shutdown, because its calls end within their timeout.
             match self.heartbeat().await {
                 Ok(()) if failing => {
-                    info!("liveness is renewed again");
+                    info!("renewing this process's lease in etcd works again");
                     failing = false;
                 }
                 Ok(()) => {
@@ -337,7 +337,7 @@ impl Registrar {
                 }
                 Err(error) => {
                     if !failing {
-                        warn!(%error, "liveness cannot be renewed; trying again");
+                        warn!(%error, "cannot renew this process's lease in etcd; retrying");
                     }
                     failing = true;
                 }
@@ -375,14 +375,14 @@ impl Registrar {
         let view = self.view().await?;
         let id = own.id().clone();
         let Some(stored) = view.members.get(&id) else {
-            warn!(member = %id, "this process is no longer a member (forgotten, recovered, or the store was wiped); it registers again");
+            warn!(member = %id, "this process is missing from the ring (it was removed as lost, or etcd lost its data); registering again");
             return self.register(own, false).await;
         };
         if stored.value.incarnation != own.instance.incarnation {
             return Err(self.mark_superseded(&id));
         }
         if view.epoch() < self.shared.snapshot().epoch() {
-            warn!(member = %id, "the store of members is older than it was; this process registers again");
+            warn!(member = %id, "etcd has an older member list than before, probably from a backup; registering this process again");
             return self.register(own, false).await;
         }
         if own.lease.is_some() && view.is_healthy(&stored.value) {
@@ -393,8 +393,8 @@ impl Registrar {
         let lease = self.ensure_lease(own).await?;
         let transaction = Transaction {
             guards: vec![
-                // Members that joined while this process was down did not wait until it knew them. This guard makes sure that the epoch
-                // which is recorded below includes all of them.
+                // Members that joined while this process was down did not wait for it to see them. The epoch guard ensures that the epoch
+                // recorded below includes all of these members.
                 Guard::Epoch(view.epoch_revision()),
                 Guard::Member(id.clone(), stored.revision),
                 Guard::Alive(id.clone(), view.alive_revision(&id)),
@@ -403,7 +403,7 @@ impl Registrar {
         };
         if self.store.commit(transaction).await? {
             self.shared.presence.begin(view.epoch(), renewed_at);
-            info!(member = %id, "liveness is written again");
+            info!(member = %id, "restored this process's liveness record in etcd");
         }
         // If a guard failed, another process changed the keys first. The next heartbeat sees that change.
         Ok(())
@@ -471,11 +471,13 @@ impl Registrar {
         };
         match self.store.commit(transaction).await {
             Ok(true) => {
-                warn!(member = %member.id, "a member that the store had lost is written again, without liveness")
+                warn!(member = %member.id, "restored the registration of a member that etcd had lost; the member counts as down")
             }
             // Another member changed the ring first.
             Ok(false) => {}
-            Err(error) => warn!(member = %member.id, %error, "a member that the store has lost cannot be written yet"),
+            Err(error) => {
+                warn!(member = %member.id, %error, "cannot restore the registration of a member that etcd has lost; will retry")
+            }
         }
     }
 
@@ -487,10 +489,12 @@ impl Registrar {
         let gone = lost.iter().filter(|member| member.log_url.is_none() && view.members.contains_key(&member.id));
         for member in gone {
             match self.store.commit(removal_transaction(&view, &member.id, self.shared.snapshot().epoch())).await {
-                Ok(true) => info!(member = %member.id, "removed a member that was gone for too long"),
+                Ok(true) => {
+                    info!(member = %member.id, "removed a member from the ring because it was down for longer than ring.forget-after")
+                }
                 Ok(false) => {}
                 Err(error) => {
-                    warn!(member = %member.id, %error, "a member that is gone cannot be removed yet");
+                    warn!(member = %member.id, %error, "cannot remove a lost member from the ring; will retry");
                     return;
                 }
             }

@@ -13,7 +13,7 @@ use ulid::Ulid;
 use crate::error::StoreError;
 use crate::member::{Alive, Member, MemberId};
 use crate::store::{
-    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, RevisedValue, Revision, Transaction, Write,
+    Batch, Change, Changes, Guard, LeaseId, Listing, MemberStore, Revision, Transaction, VersionedValue, Write,
 };
 
 /// The number of transactions kept for watches. Older ones are dropped, as in a compaction of etcd.
@@ -31,11 +31,11 @@ pub struct MemoryStore {
 #[derive(Debug, Default)]
 struct Keys {
     revision: Revision,
-    members: BTreeMap<MemberId, RevisedValue<Arc<Member>>>,
-    alive: BTreeMap<MemberId, (RevisedValue<Alive>, LeaseId)>,
+    members: BTreeMap<MemberId, VersionedValue<Arc<Member>>>,
+    alive: BTreeMap<MemberId, (VersionedValue<Alive>, LeaseId)>,
     forget: BTreeSet<MemberId>,
-    epoch: Option<RevisedValue<u64>>,
-    origin: Option<RevisedValue<Ulid>>,
+    epoch: Option<VersionedValue<u64>>,
+    origin: Option<VersionedValue<Ulid>>,
     leases: BTreeSet<LeaseId>,
     leases_granted: LeaseId,
     history: VecDeque<Batch>,
@@ -101,7 +101,10 @@ impl MemoryStore {
 
     fn edit_if_up<T>(&self, action: &'static str, edit: impl FnOnce(&mut Keys) -> T) -> Result<T, StoreError> {
         if self.keys.lock().down {
-            return Err(StoreError::Unavailable { action, message: "switched off".to_owned() });
+            return Err(StoreError::Unavailable {
+                action,
+                message: "the in-memory member store is simulating an outage".to_owned(),
+            });
         }
         Ok(self.edit(edit))
     }
@@ -142,7 +145,7 @@ impl Keys {
         match write {
             Write::Member(member) => {
                 let id = member.id.clone();
-                let stored = RevisedValue { value: Arc::new(member), revision };
+                let stored = VersionedValue { value: Arc::new(member), revision };
                 self.members.insert(id.clone(), stored.clone());
                 Change::Member(id, Some(stored))
             }
@@ -151,7 +154,7 @@ impl Keys {
                 Change::Member(id, None)
             }
             Write::Alive(id, alive, lease) => {
-                let stored = RevisedValue { value: alive, revision };
+                let stored = VersionedValue { value: alive, revision };
                 self.alive.insert(id.clone(), (stored.clone(), lease));
                 Change::Alive(id, Some(stored))
             }
@@ -168,12 +171,12 @@ impl Keys {
                 Change::Forget(id, false)
             }
             Write::Epoch(epoch) => {
-                let stored = RevisedValue { value: epoch, revision };
+                let stored = VersionedValue { value: epoch, revision };
                 self.epoch = Some(stored.clone());
                 Change::Epoch(Some(stored))
             }
             Write::Origin(origin) => {
-                let stored = RevisedValue { value: origin, revision };
+                let stored = VersionedValue { value: origin, revision };
                 self.origin = Some(stored.clone());
                 Change::Origin(Some(stored))
             }
@@ -205,7 +208,10 @@ impl Keys {
     /// The first change after `after`, if there is one.
     fn next(&self, after: Revision, generation: u64) -> Result<Option<Batch>, StoreError> {
         if self.down || self.generation != generation {
-            return Err(StoreError::Unavailable { action: "watch", message: "the watch was cut".to_owned() });
+            return Err(StoreError::Unavailable {
+                action: "watch",
+                message: "the in-memory member store ended the watch".to_owned(),
+            });
         }
         if after < self.compacted {
             return Err(StoreError::Compacted { after });

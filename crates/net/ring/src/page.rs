@@ -20,8 +20,8 @@ use crate::ring::{ForgetOutcome, RingHandle};
 /// The content security policy. The page has inline styles and a form, but no scripts.
 const POLICY: &str =
     "default-src 'none'; style-src 'unsafe-inline'; form-action 'self'; base-uri 'none'; frame-ancestors 'none'";
-/// Describes the data loss that the operator accepted.
-const LOST: &str = "what it had acknowledged, lay only in its log and was in no block is lost";
+/// The part of the response to `--accept-loss` that describes which data is lost.
+const LOST: &str = "acknowledged profiles that were only in its write-ahead log, and not yet in blocks, are lost";
 
 /// The ring's routes. Serve them on the admin port only, because `POST /ring/forget` changes the cluster.
 pub fn routes(ring: RingHandle) -> Router {
@@ -88,9 +88,11 @@ async fn forget(State(ring): State<RingHandle>, headers: HeaderMap, Form(form): 
     match outcome {
         Ok(_) if from_page => Redirect::to("../ring").into_response(),
         Ok(ForgetOutcome::Removed) => (StatusCode::OK, "removed\n").into_response(),
-        Ok(ForgetOutcome::Marked) => {
-            (StatusCode::ACCEPTED, "marked: a peer recovers its log and removes it\n").into_response()
-        }
+        Ok(ForgetOutcome::Marked) => (
+            StatusCode::ACCEPTED,
+            "marked: another ingester will recover the member's log and then remove the member\n",
+        )
+            .into_response(),
         Ok(ForgetOutcome::RemovedWithItsLog) => {
             (StatusCode::OK, format!("removed {}: {LOST}\n", form.id)).into_response()
         }

@@ -1,7 +1,7 @@
-//! Tracks whether this process can be sure that it knows all ingesters (docs/design/tenants.md#which-ingesters-a-query-asks).
+//! Tracks whether this process's member list is guaranteed to include all ingesters (docs/design/tenants.md#which-ingesters-a-query-asks).
 //!
-//! A joining member waits until every healthy querier knows it. So a process that has been healthy without a break, and has seen the epoch
-//! at which it became healthy, knows every ingester that accepts pushes.
+//! A joining member waits until every healthy querier has seen it. So if a process has been healthy without interruption, and has seen the
+//! epoch at which it became healthy, its list includes every ingester that accepts pushes.
 
 use std::time::Duration;
 
@@ -10,19 +10,19 @@ use parking_lot::Mutex;
 
 /// The current period in which this process's liveness record has existed without a break. `None` while it may not exist.
 #[derive(Debug, Default)]
-pub(crate) struct Presence(Mutex<Option<Stay>>);
+pub(crate) struct LivenessTracker(Mutex<Option<LivenessPeriod>>);
 
 #[derive(Clone, Copy, Debug)]
-struct Stay {
+struct LivenessPeriod {
     /// The epoch of the ring when the liveness key was written.
     first_epoch: u64,
     /// When the last successful renewal of the lease was sent.
     renewed_at: Moment,
 }
 
-impl Presence {
+impl LivenessTracker {
     pub(crate) fn begin(&self, first_epoch: u64, renewed_at: Moment) {
-        *self.0.lock() = Some(Stay { first_epoch, renewed_at });
+        *self.0.lock() = Some(LivenessPeriod { first_epoch, renewed_at });
     }
 
     pub(crate) fn renew(&self, at: Moment) {
@@ -35,8 +35,8 @@ impl Presence {
         *self.0.lock() = None;
     }
 
-    /// Whether the lease is certainly alive, and a snapshot of `epoch` has all members that did not wait for this process.
-    pub(crate) fn vouches_for(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {
+    /// Whether this process's lease is certainly valid, and a snapshot at `epoch` includes all members that joined before the lease began.
+    pub(crate) fn guarantees_complete_snapshot(&self, epoch: u64, lease_ttl: Duration, clock: &SharedClock) -> bool {
         self.0.lock().is_some_and(|stay| epoch >= stay.first_epoch && stay.renewed_at.elapsed(clock) < lease_ttl)
     }
 }

@@ -61,10 +61,14 @@ impl Reader {
                 error = self.follow(&mut view, &mut changes) => error,
             };
             self.shared.metrics.connected.set(0);
-            // Compaction is routine and does not deserve a warning.
+            // A compaction in etcd is routine, so it is logged at level info.
             match &error {
-                StoreError::Compacted { .. } => info!(%error, "the watch of the ring restarts"),
-                _ => warn!(%error, "the watch of the ring ended; the last list of members holds until it is back"),
+                StoreError::Compacted { .. } => {
+                    info!(%error, "restarting the watch of the member list after a compaction in etcd")
+                }
+                _ => {
+                    warn!(%error, "the watch of the member list in etcd ended; using the last known list until it reconnects")
+                }
             }
             tokio::select! {
                 biased;
@@ -78,7 +82,7 @@ impl Reader {
     async fn follow(&self, view: &mut View, changes: &mut Changes) -> StoreError {
         // An implausible view, such as one in which most members have vanished, is held back. `held` is the time left until it is published
         // anyway.
-        let mut held = self.shared.reconsider();
+        let mut held = self.shared.retry_held_view();
         loop {
             let next = async {
                 match held {
@@ -92,11 +96,11 @@ impl Reader {
                     Some(Ok(batch)) => held = self.apply(view, batch),
                     Some(Err(error)) => return error,
                     None => {
-                        let message = "the stream ended".to_owned();
+                        let message = "etcd closed the watch stream".to_owned();
                         return StoreError::Unavailable { action: "watch members", message };
                     }
                 },
-                () = next => held = self.shared.reconsider(),
+                () = next => held = self.shared.retry_held_view(),
             }
         }
     }
@@ -113,14 +117,14 @@ impl Reader {
             self.shared.metrics.relists_total.inc();
             match self.begin().await {
                 Ok(begun) => {
-                    info!(failures, "the ring is being watched again");
+                    info!(failures, "reconnected to etcd; watching the member list again");
                     return begun;
                 }
                 Err(error) => {
                     failures += 1;
                     // Log the first failure and then ever less often, so that a long outage does not flood the server logs.
                     if failures.is_power_of_two() {
-                        warn!(%error, failures, "the members of the cluster cannot be read; the last list holds");
+                        warn!(%error, failures, "cannot read the member list from etcd; using the last known list");
                     }
                 }
             }

@@ -97,7 +97,10 @@ fn check(config: &RingConfig) -> Result<(), RingError> {
         return invalid(format!("ring.tokens is {}: use 1 to {TOKENS_MAX}", config.tokens));
     }
     if config.lease_ttl < Duration::from_secs(2) {
-        return invalid(format!("ring.lease-ttl is {:?}: etcd keeps no lease below 2s", config.lease_ttl));
+        return invalid(format!(
+            "ring.lease-ttl is {:?}: use at least 2s, the shortest lease that etcd grants",
+            config.lease_ttl
+        ));
     }
     Ok(())
 }
@@ -125,8 +128,8 @@ impl RingHandle {
         self.shared.changed()
     }
 
-    /// Like [`snapshot`](Self::snapshot), but `None` if a member may have joined without waiting for this process: while it is not
-    /// registered, its lease may have expired, or the list of members is doubtful.
+    /// Like [`snapshot`](Self::snapshot), but returns `None` if the snapshot may lack a member. That is the case while this process is not
+    /// registered, its lease may have expired, or an implausible member list is being held back.
     pub fn complete_snapshot(&self) -> Option<Arc<Snapshot>> {
         self.shared.complete_snapshot()
     }
@@ -177,7 +180,9 @@ impl RingHandle {
         let member = view.members.get(id).ok_or_else(|| RingError::NotFound(format!("no member has the id {id}")))?;
         let member = Arc::clone(&member.value);
         if view.is_healthy(&member) {
-            return Err(RingError::Refused(format!("{id} lives: stop it, or wait until its lease has ended")));
+            return Err(RingError::Refused(format!(
+                "cannot remove {id} because it is still alive: stop it, or wait until its lease has expired"
+            )));
         }
         if let Some(log_url) = member.log_url.as_deref().filter(|_| !member.log_is_shared()) {
             return if accept_loss {
@@ -205,7 +210,7 @@ impl RingHandle {
             audit = "forget",
             member = %id,
             log_url,
-            "an operator gave up a log on a lost disk: what its ingester had acknowledged and no block holds is lost"
+            "an operator gave up a log on a lost disk: acknowledged profiles that were not yet in blocks are lost"
         );
         Ok(ForgetOutcome::RemovedWithItsLog)
     }
@@ -228,14 +233,14 @@ fn audit_forget(committed: bool, member: &MemberId, what: ForgetOutcome) -> Resu
     if !committed {
         return Err(RingError::Contended);
     }
-    info!(audit = "forget", %member, ?what, "an operator forgot a member");
+    info!(audit = "forget", %member, ?what, "an operator requested the removal of a member from the ring");
     Ok(what)
 }
 
 fn local_log_error(id: &MemberId, log_url: &str) -> RingError {
     RingError::Refused(format!(
         "the log of {id} is on its own disk ({log_url}), which only this member can read: start it again. If that disk is lost for good, \
-         `flamelake ring --forget {id} --accept-loss` removes it; what it had acknowledged and no block holds is lost then \
+         `flamelake ring --forget {id} --accept-loss` removes the member, and its profiles that are not yet in blocks are lost \
          (docs/runbooks/members.md#a-volume-is-lost)"
     ))
 }

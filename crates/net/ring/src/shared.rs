@@ -15,7 +15,7 @@ use ulid::Ulid;
 use crate::config::RingConfig;
 use crate::member::{Member, MemberId};
 use crate::metrics::Metrics;
-use crate::presence::Presence;
+use crate::presence::LivenessTracker;
 use crate::snapshot::{MemberStatus, Snapshot};
 use crate::view::{View, find_anomaly};
 
@@ -31,7 +31,7 @@ pub(crate) struct Shared {
     pub(crate) own_keys_changed: Notify,
     /// The background tasks of the reader and the registrar.
     pub(crate) tasks: Tasks,
-    pub(crate) presence: Presence,
+    pub(crate) presence: LivenessTracker,
 }
 
 #[derive(Debug, Default)]
@@ -43,7 +43,7 @@ struct ReaderState {
     /// For each member that is down: its incarnation, and the monotonic time at which it was first seen down.
     unhealthy_since: BTreeMap<MemberId, (Ulid, Duration)>,
     own: Option<(MemberId, Ulid)>,
-    /// The random id of the store's contents, as last seen. It changes when the store has lost all its keys.
+    /// The random id of the store's contents, as last seen. A different id means that the store has lost all its keys.
     origin: Option<Ulid>,
     /// Members with a log that never left, but that the store has lost. Queries must still include their rows.
     remembered: BTreeMap<MemberId, Arc<Member>>,
@@ -77,7 +77,7 @@ impl Shared {
             state: Mutex::default(),
             own_keys_changed: Notify::new(),
             tasks: Tasks::default(),
-            presence: Presence::default(),
+            presence: LivenessTracker::default(),
         }
     }
 
@@ -95,7 +95,8 @@ impl Shared {
         let snapshot = self.snapshot();
         let is_healthy =
             state.own.as_ref().is_some_and(|(id, incarnation)| is_registered(&state.view, id, *incarnation));
-        let is_vouched_for = self.presence.vouches_for(snapshot.epoch(), self.config.lease_ttl, &self.clock);
+        let is_vouched_for =
+            self.presence.guarantees_complete_snapshot(snapshot.epoch(), self.config.lease_ttl, &self.clock);
         (is_healthy && is_vouched_for && state.held_since.is_none()).then_some(snapshot)
     }
 
@@ -121,7 +122,7 @@ impl Shared {
     }
 
     /// Publishes a new view, or holds it back if it is implausible. In that case, returns the time after which to call
-    /// [`reconsider`](Self::reconsider).
+    /// [`retry_held_view`](Self::retry_held_view).
     pub(crate) fn publish(&self, view: View) -> Option<Duration> {
         let now = self.clock.monotonic();
         self.record_contact();
@@ -139,14 +140,14 @@ impl Shared {
         if let Some(doubt) = doubt {
             let since = *state.held_since.get_or_insert_with(|| {
                 self.metrics.refused_total.inc();
-                warn!(doubt, grace = ?self.config.drop_grace, "the list of members is not believed yet; the last good one holds");
+                warn!(doubt, grace = ?self.config.drop_grace, "the member list in etcd changed implausibly; using the previous list for up to ring.drop-grace");
                 now
             });
             let left = self.config.drop_grace.saturating_sub(now.saturating_sub(since));
             if !left.is_zero() {
                 return Some(left);
             }
-            warn!(doubt, "the list of members has not changed back and is used now");
+            warn!(doubt, "ring.drop-grace has passed; now using the changed member list from etcd");
         }
         state.held_since = None;
         self.accept(&mut state, &before, now);
@@ -154,7 +155,7 @@ impl Shared {
     }
 
     /// Checks whether a view that was held back can be published now.
-    pub(crate) fn reconsider(&self) -> Option<Duration> {
+    pub(crate) fn retry_held_view(&self) -> Option<Duration> {
         self.publish(self.view())
     }
 

@@ -14,26 +14,26 @@ use crate::token_ring::TokenRing;
 pub struct MemberStatus {
     /// The registration.
     pub member: Arc<Member>,
-    /// Whether its lease is alive.
+    /// Whether the member holds a valid lease.
     pub healthy: bool,
-    /// Whether an operator has marked it for recovery.
+    /// Whether an operator has marked the member for recovery.
     pub forget: bool,
-    /// Whether the storage has a format that it cannot read.
+    /// Whether the storage uses a format version that the member cannot read.
     is_outdated: bool,
 }
 
 impl MemberStatus {
-    /// The status of a member, before a [`Snapshot`] compares it with the others.
+    /// Creates the status of a member. [`Snapshot::new`] later determines whether the member can read the storage format.
     pub fn new(member: Arc<Member>, healthy: bool, forget: bool) -> Self {
         Self { member, healthy, forget, is_outdated: false }
     }
 
-    /// Whether it can be given work: it is alive and `ACTIVE`, and can read the storage.
+    /// Whether the member can be given work: it is alive and `ACTIVE`, and can read the storage format.
     pub fn is_usable(&self) -> bool {
         self.healthy && self.member.state == State::Active && !self.is_outdated
     }
 
-    /// Whether it accepts new profiles.
+    /// Whether the member accepts new profiles.
     pub fn takes_writes(&self) -> bool {
         self.is_usable() && self.member.read_only_since_ms.is_none()
     }
@@ -103,7 +103,7 @@ impl Snapshot {
 
     /// Up to `count` ingesters that accept writes for a service whose tenant uses `tenant_shards` of them, in order of preference. The
     /// tenant's ingesters come first, and then their neighbours.
-    pub fn ingesters_of(
+    pub fn ingesters_for_service(
         &self,
         tenant: &TenantId,
         service: &str,
@@ -112,24 +112,24 @@ impl Snapshot {
     ) -> Vec<Arc<Member>> {
         // A tenant that may use all ingesters needs no subset, so its services go straight onto the token ring.
         if tenant_shards >= self.ingesters.members.len() {
-            return self.ingesters_for(RingKey::of_service(tenant, service), count);
+            return self.ingesters_for(RingKey::for_service(tenant, service), count);
         }
-        let mut members = self.ingesters_for(RingKey::of_home(tenant), tenant_shards.max(count));
+        let mut members = self.ingesters_for(RingKey::for_first_ingester(tenant), tenant_shards.max(count));
         let shards = tenant_shards.min(members.len());
         // With rendezvous hashing, a service moves only to an ingester that is new to the tenant.
-        members[..shards].sort_by_cached_key(|member| RingKey::of_service_and_member(service, member.id.as_str()));
+        members[..shards].sort_by_cached_key(|member| RingKey::for_service_and_member(service, member.id.as_str()));
         members.truncate(count);
         members
     }
 
     /// Up to `count` store-gateways for a block, in order of preference: the owner, then its fallbacks.
     pub fn gateways_for(&self, block: Ulid, count: usize) -> Vec<Arc<Member>> {
-        self.gateways.neighbours(&self.members, RingKey::of_block(block), count, MemberStatus::is_usable)
+        self.gateways.neighbours(&self.members, RingKey::for_block(block), count, MemberStatus::is_usable)
     }
 
     /// The compactor that is responsible for a tenant.
-    pub fn compactor_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
-        self.compactors.first(&self.members, RingKey::of_tenant(tenant), MemberStatus::is_usable)
+    pub fn compactor_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
+        self.compactors.first(&self.members, RingKey::for_tenant(tenant), MemberStatus::is_usable)
     }
 
     /// The position of a member among the usable compactors, and their number. `None` if it is not one of them.
@@ -145,10 +145,10 @@ impl Snapshot {
 
     /// The querier that evaluates a tenant's recording rules. Queriers have no tokens, so this uses rendezvous hashing over the usable
     /// ones.
-    pub fn querier_of(&self, tenant: &TenantId) -> Option<Arc<Member>> {
+    pub fn querier_for(&self, tenant: &TenantId) -> Option<Arc<Member>> {
         let wanted = |seen: &&MemberStatus| {
             let id = &seen.member.id;
-            (RingKey::of_tenant_and_member(tenant, id.as_str()), id.clone())
+            (RingKey::for_tenant_and_member(tenant, id.as_str()), id.clone())
         };
         self.with_role(Role::Querier)
             .filter(|seen| seen.is_usable())
@@ -213,7 +213,8 @@ mod tests {
         let snapshot = Snapshot::new(1, seen(cluster(12, &["a", "b", "c"])));
         let tenant = TenantId::parse("t").unwrap();
         let owners = |shards: usize| -> Vec<MemberId> {
-            let owner = |service: usize| snapshot.ingesters_of(&tenant, &service.to_string(), shards, 3)[0].id.clone();
+            let owner =
+                |service: usize| snapshot.ingesters_for_service(&tenant, &service.to_string(), shards, 3)[0].id.clone();
             (0..400).map(owner).collect()
         };
         let distinct = |owners: &[MemberId]| owners.iter().cloned().collect::<std::collections::BTreeSet<_>>();
@@ -221,7 +222,11 @@ mod tests {
         let before = owners(2);
         let after = owners(4);
         assert!(before.iter().zip(&after).all(|(old, new)| old == new || !distinct(&before).contains(new)));
-        assert_eq!(snapshot.ingesters_of(&tenant, "s", 1, 3).len(), 3, "neighbours take what the owner refuses");
+        assert_eq!(
+            snapshot.ingesters_for_service(&tenant, "s", 1, 3).len(),
+            3,
+            "neighbours take what the owner refuses"
+        );
     }
 
     #[test]
@@ -284,18 +289,18 @@ mod tests {
         }
         let tenants: Vec<TenantId> = (0..100).map(|number| TenantId::parse(&format!("t{number}")).unwrap()).collect();
         let before = Snapshot::new(1, members.clone());
-        let gone = before.querier_of(&tenants[0]).unwrap().id.clone();
+        let gone = before.querier_for(&tenants[0]).unwrap().id.clone();
         members.iter_mut().find(|one| one.member.id == gone).unwrap().healthy = false;
         let after = Snapshot::new(2, members);
         let mut moved = 0;
         for tenant in &tenants {
-            let was = before.querier_of(tenant).unwrap();
-            let is = after.querier_of(tenant).unwrap();
+            let was = before.querier_for(tenant).unwrap();
+            let is = after.querier_for(tenant).unwrap();
             assert!(is.id != gone && (was.id == is.id || was.id == gone));
             moved += usize::from(was.id != is.id);
         }
         assert!((10..35).contains(&moved), "{moved} of 100 were the fifth's");
-        assert_eq!(Snapshot::default().querier_of(&tenants[0]), None);
+        assert_eq!(Snapshot::default().querier_for(&tenants[0]), None);
     }
 
     #[test]

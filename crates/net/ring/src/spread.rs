@@ -1,8 +1,10 @@
-//! Over how many ingesters a tenant or a service is spread. Distributors state this in their records (docs/design/pushes.md#routing).
+//! The number of ingesters over which a tenant or service is spread. Distributors publish it in their ring records
+//! (docs/design/pushes.md#routing).
 
 use serde::{Deserialize, Serialize};
 
-/// Says that the profiles of a tenant or service from a range of time go to at least `shards` ingesters. It is never changed or withdrawn.
+/// A routing rule: the profiles of a tenant or service with timestamps in this range are spread over at least `shards` ingesters. A
+/// published rule is never changed or withdrawn.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Spread {
     /// The [`RingKey`](crate::RingKey) of the tenant's first ingester, or of the service.

@@ -22,7 +22,7 @@ pub type LeaseId = i64;
 
 /// A value and the revision of its last change.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RevisedValue<T> {
+pub struct VersionedValue<T> {
     /// The decoded value.
     pub value: T,
     /// The revision at which it was written.
@@ -33,15 +33,15 @@ pub struct RevisedValue<T> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A member's registration changed.
-    Member(MemberId, Option<RevisedValue<Arc<Member>>>),
+    Member(MemberId, Option<VersionedValue<Arc<Member>>>),
     /// A member's liveness record changed.
-    Alive(MemberId, Option<RevisedValue<Alive>>),
+    Alive(MemberId, Option<VersionedValue<Alive>>),
     /// A member's recovery mark was set or removed.
     Forget(MemberId, bool),
     /// The epoch changed.
-    Epoch(Option<RevisedValue<u64>>),
+    Epoch(Option<VersionedValue<u64>>),
     /// The origin changed. The first registration in an empty store generates this id, so it differs after all keys were lost.
-    Origin(Option<RevisedValue<Ulid>>),
+    Origin(Option<VersionedValue<Ulid>>),
 }
 
 /// All keys at one revision.

@@ -1,7 +1,7 @@
 //! The token ring of one role: finds the owner of a key and its neighbours. It is immutable and rebuilt for each snapshot.
 
 use crate::key::RingKey;
-use crate::tokens::{CIRCLE, range_len};
+use crate::tokens::{RING_SIZE, range_len};
 
 /// A consistent-hash ring. Members are identified by their position in the input of [`new`](Self::new).
 #[derive(Clone, Debug, Default)]
@@ -92,7 +92,7 @@ impl TokenRing {
         for (before, token, member) in self.ranges() {
             shares[member] += range_len(before, token);
         }
-        shares.into_iter().map(|share| share as f64 / CIRCLE as f64).collect()
+        shares.into_iter().map(|share| share as f64 / RING_SIZE as f64).collect()
     }
 
     /// All ranges: exclusive start, inclusive end and owner.

@@ -9,7 +9,7 @@ use std::collections::BinaryHeap;
 use crate::member::{Member, TOKENS_MAX};
 
 /// The number of keys on the ring.
-pub(crate) const CIRCLE: u64 = 1 << 32;
+pub(crate) const RING_SIZE: u64 = 1 << 32;
 
 /// Returns the sorted tokens for the member `joining`: its previous tokens `kept`, trimmed or extended to `count`. `others` are the
 /// remaining members, in any order.
@@ -33,7 +33,7 @@ pub fn choose_tokens(joining: &str, kept: &[u32], count: usize, others: &[&Membe
     let owners = others.iter().filter(|member| !member.tokens.is_empty()).count() as u64;
     let mut shares = Shares::of(&all, mine + 1, seed);
     // The keys that the member lacks for an equal share. Each remaining token takes an equal part of them.
-    let mut wanted = (CIRCLE / (owners + 1)).saturating_sub(shares.by_owner[mine]);
+    let mut wanted = (RING_SIZE / (owners + 1)).saturating_sub(shares.by_owner[mine]);
     while kept.len() < count {
         let left = (count - kept.len()) as u64;
         let Some((token, took)) = shares.cut(wanted.div_ceil(left).max(1), mine) else { break };
@@ -56,7 +56,7 @@ fn trim(kept: &[u32], count: usize) -> Vec<u32> {
 fn spread_evenly(count: usize, seed: u64) -> Vec<u32> {
     let start = (seed >> 32) as u32;
     let mut tokens: Vec<u32> =
-        (0..count as u64).map(|index| start.wrapping_add((index * CIRCLE / count as u64) as u32)).collect();
+        (0..count as u64).map(|index| start.wrapping_add((index * RING_SIZE / count as u64) as u32)).collect();
     tokens.sort_unstable();
     tokens
 }
@@ -79,7 +79,7 @@ struct Shares {
 }
 
 impl Shares {
-    /// `all` must be sorted and must not contain duplicate tokens.
+    /// Computes the share of each owner. `all` holds pairs of token and owner, and must be sorted and free of duplicate tokens.
     fn of(all: &[(u32, usize)], owners: usize, seed: u64) -> Self {
         let mut shares = Self {
             seed,
@@ -133,7 +133,7 @@ impl Shares {
 /// The number of keys after `before`, up to and including `token`. If the two are equal, this is the whole ring.
 pub(crate) fn range_len(before: u32, token: u32) -> u64 {
     match token.wrapping_sub(before) {
-        0 => CIRCLE,
+        0 => RING_SIZE,
         len => u64::from(len),
     }
 }

@@ -1,4 +1,4 @@
-//! The store's keys as a reader knows them, and the plausibility check for a new state.
+//! A local copy of the member store's keys, and the check whether a new state of the store is plausible.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -7,16 +7,16 @@ use ulid::Ulid;
 
 use crate::member::{Alive, Member, MemberId};
 use crate::snapshot::{MemberStatus, Snapshot};
-use crate::store::{Change, Listing, RevisedValue, Revision};
+use crate::store::{Change, Listing, Revision, VersionedValue};
 
 /// The keys of the store, grouped by kind.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct View {
-    pub(crate) members: BTreeMap<MemberId, RevisedValue<Arc<Member>>>,
-    pub(crate) alive: BTreeMap<MemberId, RevisedValue<Alive>>,
+    pub(crate) members: BTreeMap<MemberId, VersionedValue<Arc<Member>>>,
+    pub(crate) alive: BTreeMap<MemberId, VersionedValue<Alive>>,
     pub(crate) forget: BTreeSet<MemberId>,
-    pub(crate) epoch: Option<RevisedValue<u64>>,
-    pub(crate) origin: Option<RevisedValue<Ulid>>,
+    pub(crate) epoch: Option<VersionedValue<u64>>,
+    pub(crate) origin: Option<VersionedValue<Ulid>>,
 }
 
 impl From<Listing> for View {
@@ -65,7 +65,7 @@ impl View {
     /// Builds a snapshot. Its epoch is at least `epoch_floor`, so that users of snapshots never see the epoch decrease. `remembered` are
     /// members that the store has lost; they are included as down.
     pub(crate) fn snapshot<'a>(&self, epoch_floor: u64, remembered: impl Iterator<Item = &'a Arc<Member>>) -> Snapshot {
-        let seen = |stored: &RevisedValue<Arc<Member>>| {
+        let seen = |stored: &VersionedValue<Arc<Member>>| {
             MemberStatus::new(
                 Arc::clone(&stored.value),
                 self.is_healthy(&stored.value),
@@ -84,7 +84,7 @@ pub(crate) fn find_anomaly(before: &Snapshot, view: &View) -> Option<String> {
     let members = before.members();
     let there = members.iter().filter(|seen| view.members.contains_key(&seen.member.id)).count();
     if there * 2 < members.len() {
-        return Some(format!("{} of {} members are gone at once", members.len() - there, members.len()));
+        return Some(format!("{} of {} members disappeared at once", members.len() - there, members.len()));
     }
     let healthy = members.iter().filter(|seen| seen.healthy).count();
     let still = |seen: &&MemberStatus| {
@@ -93,7 +93,7 @@ pub(crate) fn find_anomaly(before: &Snapshot, view: &View) -> Option<String> {
     let still = members.iter().filter(still).count();
     // A single process that stops is not suspicious, even if it was the only one.
     if still * 2 < healthy && healthy - still > 1 {
-        return Some(format!("{} of {healthy} living members are dead at once", healthy - still));
+        return Some(format!("{} of {healthy} live members lost their lease at once", healthy - still));
     }
     (view.epoch() < before.epoch()).then(|| format!("the epoch fell from {} to {}", before.epoch(), view.epoch()))
 }
@@ -104,15 +104,15 @@ mod tests {
     use crate::fixtures::cluster;
 
     fn view(members: &[Member], dead: usize, epoch: u64) -> View {
-        let mut view = View { epoch: Some(RevisedValue { value: epoch, revision: 1 }), ..View::default() };
+        let mut view = View { epoch: Some(VersionedValue { value: epoch, revision: 1 }), ..View::default() };
         for (index, member) in members.iter().enumerate() {
             let alive = Alive { incarnation: member.incarnation, started_at_ms: 0 };
             view.apply(Change::Member(
                 member.id.clone(),
-                Some(RevisedValue { value: Arc::new(member.clone()), revision: 2 }),
+                Some(VersionedValue { value: Arc::new(member.clone()), revision: 2 }),
             ));
             if index >= dead {
-                view.apply(Change::Alive(member.id.clone(), Some(RevisedValue { value: alive, revision: 3 })));
+                view.apply(Change::Alive(member.id.clone(), Some(VersionedValue { value: alive, revision: 3 })));
             }
         }
         view
@@ -126,8 +126,8 @@ mod tests {
         assert_eq!(doubt(5, 0, 7), None);
         assert_eq!(doubt(3, 0, 9), None);
         assert_eq!(doubt(5, 2, 7), None);
-        assert_eq!(doubt(2, 0, 9).unwrap(), "3 of 5 members are gone at once");
-        assert_eq!(doubt(5, 3, 7).unwrap(), "3 of 5 living members are dead at once");
+        assert_eq!(doubt(2, 0, 9).unwrap(), "3 of 5 members disappeared at once");
+        assert_eq!(doubt(5, 3, 7).unwrap(), "3 of 5 live members lost their lease at once");
         assert_eq!(doubt(5, 0, 6).unwrap(), "the epoch fell from 7 to 6");
         assert_eq!(find_anomaly(&Snapshot::default(), &View::default()), None);
     }
@@ -138,7 +138,7 @@ mod tests {
         let mut view = view(&members, 0, 1);
         assert!(view.snapshot(0, [].iter()).members()[0].healthy);
         let other = Alive { incarnation: ulid::Ulid::from_parts(9, 9), started_at_ms: 0 };
-        view.apply(Change::Alive(members[0].id.clone(), Some(RevisedValue { value: other, revision: 4 })));
+        view.apply(Change::Alive(members[0].id.clone(), Some(VersionedValue { value: other, revision: 4 })));
         assert!(!view.snapshot(0, [].iter()).members()[0].healthy);
         assert_eq!(view.snapshot(12, [].iter()).epoch(), 12);
     }

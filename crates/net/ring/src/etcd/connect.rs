@@ -27,10 +27,10 @@ impl Settings {
             return invalid("ring.etcd.endpoints is empty");
         }
         if config.timeout.is_zero() {
-            return invalid("ring.etcd.timeout is 0: nothing could ever be asked");
+            return invalid("ring.etcd.timeout must be greater than 0");
         }
         if config.tls_cert_path.is_empty() != config.tls_key_path.is_empty() {
-            return invalid("ring.etcd.tls-cert-path and ring.etcd.tls-key-path belong together");
+            return invalid("ring.etcd.tls-cert-path and ring.etcd.tls-key-path must be set together");
         }
         if config.username.is_empty() && !config.password.is_empty() {
             return invalid("ring.etcd.password is given without ring.etcd.username");
@@ -107,7 +107,7 @@ fn tls(config: &EtcdConfig) -> Result<TlsOptions, StoreError> {
 }
 
 fn read_file(key: &str, path: &str) -> Result<Vec<u8>, StoreError> {
-    std::fs::read(path).map_err(|error| StoreError::Config(format!("{key}: read {path}: {error}")))
+    std::fs::read(path).map_err(|error| StoreError::Config(format!("{key}: cannot read {path}: {error}")))
 }
 
 impl std::fmt::Debug for Settings {

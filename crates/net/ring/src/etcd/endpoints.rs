@@ -134,7 +134,7 @@ impl Endpoints {
 }
 
 fn timed_out(action: &'static str, time: Duration) -> StoreError {
-    StoreError::Unavailable { action, message: format!("no answer in {time:?}") }
+    StoreError::Unavailable { action, message: format!("etcd did not respond within {time:?}") }
 }
 
 impl std::fmt::Debug for Endpoints {

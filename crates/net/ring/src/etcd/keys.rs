@@ -7,7 +7,7 @@ use tracing::warn;
 use ulid::Ulid;
 
 use crate::member::{Member, MemberId};
-use crate::store::{Change, RevisedValue, Revision};
+use crate::store::{Change, Revision, VersionedValue};
 
 /// Builds and parses the keys below a prefix.
 #[derive(Clone, Debug)]
@@ -50,14 +50,14 @@ impl Keys {
     pub(super) fn read(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Option<Change> {
         let change = self.parse(key, value);
         if let Err(error) = &change {
-            warn!(key = %String::from_utf8_lossy(key), %error, "a key of the ring is not usable and is passed over");
+            warn!(key = %String::from_utf8_lossy(key), %error, "ignoring an invalid key of the ring in etcd");
         }
         change.ok()
     }
 
     fn parse(&self, key: &[u8], value: Option<(&[u8], Revision)>) -> Result<Change, String> {
         let key = std::str::from_utf8(key).map_err(|error| error.to_string())?;
-        let name = key.strip_prefix(&self.root).ok_or("it lies outside the prefix")?;
+        let name = key.strip_prefix(&self.root).ok_or("the key does not start with ring.etcd.prefix")?;
         match name.split_once('/') {
             None if name == "epoch" => Ok(Change::Epoch(stored(value, number)?)),
             None if name == "origin" => Ok(Change::Origin(stored(value, ulid)?)),
@@ -71,7 +71,7 @@ impl Keys {
                 Ok(Change::Alive(MemberId::parse(id)?, alive))
             }
             Some(("forget", id)) => Ok(Change::Forget(MemberId::parse(id)?, value.is_some())),
-            _ => Err("unknown kind of key".to_owned()),
+            _ => Err("this version does not recognise the name of the key".to_owned()),
         }
     }
 }
@@ -79,8 +79,8 @@ impl Keys {
 fn stored<T>(
     value: Option<(&[u8], Revision)>,
     read: impl FnOnce(&[u8]) -> Result<T, String>,
-) -> Result<Option<RevisedValue<T>>, String> {
-    value.map(|(bytes, revision)| Ok(RevisedValue { value: read(bytes)?, revision })).transpose()
+) -> Result<Option<VersionedValue<T>>, String> {
+    value.map(|(bytes, revision)| Ok(VersionedValue { value: read(bytes)?, revision })).transpose()
 }
 
 fn number(bytes: &[u8]) -> Result<u64, String> {
@@ -90,11 +90,11 @@ fn number(bytes: &[u8]) -> Result<u64, String> {
 
 fn ulid(bytes: &[u8]) -> Result<Ulid, String> {
     let text = std::str::from_utf8(bytes).map_err(|error| error.to_string())?;
-    Ulid::from_string(text).map_err(|error| format!("{text:?}: {error}"))
+    Ulid::from_string(text).map_err(|error| format!("{text:?} is not a ULID: {error}"))
 }
 
 pub(super) fn json(value: &impl Serialize) -> Vec<u8> {
-    serde_json::to_vec(value).expect("a struct of texts and numbers is JSON")
+    serde_json::to_vec(value).expect("a struct of strings and numbers always serialises to JSON")
 }
 
 #[cfg(test)]
@@ -110,13 +110,13 @@ mod tests {
         let alive = Alive { incarnation: Ulid::from_parts(1, 2), started_at_ms: 3 };
         let read = |key: String, value: &[u8]| keys.read(key.as_bytes(), Some((value, 9)));
         assert_eq!(keys.member(&one.id), "flame/v1/members/a.b-0");
-        let stored = Some(RevisedValue { value: Arc::new(one.clone()), revision: 9 });
+        let stored = Some(VersionedValue { value: Arc::new(one.clone()), revision: 9 });
         assert_eq!(read(keys.member(&one.id), &one.to_json()), Some(Change::Member(one.id.clone(), stored)));
-        let stored = Some(RevisedValue { value: alive, revision: 9 });
+        let stored = Some(VersionedValue { value: alive, revision: 9 });
         assert_eq!(read(keys.alive(&one.id), &json(&alive)), Some(Change::Alive(one.id.clone(), stored)));
-        assert_eq!(read(keys.epoch(), b"17"), Some(Change::Epoch(Some(RevisedValue { value: 17, revision: 9 }))));
+        assert_eq!(read(keys.epoch(), b"17"), Some(Change::Epoch(Some(VersionedValue { value: 17, revision: 9 }))));
         let origin = Ulid::from_parts(3, 4);
-        let stored = Some(RevisedValue { value: origin, revision: 9 });
+        let stored = Some(VersionedValue { value: origin, revision: 9 });
         assert_eq!(read(keys.origin(), origin.to_string().as_bytes()), Some(Change::Origin(stored)));
         assert_eq!(read(keys.forget(&one.id), b"{}"), Some(Change::Forget(one.id.clone(), true)));
         assert_eq!(keys.read(keys.member(&one.id).as_bytes(), None), Some(Change::Member(one.id, None)));

@@ -1,7 +1,7 @@
 //! A registry of unique names in etcd, for processes that must agree on one winner. The first caller binds a name to a holder, and later
 //! callers learn that holder. Releasing a name requires knowing its holder.
 //!
-//! Names are opaque to this module. Keys and values are described in `docs/design/ring.md#format-version-1`.
+//! Names are opaque to this module. The stored keys and values are described in `docs/design/ring.md#format-version-1`.
 
 use etcd_client::{Compare, CompareOp, GetOptions, Txn, TxnOp, TxnOpResponse};
 use flamelake_runtime::boxed;
@@ -11,7 +11,7 @@ use super::{EtcdStore, RESPONSE_BYTES_MAX};
 use crate::config::RingConfig;
 use crate::error::StoreError;
 
-/// Maximum number of names in one listing. Only crashes leave names behind.
+/// Maximum number of names in one listing. Names are normally released soon, and remain only after a crash.
 const LISTED_MAX: i64 = 10_000;
 
 /// Binds unique names to holders in etcd. Connects on the first call.
@@ -45,7 +45,10 @@ impl EtcdNames {
         if answer.succeeded() {
             return Ok(holder.to_owned());
         }
-        let broken = || StoreError::Unavailable { action: "bind a name", message: "etcd told no holder".to_owned() };
+        let broken = || StoreError::Unavailable {
+            action: "bind a name",
+            message: "etcd reported that the name is taken, but did not return its holder".to_owned(),
+        };
         let responses = answer.op_responses();
         let Some(TxnOpResponse::Get(found)) = responses.first() else { return Err(broken()) };
         let found = found.kvs().first().ok_or_else(broken)?;

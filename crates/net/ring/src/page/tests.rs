@@ -44,7 +44,7 @@ async fn members_are_shown_and_forgotten() {
     assert!((json["members"][0]["shares"]["ingester"].as_f64().unwrap() - 0.5).abs() < 0.01);
 
     let (status, text) = send(&ring, forget_request("b")).await;
-    assert_eq!((status, text.contains("lives")), (409, true), "{text}");
+    assert_eq!((status, text.contains("is still alive")), (409, true), "{text}");
     assert_eq!(send(&ring, forget_request("nobody")).await.0, 404);
     assert_eq!(send(&ring, forget_request("a%2Fb")).await.0, 400);
     assert_eq!(send(&ring, get_request("/ring/forget?id=b")).await.0, 405);
@@ -60,6 +60,6 @@ async fn members_are_shown_and_forgotten() {
     let (status, text) = send(&ring, forget_request("c")).await;
     assert_eq!((status, text.contains("--forget c --accept-loss")), (409, true), "{text}");
     let (status, text) = send(&ring, forget_request("c&accept_loss=true")).await;
-    assert_eq!((status, text.contains("in no block is lost")), (200, true), "{text}");
+    assert_eq!((status, text.contains("not yet in blocks, are lost")), (200, true), "{text}");
     me.leave().await.unwrap();
 }

@@ -11,7 +11,7 @@ use super::*;
 use crate::error::StoreError;
 use crate::member::Role;
 use crate::memory::MemoryStore;
-use crate::store::{Guard, RevisedValue};
+use crate::store::{Guard, VersionedValue};
 
 /// One process's ring, with a store that further rings can share.
 pub(crate) struct Cluster {
@@ -300,7 +300,7 @@ async fn a_log_on_a_lost_disk_is_given_up_only_by_who_accepts_it() {
     let on_disk = cluster.ring.join(instance("disk", Some("file:///x/log")), State::Active).await.unwrap();
     let shared = cluster.ring.join(instance("bucket", Some("bucket")), State::Active).await.unwrap();
     let error = ring.forget(&disk, true).await.unwrap_err();
-    assert!(error.to_string().contains("lives"), "{error}");
+    assert!(error.to_string().contains("is still alive"), "{error}");
     on_disk.pause().await.unwrap();
     shared.pause().await.unwrap();
     let error = ring.forget(&disk, false).await.unwrap_err();
@@ -343,7 +343,7 @@ async fn guards_are_all_or_nothing() {
     assert!(store.commit(epoch(0, 5)).await.unwrap());
     assert!(!store.commit(epoch(0, 6)).await.unwrap());
     let view = View::from(store.list().await.unwrap());
-    assert_eq!((view.epoch, view.forget.len()), (Some(RevisedValue { value: 5, revision: 1 }), 1));
+    assert_eq!((view.epoch, view.forget.len()), (Some(VersionedValue { value: 5, revision: 1 }), 1));
 }
 
 #[tokio::test(start_paused = true)]
@@ -366,7 +366,7 @@ async fn a_snapshot_is_complete_only_while_the_lease_is_alive() {
         tokio::time::sleep(Duration::from_millis(1)).await;
     }
     assert!(handle.complete_snapshot().is_some());
-    // A suspended machine notices the time only on its wall clock.
+    // After a machine was suspended, only its wall clock shows the elapsed time.
     clock.jump_to_unix_nanos(clock.shared().unix_nanos() + 60_000_000_000);
     assert!(handle.complete_snapshot().is_none());
 }

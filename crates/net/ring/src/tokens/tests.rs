@@ -32,12 +32,12 @@ fn worst(members: &[Member]) -> f64 {
         .collect();
     all.sort_unstable();
     let shares = Shares::of(&all, members.len(), 0).by_owner;
-    assert_eq!(shares.iter().sum::<u64>(), CIRCLE);
+    assert_eq!(shares.iter().sum::<u64>(), RING_SIZE);
     let largest = shares.into_iter().max().unwrap_or(0);
-    largest as f64 * members.len() as f64 / CIRCLE as f64
+    largest as f64 * members.len() as f64 / RING_SIZE as f64
 }
 
-/// The shares that docs/decisions.md#5-our-own-token-circle-with-chosen-tokens promises.
+/// Checks the bounds on shares that docs/decisions.md#5-our-own-token-circle-with-chosen-tokens documents.
 #[test]
 fn nobody_owns_much_more_than_its_fair_share() {
     for (count, bound, sizes) in [(128, 1.25, &[2, 3, 5, 16, 100, 600][..]), (1024, 1.1, &[2, 3, 10, 60])] {
