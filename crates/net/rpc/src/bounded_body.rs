@@ -30,7 +30,7 @@ impl BodyBudget {
         Arc::new(Self { pool, large, idle_max, total_max })
     }
 
-    /// Creates the share of one request. Keep it until the request is answered.
+    /// Creates the memory account of one request. The caller must keep it until the request is answered.
     pub(crate) fn share(self: &Arc<Self>) -> Arc<BodyShare> {
         let permit = OnceLock::new();
         let fault = OnceLock::new();
@@ -159,9 +159,17 @@ impl<B> BoundedBody<B> {
         let total = self.total.get_or_insert_with(|| Box::pin(tokio::time::sleep(*total_max)));
         let error = |text| io::Error::new(io::ErrorKind::TimedOut, text);
         if idle.as_mut().poll(context).is_ready() {
-            return Poll::Ready(error(format!("nothing more came of it within {} s", idle_max.as_secs())));
+            return Poll::Ready(error(format!(
+                "timed out: the client sent no more of the request body for {} s",
+                idle_max.as_secs()
+            )));
         }
-        total.as_mut().poll(context).map(|()| error(format!("it was not whole within {} s", total_max.as_secs())))
+        total.as_mut().poll(context).map(|()| {
+            error(format!(
+                "timed out: the client did not finish sending the request body within {} s",
+                total_max.as_secs()
+            ))
+        })
     }
 }
 
@@ -261,7 +269,7 @@ mod tests {
         let share = Arc::clone(&slow.share);
         let error = slow.collect().await.unwrap_err();
         assert_eq!(share.fault(), Some(BodyFault::Slow));
-        assert_eq!(error.to_string(), "it was not whole within 300 s");
+        assert_eq!(error.to_string(), "timed out: the client did not finish sending the request body within 300 s");
     }
 
     #[tokio::test(start_paused = true)]

@@ -27,7 +27,7 @@ pub(crate) fn check_request(hosts: &AllowedHosts, request: &Request<Body>) -> Op
     let uri = request.uri();
     let headers = request.headers();
     let refused = if !hosts.allows(host::requested(uri, headers)) {
-        "this server is not called by that host name: add it to server.allowed-hosts if it is yours"
+        "the host name of this request is not allowed: if it is a name of this server, add it to server.allowed-hosts"
     } else if may_change(request.method()) && is_cross_site(uri, headers) {
         "a web page of another site made this request, and such requests may not change anything; behind a proxy, pass on the Host \
          header, or send X-Forwarded-Host"

@@ -20,7 +20,7 @@ pub(crate) enum NotLocal {
     Address,
     /// A proxy on this machine forwarded the request, possibly for a remote client.
     Proxy,
-    /// The request uses HTTP/1.0. With nothing but `proxy_pass`, nginx before 1.29.7 leaves no other trace.
+    /// The request uses HTTP/1.0. That is the only sign of nginx before 1.29.7 if it is configured with just `proxy_pass`.
     Http10,
     /// The request names a host other than the loopback interface. Either a proxy forwarded it, or a web page used DNS rebinding.
     Host,
@@ -30,7 +30,7 @@ impl NotLocal {
     /// The reason, worded for the error response.
     pub(crate) fn reason(self) -> &'static str {
         match self {
-            Self::Address => "this request comes from another address",
+            Self::Address => "this request comes from another address than loopback",
             Self::Proxy => "this request came through a proxy",
             Self::Http10 => "this request uses HTTP/1.0, which indicates a proxy",
             Self::Host => "this request names another host than localhost or a loopback address",

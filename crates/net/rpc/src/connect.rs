@@ -60,7 +60,7 @@ impl Outcome {
 /// Serves all RPC methods of a port.
 #[derive(Clone)]
 pub(crate) struct Engine {
-    /// In an `Arc`, because every outer layer clones the engine for each request.
+    /// The engine's service. It is in an `Arc` because every outer layer clones the engine for each request.
     service: Arc<ConnectRpcService<Methods>>,
 }
 
@@ -179,7 +179,7 @@ impl Dispatcher for Methods {
         let outcome = context.extensions().get::<Outcome>().cloned();
         let Some(handler) = route.handler.clone() else {
             return failed_call(
-                StatusError::unimplemented(format!("{path} is not built or switched off here")),
+                StatusError::unimplemented(format!("{path} is not implemented, or is disabled on this server")),
                 outcome,
             );
         };
@@ -254,7 +254,7 @@ fn failed_call(error: StatusError, outcome: Option<Outcome>) -> UnaryResult {
     Box::pin(std::future::ready(Err(record_outcome(error.into(), outcome))))
 }
 
-/// Converts the error of a call for the engine. Only calls in gRPC and gRPC-Web have an `outcome`.
+/// Converts a handler's error to the engine's error type, and stores its code in `outcome`. Only gRPC and gRPC-Web calls have an `outcome`.
 fn record_outcome(error: RpcError, outcome: Option<Outcome>) -> ConnectError {
     let RpcError { mut status, retry_after } = error;
     if let Some(outcome) = &outcome {
@@ -299,7 +299,7 @@ pub(crate) fn panicked() -> StatusError {
 /// Returns the message of a panic, or a placeholder if it has no message.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
-    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no text")
+    text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("the panic has no message")
 }
 
 /// A gzip provider that reads all members of a stream. The engine's own reader stops after the first member and silently loses the rest.
@@ -333,7 +333,7 @@ impl CompressionProvider for OtherEncoding {
     }
 
     fn compress(&self, data: &[u8]) -> Result<Bytes, ConnectError> {
-        self.0.pack(data).map_err(|error| ConnectError::internal(format!("pack a reply: {error}")))
+        self.0.pack(data).map_err(|error| ConnectError::internal(format!("cannot compress the response: {error}")))
     }
 
     fn decompressor<'a>(&self, _: &'a [u8]) -> Result<Box<dyn std::io::Read + 'a>, ConnectError> {
@@ -345,9 +345,10 @@ impl CompressionProvider for OtherEncoding {
     }
 }
 
-/// The error for a request for a streaming reader. The engine uses one only for providers without their own `decompress_with_limit`.
+/// The error returned if the engine requests a streaming decompressor. That should not happen, because every provider here implements
+/// `decompress_with_limit`.
 fn streaming_unsupported() -> ConnectError {
-    ConnectError::internal("messages are unpacked whole, within their limit")
+    ConnectError::internal("internal error: streaming decompression is not supported")
 }
 
 /// Decompresses a message and then charges the request for its size. Charging afterwards is safe, because each thread decompresses at most

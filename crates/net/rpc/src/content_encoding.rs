@@ -12,7 +12,7 @@ use http::{HeaderMap, StatusCode, header};
 use crate::HttpError;
 
 /// The supported encodings, as listed in the message and in the `Accept-Encoding` header of a 415 response.
-pub const ACCEPTED: &str = "gzip, deflate, zstd";
+pub const ACCEPTED_ENCODINGS: &str = "gzip, deflate, zstd";
 
 /// The largest zstd window that a content coding may use (RFC 9659): 2²³ bytes. With a larger one, a few bytes of input could allocate a
 /// lot of memory.
@@ -35,13 +35,13 @@ pub enum ContentEncoding {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EncodingError {
     /// The encoding is not supported (415).
-    #[error("unknown compression {0:?} in Content-Encoding: supported encodings are {ACCEPTED}, or none")]
+    #[error("unknown compression {0:?} in Content-Encoding: supported encodings are {ACCEPTED_ENCODINGS}, or none")]
     Unknown(String),
     /// The decompressed body exceeds the limit (413).
-    #[error("the body is larger than {0} bytes once it is unpacked")]
+    #[error("the body is larger than {0} bytes after decompression")]
     TooLarge(usize),
     /// The body is not valid in the declared encoding (400).
-    #[error("the body is not what its Content-Encoding says: {0} is damaged, cut short or something else")]
+    #[error("the body does not match its Content-Encoding: it is not valid {0} data, or it is truncated")]
     Damaged(&'static str),
 }
 
@@ -70,9 +70,9 @@ impl From<EncodingError> for HttpError {
 /// Decompresses a body to at most `bytes_max` bytes, as its headers specify. An uncompressed body is returned without a copy.
 ///
 /// # Errors
-/// See [`EncodingError`].
+/// Fails if the encoding is unsupported, the body is invalid, or the output exceeds `bytes_max`. See [`EncodingError`].
 pub fn unpack(headers: &HeaderMap, body: Bytes, bytes_max: usize) -> Result<Bytes, EncodingError> {
-    match ContentEncoding::of(headers)? {
+    match ContentEncoding::from_headers(headers)? {
         // A client may declare an encoding even for an empty body.
         Some(encoding) if !body.is_empty() => encoding.unpack(&body, bytes_max),
         _ if body.len() > bytes_max => Err(EncodingError::TooLarge(bytes_max)),
@@ -84,8 +84,8 @@ impl ContentEncoding {
     /// Parses `Content-Encoding`. Returns `None` if the body is not compressed.
     ///
     /// # Errors
-    /// If an encoding is not supported, or if several are applied on top of each other.
-    pub fn of(headers: &HeaderMap) -> Result<Option<Self>, EncodingError> {
+    /// Fails if an encoding is not supported, or if several are applied on top of each other.
+    pub fn from_headers(headers: &HeaderMap) -> Result<Option<Self>, EncodingError> {
         let mut found = None;
         for value in headers.get_all(header::CONTENT_ENCODING) {
             let text = String::from_utf8_lossy(value.as_bytes());
@@ -117,7 +117,7 @@ impl ContentEncoding {
     /// Decompresses the whole input. A truncated stream is an error, never a shorter body.
     ///
     /// # Errors
-    /// [`EncodingError::TooLarge`] if the output exceeds `bytes_max`, and [`EncodingError::Damaged`] if the input is invalid.
+    /// Fails with [`EncodingError::TooLarge`] if the output exceeds `bytes_max`, and [`EncodingError::Damaged`] if the input is invalid.
     pub fn unpack(self, packed: &[u8], bytes_max: usize) -> Result<Bytes, EncodingError> {
         let damaged = EncodingError::Damaged(self.name());
         match self {

@@ -1,4 +1,4 @@
-//! What a handler knows about a request besides its message, and what it may add to a reply.
+//! The request metadata that an RPC handler receives, and the response headers that it can add.
 
 use http::HeaderMap;
 use tokio::time::Instant;

@@ -48,7 +48,10 @@ impl<S: AsyncRead + Unpin> AsyncRead for FirstBytesTimeout<S> {
             }
             Poll::Pending => {
                 ready!(deadline.as_mut().poll(context));
-                Poll::Ready(Err(io::Error::new(io::ErrorKind::TimedOut, "no request began in time")))
+                Poll::Ready(Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "timed out: the client opened a connection but did not send a request",
+                )))
             }
         }
     }

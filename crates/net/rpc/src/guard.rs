@@ -36,7 +36,7 @@ impl PortChecks for RoutedRequest<'_> {
         Caller::check_local(self.0).map_err(|not| not.reason())
     }
 
-    /// Anybody can write `X-Forwarded-For`, so the address of the connection is always given too.
+    /// Returns the client's address. Any client can forge `X-Forwarded-For`, so the address of the connection is always included.
     fn address(&self) -> String {
         let own = self.0.extensions().get::<Caller>().map(|caller| caller.address.ip().to_string()).unwrap_or_default();
         let forwarded = self
@@ -48,7 +48,7 @@ impl PortChecks for RoutedRequest<'_> {
     }
 }
 
-/// Who calls the admin API, and from where. It is stored in the request's extensions.
+/// The name and address of a caller of the admin API, for audit records. It is stored in the request's extensions.
 #[derive(Clone, Debug)]
 pub struct Actor(pub String);
 
@@ -106,7 +106,7 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
     response
 }
 
-/// Runs the handler, but never continues it after the life of one of its tenants has ended.
+/// Runs the handler, and aborts it with an error if one of the request's tenants is removed in the meantime.
 async fn run_during(lives: &AdmittedLives, request: Request<Body>, next: Next) -> Response<Body> {
     let method = request.method().clone();
     let content_type = request.headers().get(header::CONTENT_TYPE).cloned();

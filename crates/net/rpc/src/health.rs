@@ -15,7 +15,7 @@ use tonic_health::pb::health_server::{Health as HealthRpc, HealthServer};
 
 use crate::{Idempotent, RpcRouter};
 
-/// The limit is small because any client may call these methods, and a request holds only a service name.
+/// The maximum size of a health request. It is small because any client may call these methods, and a request holds only a service name.
 const MESSAGE_BYTES_MAX: usize = 4 << 10;
 
 /// The serving status of each service. The empty name stands for the whole process. Clones share their state.
@@ -50,8 +50,9 @@ impl Health {
     }
 
     fn check_status(&self, service: &str) -> Result<ServingStatus, StatusError> {
-        self.status(service)
-            .ok_or_else(|| StatusError::new(ErrorCode::NotFound, format!("no health is known of service {service:?}")))
+        self.status(service).ok_or_else(|| {
+            StatusError::new(ErrorCode::NotFound, format!("cannot check the health of the unknown service {service:?}"))
+        })
     }
 
     /// Returns a router with the method `Check`.

@@ -1,6 +1,6 @@
 //! Keeps the encoding and compression of large answers off the async threads, which serve the connections of all tenants.
 //!
-//! Small answers stay where they are, because a handover to another thread and back costs more than their encoding.
+//! Small responses are encoded on the async thread, because switching to another thread and back costs more than encoding them.
 
 use std::cell::Cell;
 use std::future::poll_fn;
@@ -32,7 +32,7 @@ tokio::task_local! {
 /// Runs `work`, which encodes or decodes about `bytes` bytes. Large work runs on a blocking thread.
 ///
 /// # Errors
-/// `internal` if the work panics on that thread, or if the process stops.
+/// Fails with `internal` if the work panics on that thread, or if the process stops.
 pub async fn run<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     if bytes <= INLINE_BYTES_MAX { Ok(work()) } else { run_blocking(work).await }
 }
@@ -40,7 +40,7 @@ pub async fn run<T: Send + 'static>(bytes: usize, work: impl FnOnce() -> T + Sen
 /// Like [`run`], for work whose size is not known beforehand. It always uses a blocking thread.
 ///
 /// # Errors
-/// `internal` if the work panics, or if the process stops.
+/// Fails with `internal` if the work panics, or if the process stops.
 pub async fn run_blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
     // The request's memory stays reserved until the work ends, even if the client has gone.
     let memory = RequestMemory::current();

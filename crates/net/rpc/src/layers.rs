@@ -34,7 +34,7 @@ pub(crate) struct Layers {
 
 impl Layers {
     pub(crate) async fn handle(State(layers): State<Arc<Self>>, request: Request, next: Next) -> Response {
-        let otlp = OtlpContentType::of(&request, &layers.otlp_paths);
+        let otlp = OtlpContentType::from_request(&request, &layers.otlp_paths);
         let response = measure(&layers.metrics, request, |request| layers.check(request, next)).await;
         match otlp {
             Some(otlp) => otlp.rewrite_error(response).await,

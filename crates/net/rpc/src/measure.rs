@@ -46,7 +46,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
     let elapsed = metrics.clock.monotonic().saturating_sub(started).as_secs_f64();
     let status = outcome(&response);
     metrics.values.duration.with_label_values(&[method, route, status.as_str()]).observe(elapsed);
-    if let Some(trace) = telemetry::trace_of(&span) {
+    if let Some(trace) = telemetry::exported_trace_ids(&span) {
         span.record("http.response.status_code", status.as_u16());
         if status.is_server_error() {
             span.record("otel.status_code", "ERROR");
@@ -54,7 +54,7 @@ pub(crate) async fn measure<F: Future<Output = Response<Body>>>(
         let labels = [("method", method), ("route", route), ("status_code", status.as_str())];
         let unix_seconds = metrics.clock.unix_nanos() as f64 / 1e9;
         let name = "flamelake_request_duration_seconds";
-        metrics.exemplars.note(name, &labels, &DURATION_SECONDS, elapsed, trace, unix_seconds);
+        metrics.exemplars.record(name, &labels, &DURATION_SECONDS, elapsed, trace, unix_seconds);
     }
     let sent = metrics.values.response_bytes.with_label_values(&[method, route]);
     response.map(|body| Body::new(CountedBody::new(body, sent)))
@@ -105,7 +105,7 @@ fn replace_with_client_error(fault: BodyFault, mut response: Response<Body>) -> 
     let error = match fault {
         _ if !response.status().is_server_error() => return response,
         BodyFault::Slow => {
-            let text = "the body did not come in time: send it again";
+            let text = "timed out while reading the request body: send the request again";
             HttpError {
                 status: StatusCode::REQUEST_TIMEOUT,
                 error: StatusError::new(ErrorCode::DeadlineExceeded, text),

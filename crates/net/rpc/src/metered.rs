@@ -69,7 +69,7 @@ impl Buf for MeteredBuffer<'_> {
         }
     }
 
-    /// Not charged, because fields of type `Bytes` are slices of the body.
+    /// Returns a slice of the body. This does not count against the request's memory, because nothing is copied.
     #[inline]
     fn copy_to_bytes(&mut self, bytes: usize) -> Bytes {
         self.rest.copy_to_bytes(bytes)
@@ -79,7 +79,7 @@ impl Buf for MeteredBuffer<'_> {
 /// Decodes a protobuf message and charges the request for its decoded size. `Bytes` fields are slices of `body`.
 ///
 /// # Errors
-/// `invalid_argument` if the message is malformed. `resource_exhausted` or `unavailable` if it needs too much memory.
+/// Fails with `invalid_argument` if the message is malformed, and with `resource_exhausted` or `unavailable` if it needs too much memory.
 pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) -> Result<M, StatusError> {
     let mut body =
         MeteredBuffer { rest: body, memory, steps_until_charge: STEPS_PER_CHARGE, steps: 0, copied: 0, refused: None };
@@ -93,7 +93,7 @@ pub fn decode<M: prost::Message + Default>(body: Bytes, memory: &RequestMemory) 
 /// Charges the request for a JSON document before it is parsed, at `value_bytes` per value.
 ///
 /// # Errors
-/// `resource_exhausted` or `unavailable` if it would need too much memory.
+/// Fails with `resource_exhausted` or `unavailable` if it would need too much memory.
 pub fn charge_json(body: &[u8], memory: &RequestMemory, value_bytes: usize) -> Result<(), StatusError> {
     // Strings are copied or decoded from base64, so charge the size of the body too. Separators inside strings are also counted below, but
     // large strings contain few of them.

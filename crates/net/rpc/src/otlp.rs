@@ -21,7 +21,7 @@ const ERROR_BYTES_MAX: usize = 1 << 20;
 /// OTLP clients read at most 64 KiB of an error, and cannot decode a `Status` that is cut short.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 
-/// Connect has no code for a body that is too large, so only these words of the message tell it.
+/// Phrases that identify an error about an oversized body. Connect has no error code for that case, so the message must be matched.
 const TOO_LARGE: [&str; 3] = ["exceeds limit", "the body is larger", "(ingestion_body_limit_mb)"];
 
 /// The content type of an OTLP request over HTTP, which its errors must have too.
@@ -38,7 +38,7 @@ struct ErrorBody {
 
 impl OtlpContentType {
     /// Returns `None` for other paths, and for gRPC and binary Connect, which have error formats of their own.
-    pub(crate) fn of(request: &Request<Body>, otlp_paths: &HashSet<&'static str>) -> Option<Self> {
+    pub(crate) fn from_request(request: &Request<Body>, otlp_paths: &HashSet<&'static str>) -> Option<Self> {
         request.extensions().get::<MatchedPath>().filter(|path| otlp_paths.contains(path.as_str()))?;
         let ContentType { protocol, canonical, .. } = ContentType::parse_otlp(request.headers())?;
         (protocol == Protocol::Connect && canonical != "application/proto").then_some(Self(canonical))

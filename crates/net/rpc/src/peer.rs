@@ -107,7 +107,9 @@ impl Peers {
     fn open(&self, address: &str) -> Result<ChannelPool, StatusError> {
         let config = &self.config;
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
-            .map_err(|error| StatusError::invalid_argument(format!("address of a peer {address:?}: {error}")))?
+            .map_err(|error| {
+                StatusError::invalid_argument(format!("invalid address {address:?} of another cluster member: {error}"))
+            })?
             .connect_timeout(config.connect_timeout)
             .tcp_nodelay(true)
             .http2_keep_alive_interval(config.keep_alive_interval)
@@ -153,7 +155,7 @@ pub fn accept<T>(request: Request<T>) -> Result<(T, Option<Duration>), Status> {
         Some(protocol) if (PROTOCOL_OLDEST..=PROTOCOL).contains(&protocol) => {}
         Some(protocol) => {
             return Err(Status::failed_precondition(format!(
-                "protocol {protocol} is not spoken here ({PROTOCOL_OLDEST} to {PROTOCOL}): upgrade one version at a time"
+                "internal protocol {protocol} is not supported by this process (supported: {PROTOCOL_OLDEST} to {PROTOCOL}): upgrade one version at a time"
             )));
         }
         None => {
@@ -189,7 +191,10 @@ pub async fn with_deadline<T>(
     let done = match timeout {
         None => work.await,
         Some(timeout) => tokio::time::timeout(timeout, work).await.unwrap_or_else(|_| {
-            Err(StatusError::new(ErrorCode::DeadlineExceeded, format!("not done within the caller's {timeout:?}")))
+            Err(StatusError::new(
+                ErrorCode::DeadlineExceeded,
+                format!("the request did not finish within the caller's timeout of {timeout:?}"),
+            ))
         }),
     };
     done.map_err(|error| to_grpc_status(&error))

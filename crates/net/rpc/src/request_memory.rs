@@ -135,7 +135,7 @@ impl RequestMemory {
     /// Reserves `bytes` until the request is answered.
     ///
     /// # Errors
-    /// `resource_exhausted` if the request alone exceeds the limit. `unavailable` if the memory is currently in use.
+    /// Fails with `resource_exhausted` if the request alone exceeds the limit, and with `unavailable` if the memory is currently in use.
     pub fn take(&self, bytes: usize) -> Result<(), StatusError> {
         let Some(share) = &self.0 else { return Ok(()) };
         share.take(bytes).map_err(|refusal| share.refuse(refusal))

@@ -175,8 +175,8 @@ impl RpcRouter {
     }
 }
 
-/// `is_query` marks a method that reads a tenant's data. Its answers always leave the async thread, because even measuring a large one takes
-/// too long there.
+/// Wraps a typed handler into one that takes and returns bytes. `is_query` marks a method that reads a tenant's data. Its responses are
+/// always encoded on a blocking thread, because even computing the size of a large one would stall the async thread.
 fn erase<Req, Resp, E, F, Fut>(is_query: bool, handler: F) -> Handler
 where
     Req: prost::Message + Default + DeserializeOwned + 'static,

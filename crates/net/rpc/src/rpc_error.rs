@@ -1,4 +1,4 @@
-//! The error of an RPC method, which can tell the client when to repeat the call.
+//! The error of an RPC method, with an optional delay after which the client should retry.
 
 use std::time::Duration;
 

@@ -59,7 +59,7 @@ pub struct Server {
 #[derive(Debug, thiserror::Error)]
 pub enum ServerError {
     /// The address is in use, does not belong to this machine, or is not permitted.
-    #[error("listen on {address}")]
+    #[error("cannot listen on {address}")]
     Bind {
         /// The address as it was given.
         address: String,
@@ -113,7 +113,7 @@ impl Server {
             Ok(listener) => listener,
             Err(source) if source.kind() == io::ErrorKind::AddrInUse => return Err(error(first, source)),
             Err(cause) => {
-                debug!(address = %first, %cause, "this machine has no such address");
+                debug!(address = %first, %cause, "cannot listen on this address; using only the other IP version");
                 let only = TcpListener::bind((second, port)).await.map_err(|source| error(second, source))?;
                 return Self::from_listener(only, config, metrics).map_err(|source| error(second, source));
             }
@@ -176,7 +176,7 @@ impl Server {
                 match self.accept().await {
                     Ok((stream, _)) => return (stream, permit),
                     Err(error) => {
-                        warn!(address = %self.address, %error, "accept failed");
+                        warn!(address = %self.address, %error, "cannot accept a connection; retrying");
                         tokio::time::sleep(ACCEPT_RETRY).await;
                     }
                 }
@@ -213,7 +213,7 @@ impl Server {
         async move {
             // With Nagle's algorithm, a small response could wait for the client's delayed acknowledgement.
             if let Err(error) = stream.set_nodelay(true) {
-                debug!(%error, "set TCP_NODELAY");
+                debug!(%error, "cannot set TCP_NODELAY on a connection");
             }
             match tls {
                 None => serve_http(stream, caller, first_bytes_timeout, builder, site, bodies, shutdown).await,
@@ -222,7 +222,7 @@ impl Server {
                         serve_http(stream, caller, first_bytes_timeout, builder, site, bodies, shutdown).await
                     }
                     Some(Err(error)) => {
-                        debug!(%error, "no TLS connection");
+                        debug!(%error, "the TLS handshake with a client failed");
                         failed.inc();
                     }
                     None => {}
@@ -278,7 +278,7 @@ async fn serve_http<S: AsyncRead + AsyncWrite + Unpin + Send + 'static>(
         }
     };
     if let Err(error) = served {
-        debug!(%error, "connection ended early");
+        debug!(%error, "a client connection ended with an error");
     }
 }
 
@@ -293,12 +293,12 @@ async fn serve(
     let memory = share.memory().clone();
     let (mut head, body) = request.into_parts();
     let body = BoundedBody::new(body, Arc::clone(&share), head.version, &head.headers);
-    // The `measure` layer reads it to find out whether the body failed.
+    // The `measure` layer reads `share` to find out whether reading the body failed.
     head.extensions.insert(share);
     if let Some(uri) = collapse_slashes(&head.uri) {
         head.uri = uri;
     }
-    // Like the slashes, the prefix must be removed before routing and authorisation.
+    // Remove the path prefix before routing and authorisation, so that both see the same path.
     match site.prefix.strip(&head.uri) {
         PrefixMatch::Stripped(uri) => head.uri = uri,
         PrefixMatch::Redirect(location) => return Ok(permanent_redirect(location)),
@@ -351,7 +351,7 @@ mod tests {
         let server = bound(["2001:db8::1".parse().unwrap(), HERE[1]], 0).await.unwrap();
         assert_eq!((server.local_addr().ip(), server.other_family.is_none()), (HERE[1], true));
         let taken = bound([HERE[1], HERE[0]], server.local_addr().port()).await.unwrap_err();
-        assert!(taken.to_string().starts_with("listen on 127.0.0.1:"), "{taken}");
+        assert!(taken.to_string().starts_with("cannot listen on 127.0.0.1:"), "{taken}");
 
         if TcpListener::bind((HERE[0], 0)).await.is_err() {
             flamelake_testkit::skip(

@@ -11,7 +11,7 @@ use http_body_util::{BodyExt as _, Limited};
 
 use crate::HttpError;
 use crate::connect::{self, Engine, Outcome};
-use crate::content_encoding::{ACCEPTED, ContentEncoding};
+use crate::content_encoding::{ACCEPTED_ENCODINGS, ContentEncoding};
 use crate::content_type::{ACCEPT_POST, ContentType, Protocol};
 use crate::large_answers::accepts_gzip;
 
@@ -55,7 +55,7 @@ async fn connect_unary(engine: Engine, mut request: Request<Body>, canonical: He
     if let Err(refused) = check_connect_headers(request.headers_mut()) {
         let mut response = connect::refusal(&refused, request.headers());
         if refused.status == StatusCode::UNSUPPORTED_MEDIA_TYPE {
-            response.headers_mut().insert(header::ACCEPT_ENCODING, HeaderValue::from_static(ACCEPTED));
+            response.headers_mut().insert(header::ACCEPT_ENCODING, HeaderValue::from_static(ACCEPTED_ENCODINGS));
         }
         return refuse(request, response).await;
     }
@@ -116,7 +116,10 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
     let millis = (text.len() <= TIMEOUT_CHARS_MAX).then(|| text.parse::<i64>().ok()).flatten();
     match millis {
         Some(millis) if millis > 0 => Ok(()),
-        Some(_) => Err(StatusError::new(ErrorCode::DeadlineExceeded, "the request's timeout had run out already")),
+        Some(_) => Err(StatusError::new(
+            ErrorCode::DeadlineExceeded,
+            "the request has already timed out: connect-timeout-ms must be greater than 0",
+        )),
         None => Err(StatusError::invalid_argument(format!(
             "connect-timeout-ms must be a whole number of at most {TIMEOUT_CHARS_MAX} characters: got {text:?}"
         ))),
@@ -125,7 +128,7 @@ fn check_timeout(headers: &HeaderMap) -> Result<(), StatusError> {
 
 /// Rewrites `Content-Encoding` to the name that the engine knows. Returns whether it is gzip.
 fn check_encoding(headers: &mut HeaderMap) -> Result<bool, HttpError> {
-    let encoding = ContentEncoding::of(headers)?;
+    let encoding = ContentEncoding::from_headers(headers)?;
     headers.remove(header::CONTENT_ENCODING);
     if let Some(encoding) = encoding {
         headers.insert(header::CONTENT_ENCODING, HeaderValue::from_static(encoding.name()));

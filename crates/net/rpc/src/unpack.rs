@@ -16,7 +16,7 @@ const RATIO_MAX: usize = 1032;
 /// Decompresses gzip with one or several members to at most `max` bytes, and charges the request for them.
 ///
 /// # Errors
-/// `resource_exhausted` or `unavailable` if the output needs too much memory. `invalid_argument` if the input is damaged.
+/// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if the input is damaged.
 pub fn gunzip(packed: &[u8], max: usize, memory: &RequestMemory) -> Result<Bytes, StatusError> {
     unpack(MultiGzDecoder::new(packed), gzip_size(packed), max, memory)
 }
@@ -33,7 +33,7 @@ fn gzip_size(packed: &[u8]) -> Option<usize> {
 /// Reads at most `max` bytes to the end of the stream. `size` is the expected size.
 ///
 /// # Errors
-/// `resource_exhausted` or `unavailable` if the output needs too much memory. `invalid_argument` if reading fails.
+/// Fails with `resource_exhausted` or `unavailable` if the output needs too much memory, and with `invalid_argument` if reading fails.
 fn unpack(
     mut packed: impl Read,
     size: Option<usize>,

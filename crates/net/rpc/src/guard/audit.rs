@@ -41,7 +41,8 @@ impl Change {
         changes.then(|| Self::describe(request, token, tenants))?
     }
 
-    /// Refused reads are logged too if they require the right `admin`. The stated tenant is left out, because it could be a misplaced token.
+    /// Describes a refused request for the audit log. Refused reads are included if they require the right `admin`. The tenant header is
+    /// omitted, because it could be a misplaced token.
     pub(super) fn from_refused(required: Access, request: &Request<Body>, token: Option<&str>) -> Option<Self> {
         let attempt = match is_for_admins(required) {
             true => Self::describe(request, token, None),
@@ -67,7 +68,7 @@ impl Change {
         let message = if is_admitted { "a change was requested" } else { "a request was refused" };
         let caller = caller.map(|caller| caller.to_string()).unwrap_or_default();
         let status = outcome(response).as_u16();
-        // Log pipelines may select audit lines by this target, so it does not follow the module.
+        // Log pipelines may select audit lines by this target, so it is fixed instead of derived from the module path.
         info!(target: "flamelake_rpc::auth::audit", audit = "request", token, caller, tenants, %method, path, status, "{message}");
     }
 }

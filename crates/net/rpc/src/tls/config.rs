@@ -129,14 +129,18 @@ impl ListenFiles {
             other => return wrong(&format!("client-auth is {other:?}: use none, request or require")),
         };
         if cert.is_empty() != key.is_empty() {
-            return wrong(&format!("cert-path and {prefix}-key-path belong together"));
+            return wrong(&format!("cert-path and {prefix}-key-path must be set together"));
         }
         if (client_auth == ClientAuth::None) != client_ca.is_empty() {
-            return wrong(&format!("client-auth (request or require) and {prefix}-client-ca belong together"));
+            return wrong(&format!("client-auth (request or require) and {prefix}-client-ca must be set together"));
         }
         if cert.is_empty() {
             // Never fall back to plain text if the operator configured client certificates.
-            return if client_ca.is_empty() { Ok(None) } else { wrong("client-ca wants a cert-path too") };
+            return if client_ca.is_empty() {
+                Ok(None)
+            } else {
+                wrong(&format!("client-ca requires {prefix}-cert-path too"))
+            };
         }
         let client_ca = (!client_ca.is_empty()).then(|| client_ca.into());
         Ok(Some(Self { prefix, cert: cert.into(), key: key.into(), client_ca, client_auth }))
@@ -159,11 +163,11 @@ mod tests {
         assert_eq!(of(["c", "k", "", "none"]), Ok(Some(ClientAuth::None)));
         assert_eq!(of(["c", "k", "ca", "Require"]), Ok(Some(ClientAuth::Require)));
         for (texts, message) in [
-            (["c", "", "", "none"], "server.http-tls-key-path belong together"),
+            (["c", "", "", "none"], "server.http-tls-key-path must be set together"),
             (["", "k", "", "none"], "server.http-tls-cert-path and"),
-            (["c", "k", "", "require"], "server.http-tls-client-ca belong together"),
+            (["c", "k", "", "require"], "server.http-tls-client-ca must be set together"),
             (["c", "k", "ca", "none"], "server.http-tls-client-auth (request or require)"),
-            (["", "", "ca", "require"], "server.http-tls-client-ca wants a cert-path"),
+            (["", "", "ca", "require"], "server.http-tls-client-ca requires server.http-tls-cert-path"),
             (["c", "k", "ca", "always"], "use none, request or require"),
         ] {
             assert!(of(texts).unwrap_err().contains(message), "{texts:?}: {:?}", of(texts));

@@ -24,9 +24,9 @@ pub enum TlsError {
         problem: String,
     },
     /// A file cannot be read.
-    #[error("read {path}")]
+    #[error("cannot read {path}")]
     Read {
-        /// The file.
+        /// The path of the unreadable file.
         path: PathBuf,
         /// The I/O error.
         #[source]
@@ -35,13 +35,13 @@ pub enum TlsError {
     /// A file does not have the expected content.
     #[error("{path}: {problem}")]
     Pem {
-        /// The file.
+        /// The path of the invalid PEM file.
         path: PathBuf,
-        /// What is wrong with its content.
+        /// What is wrong with the file's content.
         problem: String,
     },
     /// The files are readable, but rustls rejects them. For example, the key belongs to another certificate.
-    #[error("{path}: certificate, key or authorities are refused")]
+    #[error("{path}: the certificate, its key or the CA certificates cannot be used for TLS")]
     Refused {
         /// The rejected certificate file or CA file.
         path: PathBuf,
@@ -77,23 +77,25 @@ impl Pem {
         file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes).map_err(read)?;
         let pem = Self { path: path.to_owned(), bytes };
         if pem.bytes.len() as u64 > FILE_BYTES_MAX {
-            return Err(pem.invalid(format!("larger than {FILE_BYTES_MAX} bytes")));
+            return Err(pem.invalid(format!("the file is larger than {FILE_BYTES_MAX} bytes")));
         }
         Ok(pem)
     }
 
     pub(super) fn certificates(&self) -> Result<Vec<CertificateDer<'static>>, TlsError> {
         let found = CertificateDer::pem_slice_iter(&self.bytes).collect::<Result<Vec<_>, _>>();
-        let found = found.map_err(|error| self.invalid(format!("no PEM file of certificates: {error}")))?;
+        let found =
+            found.map_err(|error| self.invalid(format!("cannot parse the file as PEM certificates: {error}")))?;
         if found.is_empty() {
-            return Err(self.invalid("holds no certificate in PEM".to_owned()));
+            return Err(self.invalid("the file contains no certificate in PEM format".to_owned()));
         }
         Ok(found)
     }
 
     pub(super) fn key(&self) -> Result<PrivateKeyDer<'static>, TlsError> {
         // Drop the parser's error, because it may quote the private key.
-        PrivateKeyDer::from_pem_slice(&self.bytes).map_err(|_| self.invalid("holds no private key in PEM".to_owned()))
+        PrivateKeyDer::from_pem_slice(&self.bytes)
+            .map_err(|_| self.invalid("the file contains no private key in PEM format".to_owned()))
     }
 
     pub(super) fn roots(&self) -> Result<RootCertStore, TlsError> {

@@ -69,7 +69,7 @@ impl ListenTls {
             let _permit = self.handshakes.acquire().await.map_err(io::Error::other)?;
             TlsAcceptor::from(self.current.get()).accept(stream).await
         };
-        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the handshake was not done in time");
+        let late = |_| io::Error::new(io::ErrorKind::TimedOut, "the TLS handshake timed out");
         tokio::time::timeout(HANDSHAKE_TIMEOUT, handshake).await.map_err(late)?
     }
 }
@@ -93,7 +93,7 @@ async fn refuse_plain_text(mut stream: TcpStream, first: u8) -> io::Error {
         io::Result::Ok(())
     };
     let _ = tokio::time::timeout(PLAIN_TEXT_TIMEOUT, answer).await;
-    io::Error::new(io::ErrorKind::InvalidData, "plain text on a port with TLS")
+    io::Error::new(io::ErrorKind::InvalidData, "the client sent plain text to a port that requires TLS")
 }
 
 /// Reads the certificate, the key and, if client certificates are requested, the CA certificates, in this order.

@@ -36,7 +36,7 @@ impl PeerTls {
         let PeerTlsConfig { enabled, ca_path, cert_path, key_path, server_name } = config;
         let wrong = |problem: &str| TlsError::Config { problem: problem.to_owned() };
         if cert_path.is_empty() != key_path.is_empty() {
-            return Err(wrong("rpc.tls-cert-path and rpc.tls-key-path belong together"));
+            return Err(wrong("rpc.tls-cert-path and rpc.tls-key-path must be set together"));
         }
         if !enabled && [ca_path, cert_path, server_name].into_iter().all(String::is_empty) {
             return Ok(None);
@@ -62,7 +62,7 @@ impl PeerTls {
         let files = self.current.files();
         let (authorities, own) = files.split_at(usize::from(self.files.authorities.is_some()));
         let used = authorities.iter().map(|file| (CertificateUse::Authorities, file));
-        // The second file is the key.
+        // `own` holds the certificate and then the key, which has no validity period.
         let used = used.chain(own.first().map(|file| (CertificateUse::Own, file)));
         used.filter_map(|(used_as, file)| Some((used_as, Validity::from_pem(file, used_as).ok()??))).collect()
     }

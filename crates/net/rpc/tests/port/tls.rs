@@ -144,10 +144,10 @@ async fn new_files_count_for_new_connections_and_broken_ones_not_at_all() {
     assert!(!tls.reload().unwrap(), "nothing changed");
 
     std::fs::write(&own.certificate, "no certificate").unwrap();
-    assert!(tls.reload().unwrap_err().to_string().contains("holds no certificate"));
+    assert!(tls.reload().unwrap_err().to_string().contains("contains no certificate"));
     let new = second.issue("port");
     std::fs::copy(&new.certificate, &own.certificate).unwrap();
-    assert!(tls.reload().unwrap_err().to_string().contains("are refused"), "the key is still the old one");
+    assert!(tls.reload().unwrap_err().to_string().contains("cannot be used for TLS"), "the key is still the old one");
     assert!(get(server.address, &first, None).await.is_ok());
 
     std::fs::copy(&new.key, &own.key).unwrap();
