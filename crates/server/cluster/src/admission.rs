@@ -49,7 +49,7 @@ impl Admission {
         match (self.0.registered.load(Ordering::Acquire), self.read_only_since_ms()) {
             (true, None) => Ok(()),
             (true, Some(_)) => refused("is read-only"),
-            (false, _) => refused("joins or leaves the ring"),
+            (false, _) => refused("does not accept pushes while it joins or leaves the ring"),
         }
     }
 }
@@ -65,9 +65,7 @@ pub(crate) struct AdmittingSingleIngester {
 impl IngesterAppendApi for AdmittingSingleIngester {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Result<(), StatusError>>, StatusError> {
         match self.admission.read_only_since_ms() {
-            Some(_) => {
-                Err(StatusError::unavailable("this server is read-only: an operator wants no new profiles here"))
-            }
+            Some(_) => Err(StatusError::unavailable("this server is read-only: an operator has disabled pushes")),
             None => self.inner.append(request).await,
         }
     }

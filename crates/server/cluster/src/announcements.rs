@@ -1,4 +1,4 @@
-//! Keeps this process's announcement in the ring up to date, and reads those of the others.
+//! Publishes this process's announcement (its storage format and sharding rules) in the ring, and reads the announcements of other members.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -14,10 +14,10 @@ use tracing::debug;
 use crate::registration::Registration;
 use crate::spreads::Spreads;
 
-/// Minimum time between two writes, because every member reads each of them.
+/// Minimum time between two writes of the announcement, because every member reads each write.
 const PAUSE: Duration = Duration::from_secs(1);
 
-/// What the roles of this process have to tell the other members.
+/// The state that the roles of this process publish to the other members.
 #[derive(Debug, Default)]
 pub(crate) struct Announcements {
     stored_format: AtomicU32,
@@ -35,7 +35,8 @@ impl Announcements {
         self.changed.notify_one();
     }
 
-    /// Returns the agreed number of ingesters for a profile, and has it raised if this distributor needs more.
+    /// Returns the number of ingesters that all distributors use for a profile. If this distributor needs more, it also schedules an
+    /// announcement of the higher number.
     pub(crate) fn shards(&self, RingKey(key): RingKey, needed: u32, time_ns: i64, now_ns: i64) -> u32 {
         let mut spreads = self.spreads.lock();
         if spreads.require(key, needed, now_ns / SECOND_NS) {
@@ -53,8 +54,14 @@ impl Announcements {
         Announcement { stored_format: Some(self.stored_format()).filter(|format| *format > 1), spreads }
     }
 
-    /// Runs for as long as the process is a member.
-    pub(crate) async fn keep(&self, ring: &RingHandle, registration: &Registration, routes: bool, clock: &SharedClock) {
+    /// Publishes this process's announcement whenever it changes. Runs for as long as the process is a member.
+    pub(crate) async fn publish_changes(
+        &self,
+        ring: &RingHandle,
+        registration: &Registration,
+        routes: bool,
+        clock: &SharedClock,
+    ) {
         let mut published = Announcement::default();
         loop {
             let snapshot = ring.snapshot();
@@ -69,7 +76,7 @@ impl Announcements {
             }
             match registration.publish(&own).await {
                 Ok(()) => published = own,
-                Err(error) => debug!(%error, "the announcement is published later"),
+                Err(error) => debug!(%error, "cannot publish this process's announcement in the ring; will retry"),
             }
             clock.sleep(PAUSE).await;
         }

@@ -25,7 +25,7 @@ const LINGER: Duration = Duration::from_secs(2);
 /// How this process takes part in the cluster.
 #[derive(Clone, Debug)]
 pub struct ClusterConfig {
-    /// True for a single server. No other process can accept the pushes that it refuses, or needs to know that it leaves.
+    /// True for a single server, where no other process could accept refused pushes or needs to be notified at shutdown.
     pub is_alone: bool,
     /// If true, the process commits all rows and leaves the ring at SIGTERM. If false, its log is kept for the next start.
     pub leaves_at_stop: bool,
@@ -146,7 +146,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the task that publishes this process's announcements. Those of the others are read at once, before any push is routed.
+    /// Returns the task that publishes this process's announcements. The announcements of other members are read immediately, before any
+    /// push is routed.
     pub(crate) fn announcer(&self) -> impl Future<Output = ()> + use<> {
         let members = self.members();
         let ring = self.handle();
@@ -154,7 +155,7 @@ impl Cluster {
         let routes = self.instance.roles.contains(&Role::Distributor);
         let clock = SharedClock::clone(&self.clock);
         members.announcements.exchange(&ring.snapshot(), routes, clock.unix_nanos());
-        async move { members.announcements.keep(&ring, &registration, routes, &clock).await }
+        async move { members.announcements.publish_changes(&ring, &registration, routes, &clock).await }
     }
 
     /// Returns when another process has registered with this process's id.
@@ -168,7 +169,7 @@ impl Cluster {
         self.admission.close();
         run_with_timeout(
             &self.clock,
-            "tell that this process leaves",
+            "mark this process as LEAVING in the ring",
             RING_UPDATE_TIMEOUT,
             self.registration.set_state(State::Leaving),
         )
@@ -209,7 +210,7 @@ impl Cluster {
     /// skips that after a failure, because the head may be incomplete.
     pub(crate) async fn stop_ingester(&self, ingester: &Ingester) {
         if self.config.is_alone && self.is_stop_requested.load(Ordering::Relaxed) {
-            let what = "write all rows into blocks; the next start reads them from the log";
+            let what = "write all rows into blocks (they stay in the write-ahead log for the next start)";
             run_with_timeout(&self.clock, what, self.config.commit_within, ingester.finish_without_logs()).await;
         }
         ingester.stop().await;
@@ -227,7 +228,7 @@ impl Cluster {
         if let Some(ingester) = ingester
             && !run_with_timeout(
                 &self.clock,
-                "commit everything before leaving",
+                "write all rows into blocks before leaving the ring",
                 self.config.commit_within,
                 ingester.finish(),
             )
@@ -248,8 +249,13 @@ impl Cluster {
 
     /// Removes this process's liveness key if it is still a member. This is the last step of a shutdown.
     pub(crate) async fn end_liveness(&self) {
-        run_with_timeout(&self.clock, "tell that this process is gone", RING_UPDATE_TIMEOUT, self.registration.pause())
-            .await;
+        run_with_timeout(
+            &self.clock,
+            "revoke this process's lease in the ring",
+            RING_UPDATE_TIMEOUT,
+            self.registration.pause(),
+        )
+        .await;
     }
 }
 

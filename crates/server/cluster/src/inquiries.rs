@@ -19,13 +19,13 @@ use tonic::{Request, Response, Status};
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
 const ANSWER_BYTES_MAX: usize = 128 << 20;
 
-/// Asks the members of the ring, and answers them.
+/// Sends broadcast requests to the members of the ring, and handles such requests from other members.
 #[derive(Debug)]
 pub struct RingInquiries {
     ring: RingHandle,
     own_id: MemberId,
     peers: Peers,
-    /// The components that answer each topic. They hold this value to send requests, so a strong reference would form a cycle.
+    /// The handler of each topic. Handlers hold this struct to send requests of their own, so a strong reference would form a cycle.
     respondents: Mutex<BTreeMap<u32, Weak<dyn Respondent>>>,
 }
 
@@ -35,7 +35,7 @@ impl RingInquiries {
         Arc::new(Self { ring, own_id, peers, respondents: Mutex::default() })
     }
 
-    /// Makes a part of this process answer a topic.
+    /// Registers the component of this process that handles requests about `topic`.
     pub fn register(&self, topic: Topic, respondent: &Arc<impl Respondent + 'static>) {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(respondent) as _);
     }
@@ -89,7 +89,7 @@ impl InquiryService for RingInquiries {
         let answer = async {
             self.answer(topic, &json)
                 .await
-                .ok_or_else(|| StatusError::unimplemented("this member does not know the topic"))?
+                .ok_or_else(|| StatusError::unimplemented("this cluster member does not support this kind of internal request: it has other roles, or runs an older release"))?
         };
         Ok(Response::new(v1::AskResponse { json: peer::with_deadline(timeout, answer).await?.into() }))
     }

@@ -35,10 +35,10 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to wait for etcd before fetching the ring from the ingesters. Updates from etcd usually arrive much sooner.
 const ETCD_WAIT: Duration = Duration::from_millis(300);
 
-/// The ingesters that can take over the log of a missing one, in order of preference. Those that write to a disk cannot read a log in the
-/// bucket.
-pub(crate) fn heirs(snapshot: &ring::Snapshot, missing: &str) -> Vec<Arc<ring::Member>> {
-    let mut members = snapshot.ingesters_for(RingKey::of_member(missing), snapshot.members().len());
+/// Returns the ingesters that can take over the log of a missing ingester, in order of preference. Ingesters whose own log is on a local
+/// disk are excluded, because they cannot read a log in the bucket.
+pub(crate) fn takeover_candidates(snapshot: &ring::Snapshot, missing: &str) -> Vec<Arc<ring::Member>> {
+    let mut members = snapshot.ingesters_for(RingKey::for_member(missing), snapshot.members().len());
     members.retain(|member| member.log_is_shared() && member.id.as_str() != missing);
     members
 }
@@ -89,7 +89,7 @@ impl RingMembers {
 
     /// Whether this process evaluates the tenant's recording rules. While the ring changes, this may be true in two processes.
     pub fn evaluates_rules_of(&self, tenant: &TenantId) -> bool {
-        self.ring.snapshot().querier_of(tenant).is_some_and(|member| member.id == self.own)
+        self.ring.snapshot().querier_for(tenant).is_some_and(|member| member.id == self.own)
     }
 
     /// Whether the ring gives work to this process.
@@ -99,10 +99,10 @@ impl RingMembers {
 
     /// Whether this process merges the tenant's blocks. While the ring changes, this may be true in two processes.
     pub fn merges_blocks_of(&self, tenant: &TenantId) -> bool {
-        self.ring.snapshot().compactor_of(tenant).is_some_and(|member| member.id == self.own)
+        self.ring.snapshot().compactor_for(tenant).is_some_and(|member| member.id == self.own)
     }
 
-    /// The position of this process among the compactors at work, and their number.
+    /// The position of this process among the usable compactors, and their number. `None` if this process is not one of them.
     pub fn compactor_seat(&self) -> Option<(usize, usize)> {
         self.ring.snapshot().compactor_seat(&self.own)
     }
@@ -112,7 +112,7 @@ impl RingMembers {
         self.ring.complete_snapshot().map(|snapshot| snapshot.storage_format())
     }
 
-    /// Tells the members that a catalog has this format. Those that cannot read it get no more work.
+    /// Announces that a catalog with this format version exists. Members that cannot read the format get no more work.
     pub fn announce_format(&self, format: u32) {
         self.announcements.raise_format(format);
     }
@@ -143,7 +143,10 @@ impl RingMembers {
             if let Ok(view) = answer
                 && view.epoch >= epoch
             {
-                info!(epoch = view.epoch, "the ring is taken from an ingester: etcd does not tell");
+                info!(
+                    epoch = view.epoch,
+                    "fetched the list of ingesters from another ingester, because updates from etcd are delayed"
+                );
                 *self.fetched_view.lock() = Some(view);
                 return true;
             }
@@ -192,12 +195,13 @@ impl AppendTargets for RingMembers {
         tenant_shards: usize,
         count: usize,
     ) -> Vec<Member<dyn IngesterAppendApi>> {
-        let members = self.ring.snapshot().ingesters_of(tenant, service_name, tenant_shards, count);
+        let members = self.ring.snapshot().ingesters_for_service(tenant, service_name, tenant_shards, count);
         members.iter().map(|member| self.ingester(member.id.as_str(), &member.address, |api| api as _)).collect()
     }
 
     fn agree_on_shards(&self, tenant: &TenantId, service: Option<&str>, needed: usize, time_ns: i64) -> usize {
-        let key = service.map_or_else(|| RingKey::of_home(tenant), |service| RingKey::of_service(tenant, service));
+        let key = service
+            .map_or_else(|| RingKey::for_first_ingester(tenant), |service| RingKey::for_service(tenant, service));
         self.announcements.shards(key, u32::try_from(needed).unwrap_or(u32::MAX), time_ns, self.clock.unix_nanos())
             as usize
     }
@@ -253,7 +257,7 @@ impl QueryTargets for RingMembers {
             _ = self.ring.until(|snapshot| snapshot.epoch() >= epoch) => Ok(()),
             () = from_ingesters => Ok(()),
             () = self.clock.sleep(CATCH_UP_TIMEOUT) => Err(StatusError::unavailable(format!(
-                "an ingester knows epoch {epoch} of the ring, this process only {}: neither etcd nor an ingester tells it more",
+                "the member list of this process is outdated (epoch {}, but an ingester has {epoch}) and could not be refreshed: check the connection to etcd",
                 self.view().epoch
             ))),
         }
@@ -264,7 +268,7 @@ impl QueryTargets for RingMembers {
     }
 
     fn stand_ins(&self, missing: &str) -> Vec<Member<dyn IngesterQueryApi>> {
-        let members = heirs(&self.ring.snapshot(), missing);
+        let members = takeover_candidates(&self.ring.snapshot(), missing);
         members
             .iter()
             .take(CANDIDATES)
@@ -293,7 +297,8 @@ impl StoreGateways for RingMembers {
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>> {
         let Ok(block) = Ulid::from_string(block) else { return Vec::new() };
         let mut members = self.ring.snapshot().gateways_for(block, CANDIDATES);
-        // The ring may not show yet what this process has just read in a catalog.
+        // This process may have just read a catalog in a newer format, which the ring does not reflect yet. Skip gateways that cannot read
+        // it.
         members.retain(|member| member.readable_format() >= self.announcements.stored_format());
         members.iter().map(|member| self.gateway(member)).collect()
     }

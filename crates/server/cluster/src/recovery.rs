@@ -10,7 +10,7 @@ use flamelake_runtime::clock::SharedClock;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::members::{RingMembers, heirs};
+use crate::members::{RingMembers, takeover_candidates};
 
 /// How often the ring is checked for lost ingesters.
 const TICK: Duration = Duration::from_millis(500);
@@ -40,7 +40,7 @@ impl Recoverer {
             self.clock.sleep(TICK).await;
             self.members.close_old_connections();
             for member in self.ring.lost() {
-                if member.log_is_shared() && self.is_heir_of(member.id.as_str()) {
+                if member.log_is_shared() && self.is_chosen_to_recover(member.id.as_str()) {
                     self.recover(&member).await;
                 }
             }
@@ -52,20 +52,26 @@ impl Recoverer {
     }
 
     /// Whether this process is the preferred ingester to take over the log of the lost one, and therefore recovers it.
-    fn is_heir_of(&self, lost: &str) -> bool {
-        heirs(&self.ring.snapshot(), lost).first().is_some_and(|member| member.id == self.own)
+    fn is_chosen_to_recover(&self, lost: &str) -> bool {
+        takeover_candidates(&self.ring.snapshot(), lost).first().is_some_and(|member| member.id == self.own)
     }
 
     async fn recover(&self, member: &Member) {
-        warn!(member = %member.id, "an ingester is lost: its log is recovered");
+        warn!(member = %member.id, "an ingester is lost: recovering its write-ahead log");
         if let Err(error) = self.ingester.recover_peer(member.id.as_str()).await {
-            warn!(member = %member.id, error = &error as &dyn std::error::Error, "a lost log cannot be recovered yet");
+            warn!(member = %member.id, error = &error as &dyn std::error::Error, "cannot recover the write-ahead log of a lost ingester; will retry");
             return;
         }
         match self.ring.remove_recovered(member).await {
-            Ok(true) => info!(member = %member.id, "a lost ingester is recovered and no member any more"),
-            Ok(false) => info!(member = %member.id, "a lost ingester is back"),
-            Err(error) => warn!(member = %member.id, %error, "a recovered ingester cannot be removed yet"),
+            Ok(true) => {
+                info!(member = %member.id, "recovered the log of a lost ingester and removed the ingester from the ring")
+            }
+            Ok(false) => {
+                info!(member = %member.id, "did not remove a recovered ingester, because it is back or the ring has changed")
+            }
+            Err(error) => {
+                warn!(member = %member.id, %error, "cannot remove a recovered ingester from the ring; will retry")
+            }
         }
     }
 
@@ -76,7 +82,7 @@ impl Recoverer {
             Err(error) => {
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "logs cannot be listed; the next attempt follows later"
+                    "cannot list the write-ahead logs to find those without an ingester; will retry"
                 );
                 return;
             }
@@ -85,17 +91,19 @@ impl Recoverer {
         let is_member =
             |name: &str| MemberId::parse(name).is_ok_and(|id| id == self.own || snapshot.get(&id).is_some());
         for name in orphans.due(found.into_iter().filter(|name| !is_member(name)).collect()) {
-            if !self.ingester.has_local_log() && !self.is_heir_of(&name) {
+            if !self.ingester.has_local_log() && !self.is_chosen_to_recover(&name) {
                 continue;
             }
             match self.ingester.recover_peer(&name).await {
-                Ok(()) => info!(ingester = name, "the logs of an ingester that is not in the ring are recovered"),
+                Ok(()) => {
+                    info!(ingester = name, "recovered the write-ahead logs of an ingester that is not in the ring")
+                }
                 Err(error) => {
                     orphans.retry(&name);
                     warn!(
                         ingester = name,
                         error = &error as &dyn std::error::Error,
-                        "logs of an ingester that is not in the ring cannot be recovered yet"
+                        "cannot recover the write-ahead logs of an ingester that is not in the ring; will retry"
                     );
                 }
             }

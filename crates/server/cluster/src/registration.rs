@@ -125,7 +125,7 @@ impl Registration {
         loop {
             match work().await {
                 Ok(()) | Err(RingError::Superseded { .. }) => return,
-                Err(error) => warn!(%error, "the ring does not take this process's state yet"),
+                Err(error) => warn!(%error, "cannot update this process's state in the ring; retrying"),
             }
             self.clock.sleep(PAUSE).await;
         }
@@ -143,9 +143,9 @@ impl Registration {
         let announce = join_all(others.map(|seen| self.announce(&seen.member, snapshot.epoch())));
         tokio::select! {
             biased;
-            _ = announce => info!(epoch = snapshot.epoch(), "all members know this process"),
+            _ = announce => info!(epoch = snapshot.epoch(), "all live queriers and ingesters have seen this process join the ring"),
             () = self.clock.sleep(self.lease_ttl.max(self.ring.lease_ttl()) * LEASES) => {
-                warn!(epoch = snapshot.epoch(), "some members did not answer; they learn of this process from the ingesters");
+                warn!(epoch = snapshot.epoch(), "some members did not confirm that this process joined the ring; they will learn of it from the ingesters");
             }
         }
     }

@@ -1,4 +1,4 @@
-//! Agrees with the other distributors over how many ingesters each tenant and service is spread (docs/design/pushes.md#routing).
+//! Lets all distributors agree on the number of ingesters over which each tenant and service is spread (docs/design/pushes.md#routing).
 //!
 //! A retried push must reach the same ingester as the first attempt, even through another distributor and while the number changes. So each
 //! distributor publishes *statements* in the ring: "from this time to that time, use at least so many ingesters". A profile uses the
@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_ring::Spread;
 
-/// A statement begins this many seconds after it is made, so that all distributors have it by then.
+/// A statement takes effect this many seconds after it is made, so that all distributors have received it by then.
 const LEAD_S: i64 = 5;
 /// A statement lasts for one to two of these periods. It ends at a multiple of the period, so that one write renews many statements.
 const PERIOD_S: i64 = 3600;
-/// A profile that is further from the present is routed like a current one. Otherwise an import would never be spread.
+/// A profile is routed by its own timestamp only if that is within this many seconds of now. Other profiles are routed like current ones,
+/// so that imports of old data are spread too.
 const OWN_TIME_WITHIN_S: i64 = 600;
 /// Maximum number of statements of one distributor, which then take about 600 kB of its record.
 const STATED_MAX: usize = 8192;
@@ -23,19 +24,19 @@ pub(crate) struct Spreads {
     /// The statements that were read from the ring. Routing uses only these, so that all distributors agree.
     known: BTreeSet<Spread>,
     own: BTreeSet<Spread>,
-    /// The numbers that this distributor has yet to state, by key.
+    /// The shard counts that this distributor needs but has not published yet, by ring key.
     wanted: BTreeMap<u32, u32>,
 }
 
 impl Spreads {
-    /// The number of ingesters for a profile of this time.
+    /// The number of ingesters over which profiles with this key and timestamp are spread.
     pub(crate) fn shards(&self, key: u32, time_s: i64, now_s: i64) -> u32 {
         let at = if (time_s - now_s).abs() <= OWN_TIME_WITHIN_S { time_s } else { now_s };
         let in_force = of_key(&self.known, key).filter(|spread| (spread.from_s..spread.until_s).contains(&at));
         in_force.map(|spread| spread.shards).fold(1, u32::max)
     }
 
-    /// Notes what the traffic of this distributor needs. Returns whether that takes a new statement.
+    /// Records that this distributor needs `shards` ingesters for `key`. Returns whether a new statement must be published.
     pub(crate) fn require(&mut self, key: u32, shards: u32, now_s: i64) -> bool {
         let suffices = |spread: &Spread| {
             spread.shards >= shards
@@ -49,7 +50,7 @@ impl Spreads {
         is_new
     }
 
-    /// Learns the statements that are `in_ring`, and returns those that this distributor's record should have.
+    /// Merges in the statements found in the ring, drops expired ones, and returns the statements that this distributor must publish.
     pub(crate) fn exchange(&mut self, in_ring: &BTreeSet<Spread>, now_s: i64) -> Vec<Spread> {
         self.known.extend(in_ring);
         for spreads in [&mut self.known, &mut self.own] {
@@ -59,7 +60,7 @@ impl Spreads {
         let until_s = (now_s.div_euclid(PERIOD_S) + 2) * PERIOD_S;
         let new =
             std::mem::take(&mut self.wanted).into_iter().map(|(key, shards)| Spread { key, shards, from_s, until_s });
-        // The statements of a distributor that has left are taken over, so that those which start later know them too.
+        // Also republish statements that are no longer in the ring because their distributor has left, so that new distributors see them.
         let room = STATED_MAX.saturating_sub(self.own.len());
         self.own.extend(self.known.difference(in_ring).copied().chain(new).take(room));
         self.own.iter().copied().collect()
@@ -74,7 +75,7 @@ fn of_key(spreads: &BTreeSet<Spread>, key: u32) -> impl Iterator<Item = &Spread>
 mod tests {
     use super::*;
 
-    /// Lets each distributor state what it wants, and then read the ring.
+    /// Runs a few rounds in which each distributor publishes its statements and reads those of the others.
     fn settle(distributors: &mut [Spreads], now_s: i64) {
         for _ in 0..3 {
             let ring = distributors.iter().flat_map(|one| one.own.clone()).collect();
