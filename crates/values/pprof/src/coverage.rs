@@ -14,7 +14,7 @@ pub struct Coverage {
 }
 
 impl Coverage {
-    /// Extends the coverage by that of other profiles.
+    /// Extends the time span and period to include `other`.
     pub fn add(&mut self, other: Self) {
         if self.time_nanos == 0 || (other.time_nanos != 0 && other.time_nanos < self.time_nanos) {
             self.time_nanos = other.time_nanos;
@@ -23,7 +23,7 @@ impl Coverage {
         self.period = self.period.max(other.period);
     }
 
-    pub(crate) fn of(profile: &RawProfile) -> Self {
+    pub(crate) fn from_profile(profile: &RawProfile) -> Self {
         let RawProfile { time_nanos, duration_nanos, period, .. } = *profile;
         Self { time_nanos, duration_nanos, period }
     }

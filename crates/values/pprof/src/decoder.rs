@@ -16,13 +16,15 @@ use crate::scan::{RawProfile, RawSample};
 use crate::split::frames::{FrameWriter, Source};
 use crate::split::{Split, split};
 use crate::tables::Tables;
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 use crate::validate::{ProfileLimits, validate};
 use crate::{function_names, go_fixes, numeric_ids};
 
-/// A decompression buffer that has grown above this size is shrunk before the next profile.
+/// Maximum size of the decompression buffer that is kept between profiles. A larger buffer is
+/// shrunk.
 const KEPT_BYTES_MAX: usize = 16 << 20;
-/// If the arrays together have capacity for more items than this, they are freed before the next profile.
+/// Maximum total capacity, in items, of the arrays that are kept between profiles. Larger arrays
+/// are freed.
 const KEPT_ITEMS_MAX: usize = 1 << 20;
 
 /// Facts about a decoded profile, for metrics and rate limits.
@@ -32,11 +34,12 @@ pub struct ProfileStats {
     pub uncompressed_bytes: usize,
     /// Number of samples before normalisation.
     pub samples: usize,
-    /// `time_nanos` as sent.
+    /// The profile's `time_nanos` field, as the client sent it.
     pub time_nanos: i64,
 }
 
-/// Replaces the pprof message for a profile that arrived as [`Tables`].
+/// The string data and content hash of a profile that arrived as [`Tables`], and so has no pprof
+/// message.
 #[derive(Debug)]
 struct TableContent {
     texts: Vec<u8>,
@@ -131,12 +134,14 @@ impl Decoder {
         Ok(())
     }
 
-    /// Lists the frames of a validated profile that a source map could name. A frame without a file only keeps a place in the list.
+    /// Lists the JavaScript frames of a validated profile that a source map could resolve. An entry
+    /// without a file is a placeholder that keeps the positions aligned.
     pub fn list_script_frames(&self, language: Language) -> Vec<ScriptFrame> {
         crate::script_frames::list(&self.profile, self.texts(), language)
     }
 
-    /// Replaces the frames of [`Self::list_script_frames`] that have an original.
+    /// Replaces the frames from [`Self::list_script_frames`] with their source-mapped originals.
+    /// Entries that are `None` stay unchanged.
     pub fn replace_script_frames(&mut self, originals: &[Option<ScriptFrame>]) {
         let message = message(&self.inflater, self.tables.as_ref());
         crate::script_frames::replace(&mut self.profile, message, &mut self.rewritten, originals);
@@ -146,18 +151,19 @@ impl Decoder {
     pub fn fix_go(&mut self) {
         let message = message(&self.inflater, self.tables.as_ref());
         go_fixes::remove_type_parameters(&mut self.profile, message, &mut self.rewritten);
-        let texts = Texts { message, rewritten: &self.rewritten };
+        let texts = StringBuffers { message, rewritten: &self.rewritten };
         go_fixes::truncated::repair(&mut self.profile, texts);
     }
 
-    /// Applies all repairs to a validated profile. The names that Pyroscope's SDKs send stay, because dashboards depend on them.
+    /// Applies all repairs to a validated profile. Function names from Pyroscope's SDKs are left
+    /// unchanged, because dashboards depend on them.
     pub fn repair(&mut self, language: Language, series_labels: &[(String, String)]) {
         if language == Language::Go {
             self.fix_go();
         }
         let message = message(&self.inflater, self.tables.as_ref());
         numeric_ids::write_as_text(&mut self.profile, message, &mut self.rewritten);
-        // Older SDKs for Node.js send pprof without their name.
+        // Older Node.js SDKs send pprof without the label that identifies the SDK.
         let is_of_sdk =
             language_of_sdk(series_labels).is_some() || (language == Language::NodeJs && self.tables.is_none());
         if language == Language::Go || is_of_sdk {
@@ -165,11 +171,12 @@ impl Decoder {
         }
         function_names::split_names(&mut self.profile, message, &mut self.rewritten);
         if language != Language::Java {
-            function_names::tell_namesakes_apart(&mut self.profile, message, &mut self.rewritten);
+            function_names::disambiguate_names(&mut self.profile, message, &mut self.rewritten);
         }
     }
 
-    /// Whether the profile has the header of Go's `pprof.NewProfile`, which counts what exists at one moment.
+    /// Whether the profile has the header that Go's `pprof.NewProfile` writes. Such a profile is a
+    /// snapshot of the objects that exist at one moment.
     pub fn is_go_snapshot(&self) -> bool {
         let RawProfile { sample_types, period_type, period: 1, duration_nanos: 0, .. } = &self.profile else {
             return false;
@@ -204,7 +211,8 @@ impl Decoder {
             let start = values.len() as u32;
             let old = self.profile.values[sample.values()].iter().enumerate();
             values.extend(old.filter(|(column, _)| is_kept(*column)).map(|(_, value)| *value));
-            (sample.values_start, sample.values_end) = (start, values.len() as u32);
+            sample.values_start = start;
+            sample.values_end = values.len() as u32;
         }
         self.profile.values = values;
     }
@@ -229,7 +237,8 @@ impl Decoder {
     /// Returns the number of samples that remain. 0 means that the profile is empty, which is not an error.
     pub fn normalise(&mut self) -> usize {
         if self.profile.drop_frames > 0 {
-            let texts = Texts { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
+            let texts =
+                StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
             prune(&mut self.profile, texts);
         }
         self.normalised.run(&mut self.profile, self.depth_max);
@@ -256,7 +265,8 @@ impl Decoder {
     /// # Errors
     /// If a group has no `service_name`, or a table needs more than 2³² entries.
     pub fn into_frames(&mut self, split: &Split, id: ProfileId) -> Result<Vec<Frame>, DecodeError> {
-        let texts = Texts { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
+        let texts =
+            StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten };
         let source = Source { profile: &self.profile, texts, normalised: &self.normalised };
         self.writer.frames(&source, split, id)
     }
@@ -283,8 +293,8 @@ impl Decoder {
         self.into_frames(&split, id)
     }
 
-    fn texts(&self) -> Texts<'_> {
-        Texts { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten }
+    fn texts(&self) -> StringBuffers<'_> {
+        StringBuffers { message: message(&self.inflater, self.tables.as_ref()), rewritten: &self.rewritten }
     }
 
     fn text(&self, at: i64) -> Cow<'_, str> {

@@ -9,18 +9,18 @@ use flamelake_model::{Coded, ErrorCode};
 pub enum RejectReason {
     /// Not a pprof profile, or an inconsistent one.
     MalformedProfile,
-    /// Too old or too new.
+    /// The profile's time is too far in the past or in the future.
     NotInIngestionWindow,
-    /// Too large after decompression.
+    /// The profile is too large after decompression.
     ProfileSizeLimit,
-    /// Too many samples.
+    /// The profile has too many samples.
     SamplesLimit,
     /// Too many labels on one sample, or on all samples together.
     SampleLabelsLimit,
 }
 
 impl RejectReason {
-    /// The label value.
+    /// Returns the reason as the value of the metric label.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::MalformedProfile => "malformed_profile",
@@ -42,12 +42,12 @@ impl fmt::Display for RejectReason {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// The gzip stream is broken.
-    #[error("profile is not valid gzip: {0}; send it whole, as gzip or as plain pprof")]
+    #[error("profile is not valid gzip: {0}; send the complete file, gzipped or uncompressed")]
     Gzip(&'static str),
     /// The bytes are not a valid protobuf encoding of a profile.
     #[error("profile is not a pprof message: {what} at byte {at}")]
     Wire {
-        /// What is wrong.
+        /// A description of the encoding error.
         what: &'static str,
         /// Byte offset in the uncompressed message.
         at: usize,
@@ -60,12 +60,12 @@ pub enum DecodeError {
     Malformed(String),
     /// The message is a comparison of two profiles.
     #[error(
-        "this is a comparison that pprof has saved with -diff_base, not a profile: send the two profiles that were compared, each by itself"
+        "this is a comparison that pprof has saved with -diff_base, not a profile: send each of the two compared profiles separately"
     )]
     Comparison,
     /// The uncompressed profile exceeds the size limit.
     #[error(
-        "uncompressed profile exceeds the size limit of {limit} bytes (max_profile_size_bytes); send fewer samples a profile"
+        "uncompressed profile exceeds the size limit of {limit} bytes (max_profile_size_bytes); send fewer samples per profile"
     )]
     TooLarge {
         /// The limit in bytes.
@@ -73,7 +73,7 @@ pub enum DecodeError {
     },
     /// The profile's time is outside the ingestion window.
     #[error(
-        "{}", describe_age(*time_ns, *now_ns, [*older_s, *newer_s])
+        "{}", describe_age(*time_ns, *now_ns, *older_s, *newer_s)
     )]
     NotInIngestionWindow {
         /// The profile's time.
@@ -92,17 +92,17 @@ pub enum DecodeError {
     TooManySamples {
         /// Number of samples in the profile.
         samples: usize,
-        /// The limit.
+        /// The maximum number of samples.
         limit: usize,
     },
     /// More labels on a sample than allowed.
     #[error(
-        "a sample of the profile has {labels} labels, the limit is {limit} (max_profile_stacktrace_sample_labels); drop some"
+        "a sample of the profile has {labels} labels, the limit is {limit} (max_profile_stacktrace_sample_labels); send fewer labels per sample"
     )]
     TooManySampleLabels {
         /// Number of labels on the sample.
         labels: usize,
-        /// The limit.
+        /// The maximum number of labels per sample.
         limit: usize,
     },
     /// The labels of all series of the profile are too large together.
@@ -113,15 +113,16 @@ pub enum DecodeError {
         /// The limit in bytes.
         limit: usize,
     },
-    /// A group of samples lost its service name.
+    /// A group of samples has no `service_name` label, for example because a relabel rule removed
+    /// it.
     #[error("a group of samples has no label service_name; relabel rules must keep it")]
     NoServiceName,
     /// The named table has more entries than a 32-bit index can address.
-    #[error("profile holds more {0} than 32 bits can count")]
+    #[error("profile is too large: its number of {0} does not fit into 32 bits")]
     TooMany(&'static str),
 }
 
-fn describe_age(time_ns: i64, now_ns: i64, [older_s, newer_s]: [u64; 2]) -> String {
+fn describe_age(time_ns: i64, now_ns: i64, older_s: u64, newer_s: u64) -> String {
     let (side, limit_s, key) = if time_ns < now_ns {
         ("old", older_s, "reject_older_than")
     } else {

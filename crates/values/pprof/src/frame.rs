@@ -73,35 +73,35 @@ impl StringTable {
     }
 }
 
-/// A type and its unit.
+/// A sample type or period type, with its unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct ValueType {
     /// The quantity that is measured, such as `cpu`.
     pub kind: StringRef,
-    /// Its unit, such as `nanoseconds`.
+    /// The unit of the quantity, such as `nanoseconds`.
     pub unit: StringRef,
 }
 
 /// A binary that was mapped into the process.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Mapping {
-    /// Start address.
+    /// Start address of the mapping in the process's memory.
     pub memory_start: u64,
-    /// End address.
+    /// End address of the mapping, exclusive.
     pub memory_limit: u64,
-    /// Offset in the file.
+    /// Offset of the mapping in the binary file.
     pub file_offset: u64,
     /// Path of the binary.
     pub filename: StringRef,
-    /// Build id.
+    /// Build id of the binary.
     pub build_id: StringRef,
     /// Whether the locations in this binary have functions.
     pub has_functions: bool,
-    /// Whether their functions have file names.
+    /// Whether the functions in this binary have file names.
     pub has_filenames: bool,
-    /// Whether they have line numbers.
+    /// Whether the locations in this binary have line numbers.
     pub has_line_numbers: bool,
-    /// Whether they list inlined functions.
+    /// Whether the locations in this binary list inlined functions.
     pub has_inline_frames: bool,
 }
 
@@ -136,9 +136,10 @@ pub struct Location {
     pub address: u64,
     /// Whether several symbols share this address, for example after identical code folding by the linker.
     pub is_folded: bool,
-    /// Index of its first line in [`Frame::lines`]. The innermost inlined function comes first.
+    /// Index of the location's first line in [`Frame::lines`]. The innermost inlined function comes
+    /// first.
     pub lines_start: u32,
-    /// One past its last line.
+    /// End of the location's lines in [`Frame::lines`], exclusive.
     pub lines_end: u32,
 }
 
@@ -148,9 +149,9 @@ pub struct Group {
     /// Series labels sorted by name, without those derived from the sample type (`__type__`, `__unit__`, `__profile_type__`).
     /// They include `service_name`, `__service_name__`, `__name__`, and `__period_type__`/`__period_unit__` unless empty.
     pub labels: Vec<(StringRef, StringRef)>,
-    /// Index of the first sample.
+    /// Index of the group's first sample.
     pub samples_start: u32,
-    /// One past the last sample.
+    /// End of the group's samples, exclusive.
     pub samples_end: u32,
 }
 
@@ -167,13 +168,13 @@ pub struct Frame {
     pub period: i64,
     /// The table that every [`StringRef`] points into.
     pub strings: StringTable,
-    /// Value of label `service_name`: the partition key. Equal in all groups.
+    /// Value of the label `service_name`, which is the partition key. It is the same in all groups.
     pub service_name: StringRef,
     /// Value of label `__name__`.
     pub name: StringRef,
     /// Period type. Both indexes are 0 if the profile has none.
     pub period_type: ValueType,
-    /// One per value column.
+    /// The type and unit of each value column.
     pub sample_types: Vec<ValueType>,
     /// The mapped binaries, indexed by [`Location::mapping`].
     pub mappings: Vec<Mapping>,
@@ -189,7 +190,7 @@ pub struct Frame {
     pub stack_ends: Vec<u32>,
     /// The label sets, each with its range of samples.
     pub groups: Vec<Group>,
-    /// Stack of each sample.
+    /// The stack index of each sample.
     pub sample_stacks: Vec<u32>,
     /// The values in row-major order: `sample_types.len()` values per sample.
     pub sample_values: Vec<i64>,

@@ -1,27 +1,30 @@
-//! Gives one function one name, and two functions two (docs/ingest.md#names-of-functions).
+//! Normalises function names, so that a function always has the same name and different functions
+//! have different names (docs/ingest.md#names-of-functions).
 
 use flamelake_model::frame_name::FrameName;
 use flamelake_model::package::is_script;
 use hashbrown::HashMap;
 
 use crate::scan::RawProfile;
-use crate::texts::{Texts, add_text};
+use crate::texts::{StringBuffers, add_text};
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
 
-/// Longer names and paths stay as they are, because a small profile can use one of them very often.
+/// Names and paths above this length are left unchanged, because a small profile can refer to one
+/// long string many times.
 const TEXT_BYTES_MAX: usize = 512;
-/// The new names of one profile have at most this size.
+/// Maximum total size of the function names that are generated for one profile.
 const NAMES_BYTES_MAX: usize = 8 << 20;
 
-/// Moves files and lines from names to their own fields, and removes addresses.
+/// Moves file names and line numbers that are embedded in function names to their own fields, and
+/// removes embedded addresses.
 pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     let mut known = Map::default();
     let mut lines = Map::default();
     for function in &mut profile.functions {
         let span = profile.strings[function.name as usize];
         let split = *known.entry(function.name).or_insert_with(|| {
-            let text = Texts { message, rewritten }.str(span);
+            let text = StringBuffers { message, rewritten }.str(span);
             let FrameName { function, file, line } =
                 Some(FrameName::parse(&text)).filter(|name| name.function != text)?;
             let parts = [function.into_owned(), file.to_owned()];
@@ -31,7 +34,8 @@ pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &
             Some((i64::from(name?), i64::from(file?), line))
         });
         if let Some((name, file, line)) = split {
-            (function.name, function.system_name) = (name, 0);
+            function.name = name;
+            function.system_name = 0;
             function.filename = if function.filename == 0 { file } else { function.filename };
             lines.insert(function.id, line);
         }
@@ -41,10 +45,10 @@ pub(crate) fn split_names(profile: &mut RawProfile, message: &[u8], rewritten: &
     }
 }
 
-/// Adds the file to the names that several functions of a scripting language share. Most classes have `__init__` and its like, so these
-/// always get it.
-pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
-    let texts = Texts { message, rewritten };
+/// Appends the file name to functions of scripting languages that share a name. Special methods
+/// such as `__init__` always get the file name, because most classes have them.
+pub(crate) fn disambiguate_names(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
+    let texts = StringBuffers { message, rewritten };
     let text = |at: i64| {
         str::from_utf8(Some(texts.get(profile.strings[at as usize])).filter(|bytes| bytes.len() <= TEXT_BYTES_MAX)?)
             .ok()
@@ -68,7 +72,7 @@ pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rew
             let are_distinct = |parts: &usize| {
                 Map::from_iter(files.iter().map(|in_file| (end_of(in_file[0].2, *parts), ()))).len() == files.len()
             };
-            // Show as few parts of the path as are needed to tell the files apart.
+            // Show only as many trailing path components as are needed to distinguish the files.
             let parts = (1..=4).find(are_distinct).unwrap_or(usize::MAX);
             for (own, &(_, _, file, line, at)) in
                 files.iter().flat_map(|own| own.iter().map(move |function| (own, function)))
@@ -88,7 +92,8 @@ pub(crate) fn tell_namesakes_apart(profile: &mut RawProfile, message: &[u8], rew
     }
 }
 
-/// The start of a path often differs between machines.
+/// Returns the last `parts` components of a path. The start of a path is not used, because it often
+/// differs between machines.
 fn end_of(path: &str, parts: usize) -> &str {
     path.rmatch_indices(['/', '\\']).nth(parts - 1).map_or(path, |(at, _)| &path[at + 1..])
 }

@@ -7,13 +7,14 @@ use memchr::{memchr, memmem};
 
 use crate::id_map::ABSENT;
 use crate::scan::{RawProfile, Span};
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
 type State = foldhash::fast::RandomState;
 
 const OPEN: &[u8] = b"[go.shape.";
 
-/// Whether a stored function is an instance of a generic Go function, whose system name holds the type arguments that its name has lost.
+/// Whether a stored function is an instance of a generic Go function. Its system name then still
+/// has the type arguments that were removed from its name.
 pub fn is_go_instance(name: &str, system_name: &str) -> bool {
     name != system_name && system_name.contains("[go.shape.")
 }
@@ -28,7 +29,7 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
     }
     let mut originals: HashMap<i64, Span, State> = HashMap::default();
     for (at, span) in (0..).zip(&mut profile.strings) {
-        let text = Texts { message, rewritten }.get(*span);
+        let text = StringBuffers { message, rewritten }.get(*span);
         if memchr(b'[', text).is_none() {
             continue;
         }
@@ -41,7 +42,7 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
     if originals.is_empty() {
         return;
     }
-    let texts = Texts { message, rewritten };
+    let texts = StringBuffers { message, rewritten };
     let text = |at: i64| profile.strings.get(at as usize).map(|span| texts.get(*span));
     if profile.sample_types.iter().any(|column| text(column.kind) == Some(b"cpu")) {
         keep_full_names(profile, &originals);
@@ -49,12 +50,14 @@ pub(crate) fn remove_type_parameters(profile: &mut RawProfile, message: &[u8], r
     merge_equal(profile, texts);
 }
 
-/// Sets the system names of functions to the `originals` of their names, which are listed by string index.
+/// Stores each function's full name, with type arguments, as its system name. `originals` holds the
+/// full names by string index.
 fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, State>) {
     let mut kept: HashMap<i64, i64, State> = HashMap::default();
     for function in &mut profile.functions {
         let Some(original) = originals.get(&function.name) else { continue };
-        // The system name would replace an empty name, and flame graphs would show the type arguments.
+        // Skip empty names. They fall back to the system name, so flame graphs would show the type
+        // arguments.
         if profile.strings[function.name as usize].len == 0 {
             continue;
         }
@@ -65,7 +68,8 @@ fn keep_full_names(profile: &mut RawProfile, originals: &HashMap<i64, Span, Stat
     }
 }
 
-/// A quick check that rules out most profiles. The strings are adjacent in the message, so one search covers them all.
+/// Whether any string may contain type arguments. This quick check rules out most profiles: the
+/// strings are adjacent in the message, so one search covers them all.
 fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
     let start = strings.iter().map(|span| span.start).min().unwrap_or(0);
     let end = strings.iter().map(|span| span.start + span.len).max().unwrap_or(0);
@@ -73,7 +77,8 @@ fn may_have_groups(strings: &[Span], message: &[u8]) -> bool {
     texts.is_none_or(|texts| memmem::find(texts, OPEN).is_some())
 }
 
-/// Returns `None` if there is nothing to remove. An unbalanced group and everything after it are left unchanged.
+/// Removes the `[go.shape.…]` groups from a string. `None` if there is nothing to remove. An
+/// unbalanced group and everything after it are left unchanged.
 fn without_type_parameters(text: &[u8]) -> Option<Vec<u8>> {
     let mut clean: Option<Vec<u8>> = None;
     let mut rest = text;
@@ -104,7 +109,7 @@ fn group_len(text: &[u8]) -> Option<usize> {
 }
 
 /// Deduplicates strings, then functions, then locations. References to a duplicate are redirected to its first occurrence.
-fn merge_equal(profile: &mut RawProfile, texts: Texts<'_>) {
+fn merge_equal(profile: &mut RawProfile, texts: StringBuffers<'_>) {
     let canonical = equal_strings(profile, texts);
     profile
         .remap_strings(|at| usize::try_from(at).ok().and_then(|at| canonical.get(at)).map_or(at, |at| i64::from(*at)));
@@ -113,7 +118,7 @@ fn merge_equal(profile: &mut RawProfile, texts: Texts<'_>) {
 }
 
 /// For each string, the index of its first occurrence.
-fn equal_strings(profile: &RawProfile, texts: Texts<'_>) -> Vec<u32> {
+fn equal_strings(profile: &RawProfile, texts: StringBuffers<'_>) -> Vec<u32> {
     let state = State::default();
     let text = |at: u32| texts.get(profile.strings[at as usize]);
     let hash = |text: &[u8]| std::hash::BuildHasher::hash_one(&state, text);

@@ -2,7 +2,7 @@
 
 use hashbrown::HashMap;
 
-/// The index of an unknown id.
+/// The index that is returned for an unknown id.
 pub(crate) const ABSENT: u32 = u32::MAX;
 
 /// A map from ids to indexes. Its memory is reused between profiles.

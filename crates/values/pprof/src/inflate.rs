@@ -22,7 +22,7 @@ const LAYERS_MAX: usize = 3;
 
 /// Owns the buffer of decompressed bytes. The buffer keeps its largest size, so later runs neither allocate nor zero it.
 pub struct Inflater {
-    /// Decompresses only the first member of its input and ignores the rest.
+    /// The fast decompressor, which reads only the first gzip member and ignores the rest.
     libdeflate: Decompressor,
     buffer: Vec<u8>,
     used: usize,
@@ -62,13 +62,14 @@ impl Inflater {
         } else {
             self.copy(input, limit)?
         }
-        // No supported format starts with the gzip magic, so output that does is another layer.
+        // No supported format starts with the gzip magic, so output that starts with it must be
+        // compressed again.
         for layer in 1.. {
             if !self.bytes().starts_with(&MAGIC) {
                 break;
             }
             if layer == LAYERS_MAX {
-                return Err(DecodeError::Gzip("it is packed more than three times"));
+                return Err(DecodeError::Gzip("it has more than three layers of compression"));
             }
             let packed = self.bytes().to_vec();
             self.used = 0;

@@ -50,7 +50,7 @@ pub use merge::{FunctionParts, LABEL_MARK, MappingParts, MappingRef, PprofBuilde
 pub use series_labels::{sanitise_type_part, series_fingerprint, series_labels};
 pub use split::{Split, SplitGroup};
 pub use sum::PprofSum;
-pub use tables::{FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
+pub use tables::{FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, TablesBuilder};
 pub use truncate::ExpectedCut;
 pub use unnamed::unnamed_frame;
 pub use validate::ProfileLimits;

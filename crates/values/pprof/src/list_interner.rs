@@ -12,7 +12,7 @@ const STEP: u64 = 0x9e37_79b9_7f4a_7c15;
 pub(crate) struct ListInterner {
     /// Each slot holds the upper 32 bits of the hash, then the index. At most half of the slots are used.
     slots: Vec<u64>,
-    /// Random, so that a sender cannot choose lists that collide.
+    /// A random hash seed, so that a sender cannot choose lists that collide.
     seed: u64,
 }
 
@@ -61,7 +61,7 @@ impl ListInterner {
         }
     }
 
-    /// The hash is a sum of independent products, so the CPU can compute them in parallel.
+    /// Hashes a list as a sum of independent products, which the CPU can compute in parallel.
     #[inline(always)]
     fn hash(&self, list: &[u32]) -> u64 {
         let pair = |a: u32, b: u32| u64::from(a) | u64::from(b) << 32;

@@ -23,7 +23,7 @@ type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
-/// The name of the functions of [`PprofBuilder::label_mark`].
+/// The function name that identifies the locations created by [`PprofBuilder::label_mark`].
 pub const LABEL_MARK: &str = "\0label";
 
 /// A mapping to intern. The fields are those of pprof.
@@ -67,15 +67,15 @@ pub struct PprofMeta {
     pub period_type: (String, String),
     /// Sampling period.
     pub period: i64,
-    /// Time of the profile.
+    /// Start of the profile, in nanoseconds since the epoch.
     pub time_nanos: i64,
-    /// Duration of the profile.
+    /// Duration of the profile in nanoseconds.
     pub duration_nanos: i64,
 }
 
 impl PprofMeta {
     /// Metadata for the result of an API query that ends at `end`. The period is a constant per profile name, as API clients expect.
-    pub fn of(profile_type: &ProfileType, end: TimestampMs) -> Self {
+    pub fn for_api_query(profile_type: &ProfileType, end: TimestampMs) -> Self {
         let period = match profile_type.name.as_str() {
             "process_cpu" => 1_000_000_000,
             "memory" => 512 * 1024,
@@ -91,10 +91,10 @@ impl PprofMeta {
     }
 
     /// Metadata for a pprof file, with the real time, duration and period of the merged profiles.
-    pub fn of_file(profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> Self {
+    pub fn for_file(profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> Self {
         let Coverage { time_nanos, duration_nanos, period } = coverage;
         let time_nanos = if time_nanos == 0 { end.to_ns().0 } else { time_nanos };
-        Self { period, time_nanos, duration_nanos, ..Self::of(profile_type, end) }
+        Self { period, time_nanos, duration_nanos, ..Self::for_api_query(profile_type, end) }
     }
 }
 
@@ -123,13 +123,14 @@ pub struct PprofBuilder {
 }
 
 impl PprofBuilder {
-    /// The coverage of the profiles merged so far.
+    /// The time span and period of the profiles merged so far.
     pub fn coverage(&self) -> Coverage {
         self.coverage
     }
 
-    /// Records the coverage of profiles whose samples are added through [`sample`](Self::sample).
-    pub fn cover(&mut self, profiles: Coverage) {
+    /// Records the time span and period of profiles whose samples are added through
+    /// [`sample`](Self::sample).
+    pub fn add_coverage(&mut self, profiles: Coverage) {
         self.coverage.add(profiles);
     }
 
@@ -223,15 +224,16 @@ impl PprofBuilder {
         self.intern_location(mapping.index, address, is_folded, lines)
     }
 
-    /// Interns a location that has nothing but a function.
+    /// Interns a location that has only a function, with no address, mapping or line.
     pub fn location_of(&mut self, function: FunctionParts<'_>) -> u32 {
         let mapping = self.mapping(MappingParts::default());
         let function = self.function(function);
         self.location(mapping, 0, false, &[Line { function, line: 0 }])
     }
 
-    /// Interns a location that stands for a label, with the name as its file and the value as its system name. At the root of a stack, it
-    /// keeps samples apart in every merge. The final answer turns it into a real label.
+    /// Interns a pseudo-location that encodes a label, with the label's name as its file and the
+    /// value as its system name. Placed at the root of a stack, it prevents samples with different
+    /// labels from being merged. The final query result converts it to a real label.
     pub fn label_mark(&mut self, name: &str, value: &str) -> u32 {
         self.location_of(FunctionParts { name: LABEL_MARK, system_name: value, filename: name, start_line: 0 })
     }
@@ -261,7 +263,7 @@ impl PprofBuilder {
     pub fn merge_encoded(&mut self, bytes: &[u8]) -> Result<(), DecodeError> {
         let mut profile = RawProfile::default();
         profile.scan(bytes)?;
-        self.coverage.add(Coverage::of(&profile));
+        self.coverage.add(Coverage::from_profile(&profile));
         Merge::new(&profile, bytes, self).run(self);
         Ok(())
     }
@@ -281,7 +283,8 @@ impl PprofBuilder {
             let lines_start = self.lines.len() as u32;
             self.lines.push(Line { function, line: 0 });
             let location = &mut self.locations[at];
-            (location.lines_start, location.lines_end) = (lines_start, lines_start + 1);
+            location.lines_start = lines_start;
+            location.lines_end = lines_start + 1;
         }
     }
 
@@ -306,6 +309,7 @@ impl PprofBuilder {
         &self.lines[location.lines_start as usize..location.lines_end as usize]
     }
 
+    /// Interns a string and returns its index.
     pub(crate) fn string(&mut self, text: &str) -> StringRef {
         let strings = &self.strings;
         let state = &self.state;
@@ -369,7 +373,8 @@ impl PprofBuilder {
         let mut lines = self.location_lines(location).to_vec();
         let Location { mapping, mut address, is_folded, .. } = self.locations[location as usize];
         if let Some(line) = lines.first_mut() {
-            (line.line, address) = (0, 0);
+            line.line = 0;
+            address = 0;
         }
         let callee = self.intern_location(mapping, address, is_folded, &lines);
         self.callees.insert(location, callee);

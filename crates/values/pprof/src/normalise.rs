@@ -3,7 +3,7 @@
 //! Equal samples are merged in order of first appearance, using a hash table with an equality check. Unused entries are dropped and the
 //! rest renumbered only when `split` writes a frame, so that no table is copied twice.
 //!
-//! A flawed sample is repaired rather than dropped. A negative value counts as 0 and a [`Stub`] replaces missing parts of a stack, so the
+//! A flawed sample is repaired rather than dropped. A negative value counts as 0 and a [`StubLocation`] replaces missing parts of a stack, so the
 //! total matches the file's.
 
 use crate::id_map::{ABSENT, IdMap};
@@ -12,7 +12,7 @@ use crate::scan::{RawLocation, RawProfile, RawSample};
 
 /// Placeholder locations that are not in the profile's table. Their indexes follow those of the real locations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Stub {
+pub(crate) enum StubLocation {
     /// The stack refers to a location that does not exist.
     Unknown,
     /// The sample has no stack.
@@ -21,12 +21,12 @@ pub(crate) enum Stub {
     Truncated,
 }
 
-impl Stub {
+impl StubLocation {
     /// Number of variants.
     pub(crate) const COUNT: usize = 3;
 
     /// The stub at index `at`, or `None` if that is one of the profile's `locations` real locations.
-    pub(crate) fn of(at: usize, locations: usize) -> Option<Self> {
+    pub(crate) fn from_index(at: usize, locations: usize) -> Option<Self> {
         at.checked_sub(locations).map(|stub| [Self::Unknown, Self::NoStack, Self::Truncated][stub])
     }
 }
@@ -40,7 +40,7 @@ pub(crate) struct NormalisedSamples {
     pub(crate) line_functions: Vec<u32>,
     /// Index of each location's mapping. One past the last mapping means the shared empty mapping.
     pub(crate) location_mappings: Vec<u32>,
-    /// The range of each distinct stack in the profile's `stack_locations`. A stack is leaf first and may contain a [`Stub`].
+    /// The range of each distinct stack in the profile's `stack_locations`. A stack is leaf first and may contain a [`StubLocation`].
     pub(crate) stack_ranges: Vec<(u32, u32)>,
     /// String indexes (key, value) of all label sets, sorted; set 0 is empty.
     pub(crate) label_pairs: Vec<[u32; 2]>,
@@ -55,13 +55,13 @@ pub(crate) struct NormalisedSamples {
     positive: Vec<i64>,
     /// Number of negative values that were replaced by 0.
     pub(crate) negatives: u64,
-    /// Maximum number of locations in a stack.
+    /// Maximum number of locations in a stack. Deeper stacks lose their middle.
     depth_max: usize,
 }
 
 impl NormalisedSamples {
     /// Normalises a profile, replacing the previous result. Stacks deeper than `depth_max` lose their middle; 0 = no limit. Stacks that
-    /// need a [`Stub`] are rewritten in the profile.
+    /// need a [`StubLocation`] are rewritten in the profile.
     pub(crate) fn run(&mut self, profile: &mut RawProfile, depth_max: usize) {
         self.clear();
         self.negatives = 0;
@@ -78,7 +78,8 @@ impl NormalisedSamples {
         let columns = profile.sample_types.len();
         for sample in &profile.samples {
             let values = &profile.values[sample.values()];
-            // The OR of all values answers two questions in one pass: it is negative if any value is, and 0 if all are.
+            // OR all values together to make two checks in one pass: the result is negative if any
+            // value is negative, and 0 if all values are 0.
             let bits = values.iter().fold(0, |bits, value| bits | value);
             if bits == 0 || values.len() != columns {
                 continue;
@@ -216,10 +217,10 @@ impl NormalisedSamples {
 fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
     // Unlike `any`, `fold` has no early exit, so the compiler can vectorise it.
     let has_unknown = profile.stack_locations.iter().fold(false, |has, at| has | (*at == ABSENT));
-    let stub = |stub: Stub| profile.locations.len() as u32 + stub as u32;
-    let unknown = stub(Stub::Unknown);
-    let no_stack = stub(Stub::NoStack);
-    let truncated = stub(Stub::Truncated);
+    let stub = |stub: StubLocation| profile.locations.len() as u32 + stub as u32;
+    let unknown = stub(StubLocation::Unknown);
+    let no_stack = stub(StubLocation::NoStack);
+    let truncated = stub(StubLocation::Truncated);
     let stacks = &mut profile.stack_locations;
     if has_unknown {
         stacks.iter_mut().filter(|at| **at == ABSENT).for_each(|at| *at = unknown);
@@ -234,7 +235,8 @@ fn insert_stubs(profile: &mut RawProfile, depth_max: usize) {
         if stack.is_empty() {
             stacks.push(no_stack);
         } else {
-            // Keep both ends: the leaf shows where the value was spent, and the root shows for what. The middle is usually recursion.
+            // Keep both ends: the leaf shows where the cost arose, and the root shows which task
+            // caused it. The middle is usually recursion.
             let leaf = (depth_max / 2).max(1);
             let root = depth_max.saturating_sub(leaf + 1);
             stacks.extend_from_within(stack.start..stack.start + leaf);
@@ -252,7 +254,8 @@ pub(crate) fn add_values(sums: &mut [i64], values: &[i64]) {
     sums.iter_mut().zip(values).for_each(|(sum, value)| *sum = sum.saturating_add(*value));
 }
 
-/// List number `at` among consecutive lists with the given end offsets.
+/// Returns the list with index `at` from lists that are concatenated in `items` and end at the
+/// offsets in `ends`.
 #[inline(always)]
 fn range<'a, T>(items: &'a [T], ends: &[u32], at: u32) -> &'a [T] {
     let at = at as usize;

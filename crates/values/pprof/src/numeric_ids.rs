@@ -4,13 +4,15 @@ use flamelake_model::sample_ids::IdLabel;
 use hashbrown::HashMap;
 
 use crate::scan::RawProfile;
-use crate::texts::{Texts, add_text};
+use crate::texts::{StringBuffers, add_text};
 
+/// Converts numeric span, trace and profile ids in sample labels to strings.
 pub(crate) fn write_as_text(profile: &mut RawProfile, message: &[u8], rewritten: &mut Vec<u8>) {
     let mut known: HashMap<(u32, u64), u32, foldhash::fast::RandomState> = HashMap::default();
     for &(at, number) in &profile.label_numbers {
         let label = &mut profile.labels[at];
-        let Some(kind) = IdLabel::of(Texts { message, rewritten }.get(profile.strings[label.key as usize])) else {
+        let Some(kind) = IdLabel::of(StringBuffers { message, rewritten }.get(profile.strings[label.key as usize]))
+        else {
             continue;
         };
         label.str = *known.entry((label.key, number)).or_insert_with(|| {

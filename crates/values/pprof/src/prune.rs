@@ -11,9 +11,9 @@ use hashbrown::HashMap;
 use crate::demangle::demangle;
 use crate::id_map::IdMap;
 use crate::scan::RawProfile;
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
-/// What pruning does to a location.
+/// How pruning changes a location.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum PruneAction {
     Keep,
@@ -23,7 +23,7 @@ enum PruneAction {
 }
 
 /// Prunes the stacks of a profile that sets `drop_frames`. An invalid expression drops nothing.
-pub(crate) fn prune(profile: &mut RawProfile, texts: Texts<'_>) {
+pub(crate) fn prune(profile: &mut RawProfile, texts: StringBuffers<'_>) {
     let regex = |at: i64| {
         let text = texts.str(*profile.strings.get(usize::try_from(at).ok()?)?);
         (!text.is_empty()).then(|| FunctionRegex::new(&text).ok())?
@@ -37,7 +37,11 @@ pub(crate) fn prune(profile: &mut RawProfile, texts: Texts<'_>) {
     }
 }
 
-fn cut_locations(profile: &mut RawProfile, texts: Texts<'_>, is_dropped: impl Fn(&str) -> bool) -> Vec<PruneAction> {
+fn cut_locations(
+    profile: &mut RawProfile,
+    texts: StringBuffers<'_>,
+    is_dropped: impl Fn(&str) -> bool,
+) -> Vec<PruneAction> {
     let mut functions = IdMap::default();
     functions.build(profile.functions.iter().map(|function| function.id));
     let mut known: HashMap<i64, bool, foldhash::fast::RandomState> = HashMap::default();

@@ -1,4 +1,5 @@
-//! Removes value columns that a client lists twice. They would map to the same series and be counted double.
+//! Removes value columns that a client lists twice. They would map to the same series and be
+//! counted twice.
 
 use std::borrow::Cow;
 
@@ -7,7 +8,7 @@ use hashbrown::HashMap;
 use crate::error::DecodeError;
 use crate::scan::RawProfile;
 use crate::series_labels::sanitise_type_part;
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
 type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
 
@@ -15,7 +16,10 @@ type Type<'a> = (Cow<'a, str>, Cow<'a, str>);
 ///
 /// # Errors
 /// If two columns have the same type and unit but different values.
-pub(crate) fn distinct_columns(profile: &RawProfile, texts: Texts<'_>) -> Result<Option<Vec<bool>>, DecodeError> {
+pub(crate) fn distinct_columns(
+    profile: &RawProfile,
+    texts: StringBuffers<'_>,
+) -> Result<Option<Vec<bool>>, DecodeError> {
     let columns = profile.sample_types.len();
     if columns < 2 {
         return Ok(None);

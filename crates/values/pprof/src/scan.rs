@@ -22,7 +22,7 @@ pub(crate) struct Span {
     pub(crate) len: u32,
 }
 
-/// String indexes as sent.
+/// A pprof `ValueType`: the string indexes of a type and its unit, not yet validated.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RawValueType {
     pub(crate) kind: i64,
@@ -75,7 +75,7 @@ pub(crate) struct RawLabel {
     pub(crate) str: u32,
 }
 
-/// Ranges into the flat arrays.
+/// A pprof `Sample`, as ranges into the profile's flat arrays of locations, values and labels.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct RawSample {
     pub(crate) locations_start: u32,
@@ -86,7 +86,8 @@ pub(crate) struct RawSample {
     pub(crate) labels_end: u32,
 }
 
-/// A scanned profile as sent. Only the ids in stacks are resolved.
+/// A pprof message that was scanned into flat arrays but not yet validated. Only the location ids
+/// in stacks are resolved to indexes.
 #[derive(Clone, Debug, Default)]
 pub struct RawProfile {
     pub(crate) strings: Vec<Span>,
@@ -103,14 +104,15 @@ pub struct RawProfile {
     pub(crate) stack_locations: Vec<u32>,
     pub(crate) values: Vec<i64>,
     pub(crate) labels: Vec<RawLabel>,
-    /// The position and the value of each numeric label.
+    /// The index in `labels` and the value of each numeric label.
     pub(crate) label_numbers: Vec<(usize, u64)>,
     pub(crate) time_nanos: i64,
     pub(crate) duration_nanos: i64,
     pub(crate) period_type: RawValueType,
     pub(crate) period: i64,
     pub(crate) default_sample_type: i64,
-    /// String index of a regular expression over function names, as is `keep_frames`. See `prune`.
+    /// String index of the regular expression for the functions to remove from stacks.
+    /// `keep_frames` lists the exceptions. See `prune`.
     pub(crate) drop_frames: i64,
     pub(crate) keep_frames: i64,
     stack_ids: StackIds,
@@ -158,7 +160,7 @@ impl RawProfile {
                 self.field(&mut reader, message).map_err(|what| DecodeError::Wire { what, at })?;
             }
             if self.table_bytes() > message.len().saturating_mul(TABLE_BYTES_PER_INPUT_BYTE) + CHECK_EVERY_BYTES {
-                let what = "most entries of its tables are empty";
+                let what = "its tables have far more entries than a real profile of this size, and most are empty";
                 return Err(DecodeError::Malformed(what.to_owned()));
             }
         }
@@ -191,7 +193,7 @@ impl RawProfile {
             + self.strings.capacity()
     }
 
-    /// Passes every string index through `to`.
+    /// Replaces every string index in the profile with the result of `to`.
     pub(crate) fn remap_strings(&mut self, to: impl Fn(i64) -> i64) {
         let value_types = self.sample_types.iter_mut().chain([&mut self.period_type]);
         for value_type in value_types {

@@ -1,20 +1,24 @@
-//! Lists the frames of JavaScript that a source map can name, and replaces them with what it says.
+//! Lists the JavaScript frames that a source map can resolve, and replaces them with their original
+//! names and positions.
 
 use flamelake_model::source_map::ScriptFrame;
 use hashbrown::{HashMap, HashSet};
 
 use crate::language::Language;
 use crate::scan::{RawFunction, RawProfile};
-use crate::texts::{Texts, add_text};
+use crate::texts::{StringBuffers, add_text};
 
-/// Frames with longer names or paths are left alone, because a small profile can use one text very often.
+/// Frames with a name or path above this length are not resolved, because a small profile can refer
+/// to one long string many times.
 const TEXT_BYTES_MAX: usize = 512;
-/// Only this many frames of a profile are looked up.
+/// Maximum number of frames per profile that are looked up in source maps.
 const FRAMES_MAX: usize = 50_000;
 
-/// Returns one frame for each line with a column, or none at all if no line is in a script of the service. One frame with column 0
-/// follows for each script, so that the sender learns if a map is useless for want of columns.
-pub(crate) fn list(profile: &RawProfile, texts: Texts<'_>, language: Language) -> Vec<ScriptFrame> {
+/// Returns one frame for each line that has a column number, followed by one frame with column 0
+/// for each script. The latter let the server warn the sender when a source map cannot be used
+/// because columns are missing. The list is empty if the profile has no script of the service
+/// itself.
+pub(crate) fn list(profile: &RawProfile, texts: StringBuffers<'_>, language: Language) -> Vec<ScriptFrame> {
     if profile.line_columns.is_empty() && !matches!(language, Language::NodeJs | Language::Unknown) {
         return Vec::new();
     }
@@ -36,7 +40,7 @@ pub(crate) fn list(profile: &RawProfile, texts: Texts<'_>, language: Language) -
         let file = text(function.filename).filter(|file| is_own_script(file))?;
         let sampled = u32::try_from(line.line).ok()?;
         let start_line = u32::try_from(function.start_line).ok().filter(|line| *line > 0).unwrap_or(sampled);
-        // Pyroscope's SDK writes `file:function:line`.
+        // Pyroscope's Node.js SDK names functions `file:function:line`, so extract the middle part.
         let inner = name.strip_suffix(&format!(":{sampled}")).and_then(|name| name.rsplit_once(':'));
         let function = inner.map_or(&*name, |(_, function)| function).to_owned();
         Some(ScriptFrame { function, file: file.into_owned(), start_line, start_column, line: sampled })
@@ -50,7 +54,7 @@ pub(crate) fn list(profile: &RawProfile, texts: Texts<'_>, language: Language) -
         .collect()
 }
 
-fn list_scripts(profile: &RawProfile, texts: Texts<'_>) -> Vec<ScriptFrame> {
+fn list_scripts(profile: &RawProfile, texts: StringBuffers<'_>) -> Vec<ScriptFrame> {
     let files: HashSet<i64> = profile.functions.iter().map(|function| function.filename).collect();
     let spans = files.into_iter().map(|at| profile.strings[at as usize]);
     let paths = spans.filter(|span| span.len as usize <= TEXT_BYTES_MAX).map(|span| texts.str(span));
@@ -63,7 +67,9 @@ fn is_own_script(file: &str) -> bool {
     [".js", ".mjs", ".cjs"].iter().any(|end| path.ends_with(end)) && !path.contains("node_modules/")
 }
 
-/// `originals` is in the order of [`list`]. Each line gets a function of its own, because a bundle has many functions of one name.
+/// Replaces frames with their source-mapped originals, which are in the order of [`list`]. Each
+/// line gets its own function entry, because a minified bundle has many functions with the same
+/// name.
 pub(crate) fn replace(
     profile: &mut RawProfile,
     message: &[u8],
@@ -91,9 +97,12 @@ pub(crate) fn replace(
             start_line: original.start_line.into(),
         });
         let line = &mut profile.lines[at as usize];
-        (line.function_id, line.line, last_id) = (id, original.line.into(), id);
+        line.function_id = id;
+        line.line = original.line.into();
+        last_id = id;
     }
-    // A replaced function can have the name of its original, and must not count as a namesake.
+    // Clear the names of functions that are no longer used. One could have the same name as its
+    // replacement, which would then be treated as a name clash.
     let used: HashSet<u64> = profile.lines.iter().map(|line| line.function_id).collect();
     profile.functions.iter_mut().filter(|function| !used.contains(&function.id)).for_each(|function| function.name = 0);
 }

@@ -22,7 +22,8 @@ pub fn series_labels(frame: &Frame, group: &Group, sample_type: usize) -> Labels
     let period_kind = sanitise_type_part(text(frame.period_type.kind));
     let period_unit = sanitise_type_part(text(frame.period_type.unit));
     let name = sanitise_type_part(group_name(frame, group));
-    // The declaration names sample types of the whole profile. Each series keeps only what concerns its own.
+    // The label `__states__` lists sample types of the whole profile. Each series keeps only its
+    // own type, if that is listed.
     if labels.remove(label_name::STATES).is_some_and(|states| states.split(':').any(|state| state == kind)) {
         labels.set(label_name::STATES, &kind);
     }

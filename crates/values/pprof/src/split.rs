@@ -12,13 +12,14 @@ use flamelake_model::sample_ids::{Id, IdLabel};
 use crate::error::DecodeError;
 use crate::normalise::NormalisedSamples;
 use crate::scan::RawProfile;
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
 pub(crate) mod frames;
 mod rebase;
 
-/// Maximum size of the labels of all groups of a profile together. A profile names a text once and can use it in every sample, so
-/// its own size does not limit them, and a small push could take the memory that all tenants share.
+/// Maximum total size of the labels of all groups of a profile. A profile stores a string once and
+/// can use it in every sample, so without this limit a small push could exhaust the memory that all
+/// tenants share.
 const LABEL_BYTES_MAX: usize = 64 << 20;
 /// The bytes that each label counts against [`LABEL_BYTES_MAX`] in addition to its name and value.
 const LABEL_OVERHEAD_BYTES: usize = 16;
@@ -28,7 +29,7 @@ const LABEL_OVERHEAD_BYTES: usize = 16;
 pub struct Split {
     /// The groups, in order of first appearance.
     pub groups: Vec<SplitGroup>,
-    /// Indexed by label set.
+    /// The group, span id and trace id of each label set.
     pub(crate) sets: Vec<SetIds>,
 }
 
@@ -84,7 +85,7 @@ fn take_series_ids(series: &[(String, String)]) -> (SetIds, Cow<'_, [(String, St
 /// Groups the label sets by their labels, ignoring span and trace ids.
 pub(crate) fn split(
     profile: &RawProfile,
-    texts: Texts<'_>,
+    texts: StringBuffers<'_>,
     normalised: &NormalisedSamples,
     series: &[(String, String)],
 ) -> Result<Split, DecodeError> {
@@ -106,7 +107,7 @@ pub(crate) fn split(
                 _ => own.push((*key, *value)),
             }
         }
-        // The ids of dd-trace come second, so that they never displace the standard ones.
+        // Handle Datadog's ids after the standard ones, so that they never replace a standard id.
         own.retain(|(key, value)| !IdLabel::of(text(*key)).is_some_and(|label| ids.take(label, text(*value))));
         ids.group = match numbers.get(&own) {
             Some(number) => *number,

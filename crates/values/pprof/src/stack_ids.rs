@@ -7,13 +7,13 @@ use hashbrown::HashMap;
 
 use crate::id_map::{ABSENT, IdMap};
 
-/// Ids below this value are their own placeholder.
+/// Ids below this value are stored directly. Larger ids get a placeholder at or above it.
 const WIDE_FROM: u64 = 1 << 31;
 
 /// The state for resolving the ids of one profile. Its memory is reused between profiles.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct StackIds {
-    /// Placeholders of the ids that are too large. Some agents use addresses as ids.
+    /// The placeholders of ids that need more than 31 bits. Some agents use addresses as ids.
     wide: HashMap<u64, u32, foldhash::fast::RandomState>,
     indexes: IdMap,
 }

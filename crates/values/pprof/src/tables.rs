@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::error::DecodeError;
 use crate::scan::{RawFunction, RawLabel, RawLine, RawLocation, RawMapping, RawProfile, RawSample, RawValueType, Span};
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
 type Hash = foldhash::fast::RandomState;
 
@@ -25,7 +25,7 @@ const ROW_BYTES: usize = 8;
 
 /// The profile-level fields, which apply to all samples.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct ProfileHead {
+pub struct ProfileHeader {
     /// Type and unit of each column of values.
     pub sample_types: Vec<(String, String)>,
     /// Type and unit of the period. Both are empty if there is no period type.
@@ -51,11 +51,11 @@ pub struct Tables {
 }
 
 impl Tables {
-    /// A profile without samples.
+    /// Creates a profile without samples.
     ///
     /// # Errors
-    /// If the texts of the header are too large for a profile.
-    pub fn empty(head: &ProfileHead) -> Result<Self, DecodeError> {
+    /// If the strings of the header exceed the size limit of a profile.
+    pub fn empty(head: &ProfileHeader) -> Result<Self, DecodeError> {
         TablesBuilder::new(u32::MAX as usize).finish(head)
     }
 
@@ -74,7 +74,7 @@ impl Tables {
         self.profile.time_nanos
     }
 
-    /// Moves the profile in time. The time is not part of the content hash.
+    /// Sets the start time of the profile. The time is not part of the content hash.
     pub fn set_time_ns(&mut self, time_ns: i64) {
         self.profile.time_nanos = time_ns;
     }
@@ -181,7 +181,7 @@ pub struct FunctionRow {
 /// A mapped file. Its strings are indexes from [`TablesBuilder::text`].
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MappingRow {
-    /// Start address.
+    /// Start address of the mapping in the process's memory.
     pub memory_start: u64,
     /// End address, exclusive.
     pub memory_limit: u64,
@@ -214,7 +214,7 @@ pub struct TablesBuilder {
     hash: Hash,
     /// The hash and index of each interned string.
     known: HashTable<(u64, u32)>,
-    /// Indexed by string.
+    /// The function and location ids for each interned string, if it is used as a function name.
     frames: Vec<NameIds>,
     /// Location ids by function and line. Locations with line 0 are in `frames` instead.
     locations: HashMap<(u64, i64), u64, Hash>,
@@ -281,7 +281,7 @@ impl TablesBuilder {
             return Ok(0);
         }
         let hash = self.hash_of(text);
-        let texts = Texts { message: &self.tables.texts, rewritten: &[] };
+        let texts = StringBuffers { message: &self.tables.texts, rewritten: &[] };
         let strings = &self.tables.profile.strings;
         let is_same = |(own, at): &(u64, u32)| *own == hash && texts.get(strings[*at as usize]) == text;
         let new = match self.known.entry(hash, is_same, |known| known.0) {
@@ -405,7 +405,7 @@ impl TablesBuilder {
         Ok(id)
     }
 
-    /// States the column at which the function of the latest location begins, counted from 1.
+    /// Sets the start column, counted from 1, of the function in the most recently added location.
     pub fn set_column(&mut self, column: u32) {
         let profile = &mut self.tables.profile;
         profile.line_columns.extend(profile.lines.len().checked_sub(1).map(|line| (line as u32, column)));
@@ -456,7 +456,7 @@ impl TablesBuilder {
     ///
     /// # Errors
     /// [`DecodeError::TooLarge`].
-    pub fn finish(mut self, head: &ProfileHead) -> Result<Tables, DecodeError> {
+    pub fn finish(mut self, head: &ProfileHeader) -> Result<Tables, DecodeError> {
         for (kind, unit) in &head.sample_types {
             let value_type = self.value_type(kind, unit)?;
             self.tables.profile.sample_types.push(value_type);
@@ -497,9 +497,9 @@ mod tests {
     use crate::{Decoder, ProfileLimits};
     use flamelake_model::ProfileId;
 
-    fn head() -> ProfileHead {
+    fn head() -> ProfileHeader {
         let sample_types = vec![("cpu".into(), "nanoseconds".into())];
-        ProfileHead { sample_types, time_nanos: 5, has_mapping: true, ..ProfileHead::default() }
+        ProfileHeader { sample_types, time_nanos: 5, has_mapping: true, ..ProfileHeader::default() }
     }
 
     fn tables() -> Tables {

@@ -6,12 +6,13 @@ use crate::scan::Span;
 
 /// The two buffers that spans point into.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Texts<'a> {
+pub(crate) struct StringBuffers<'a> {
     pub(crate) message: &'a [u8],
     pub(crate) rewritten: &'a [u8],
 }
 
-impl<'a> Texts<'a> {
+impl<'a> StringBuffers<'a> {
+    /// The bytes of the string that `span` points to.
     #[inline]
     pub(crate) fn get(&self, span: Span) -> &'a [u8] {
         let start = span.start as usize;
@@ -31,7 +32,7 @@ impl<'a> Texts<'a> {
     }
 }
 
-/// Adds a string to a profile and returns its index. `None` if the buffers would pass 4 GiB.
+/// Adds a string to a profile and returns its index. `None` if the buffers would exceed 4 GiB.
 pub(crate) fn add_text(strings: &mut Vec<Span>, message: &[u8], rewritten: &mut Vec<u8>, text: &str) -> Option<u32> {
     let end = u32::try_from(message.len() + rewritten.len() + text.len()).ok()?;
     strings.push(Span { start: end - text.len() as u32, len: text.len() as u32 });

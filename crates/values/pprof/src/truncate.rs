@@ -10,17 +10,19 @@ use crate::frame::Line;
 use crate::merge::{FunctionParts, MappingParts, MappingRef, PprofBuilder};
 
 const OTHER: &str = "other";
-/// The file name of the mapping that marks where a source has cut a stack. No real path has a zero byte.
-const CUT_MARK: &str = "\0cut";
+/// The file name of the mapping that marks where a partial result has truncated a stack. No real
+/// path contains a zero byte.
+const TRUNCATION_MARKER: &str = "\0cut";
 
-/// What the flame graph of the same samples shows.
+/// The figures from the flame graph of the same samples. They are used to check a profile whose
+/// stacks were truncated in the partial results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ExpectedCut {
-    /// The sum of all values.
+    /// The sum of all sample values.
     pub total: i64,
-    /// The smallest total that is kept.
-    pub least: i64,
-    /// The number of nodes that reach it.
+    /// The threshold: the smallest total that a node needs to be kept.
+    pub threshold: i64,
+    /// The number of nodes whose total reaches the threshold.
     pub nodes: usize,
 }
 
@@ -32,7 +34,8 @@ struct Paths {
     totals: Vec<i64>,
     /// For each sample, how many locations at the root end it shares with the one before it.
     shared: Vec<u32>,
-    /// For each other location of each sample, the node in which it ends.
+    /// The tree node of each remaining location of each sample. For a location with inlined
+    /// functions, it is the node of the innermost one.
     ends: Vec<u32>,
 }
 
@@ -67,6 +70,7 @@ impl Paths {
             totals[node as usize] += i128::from(*value);
             before = stack;
         }
+        // Children come after their parents, so one backward pass turns self values into totals.
         for node in (1..parents.len()).rev() {
             totals[parents[node] as usize] += totals[node];
         }
@@ -74,7 +78,8 @@ impl Paths {
         Self { parents, totals, shared, ends }
     }
 
-    /// The smallest total that is kept. `None` if all nodes fit.
+    /// The smallest total that a node needs to be kept. `None` if the tree has at most `max_nodes`
+    /// nodes.
     fn threshold(&self, max_nodes: usize) -> Option<i64> {
         let mut totals = self.totals[1..].to_vec();
         if totals.len() <= max_nodes {
@@ -115,37 +120,43 @@ impl PprofBuilder {
         }
     }
 
-    /// Interns the location that a source puts in place of the end of a stack that it has cut.
+    /// Interns the marker location that replaces the leaf end of a stack which was truncated in a
+    /// partial result.
     pub fn cut_mark(&mut self) -> u32 {
-        let mapping = self.mapping(MappingParts { filename: CUT_MARK, ..MappingParts::default() });
+        let mapping = self.mapping(MappingParts { filename: TRUNCATION_MARKER, ..MappingParts::default() });
         self.location(mapping, 0, false, &[])
     }
 
-    /// Whether a source has cut a stack.
+    /// Whether any stack was truncated in a partial result, and so has the location from
+    /// [`cut_mark`](Self::cut_mark).
     pub fn has_cut_mark(&self) -> bool {
-        (0..self.mappings.len() as u32).any(|mapping| self.is_cut_mark(mapping))
+        (0..self.mappings.len() as u32).any(|mapping| self.is_truncation_marker(mapping))
     }
 
-    fn is_cut_mark(&self, mapping: u32) -> bool {
-        self.strings.get(self.mappings[mapping as usize].filename) == CUT_MARK
+    fn is_truncation_marker(&self, mapping: u32) -> bool {
+        self.strings.get(self.mappings[mapping as usize].filename) == TRUNCATION_MARKER
     }
 
-    /// Truncates samples that their sources have cut to the paths of a flame graph. Returns `false` if they are not the samples of that
-    /// flame graph, or if it counts them differently because some are negative or have no function.
+    /// Completes the truncation of stacks that the partial results cut to the paths of a flame
+    /// graph. Returns `false`, and changes nothing, if the samples do not match `expected`. That
+    /// happens if they are not the samples of that flame graph, or if some are negative or have no
+    /// function.
     #[must_use]
     pub fn finish_cut(&mut self, expected: ExpectedCut) -> bool {
         let paths = Paths::of(self);
-        let nodes = paths.totals[1..].iter().filter(|total| **total >= expected.least).count();
-        let is_named = (0..self.locations.len() as u32)
-            .all(|at| !self.location_lines(at).is_empty() || self.is_cut_mark(self.locations[at as usize].mapping));
+        let nodes = paths.totals[1..].iter().filter(|total| **total >= expected.threshold).count();
+        let is_named = (0..self.locations.len() as u32).all(|at| {
+            !self.location_lines(at).is_empty() || self.is_truncation_marker(self.locations[at as usize].mapping)
+        });
         let is_same = is_named && expected == ExpectedCut { total: paths.totals[0], nodes, ..expected };
         if is_same {
-            self.keep(paths, expected.least);
+            self.keep(paths, expected.threshold);
         }
         is_same
     }
 
-    /// Replaces each stack's end from the first node below `least`, and each mark, by `other`.
+    /// Replaces the leaf end of each stack with `other`, starting at the first node whose total is
+    /// below `least` or at the truncation marker.
     fn keep(&mut self, paths: Paths, least: i64) {
         let kept = paths.kept_locations(self, least);
         drop(paths);
@@ -155,7 +166,8 @@ impl PprofBuilder {
         let mut stack = Vec::new();
         for ((end, value), kept) in ends.into_iter().map(|end| end as usize).zip(values).zip(kept) {
             let whole = &locations[start..end];
-            let is_marked = whole.first().is_some_and(|leaf| self.is_cut_mark(self.locations[*leaf as usize].mapping));
+            let is_marked =
+                whole.first().is_some_and(|leaf| self.is_truncation_marker(self.locations[*leaf as usize].mapping));
             let kept = kept.min(whole.len() - usize::from(is_marked));
             stack.clear();
             if kept < whole.len() {
@@ -167,10 +179,11 @@ impl PprofBuilder {
         }
     }
 
-    /// Interns the location `other`. It is new and therefore last, unless the program has a function of that name without a file or line.
+    /// Interns the location `other`. It is added last, unless the program itself has a function of
+    /// that name without a file or line.
     fn other_location(&mut self) -> u32 {
         let function = self.function(FunctionParts { name: OTHER, system_name: OTHER, ..FunctionParts::default() });
-        let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_cut_mark(*mapping)) {
+        let mapping = match (0..self.mappings.len() as u32).find(|mapping| !self.is_truncation_marker(*mapping)) {
             Some(index) => MappingRef { index, shift: 0 },
             None => self.mapping(MappingParts::default()),
         };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use crate::error::DecodeError;
 use crate::scan::{RawProfile, Span};
 
-/// The label with which pprof marks the samples of the base of a comparison.
+/// The label that pprof puts on the samples of the baseline profile in a comparison.
 const BASE_LABEL: &[u8] = b"pprof::base";
 
 /// A tenant's limits for one profile. 0 = no limit.
@@ -76,7 +76,7 @@ pub(crate) fn validate(
         return malformed("string 0 should be empty string");
     }
     check_indexes(profile)?;
-    // This comes last, because it uses the string indexes that were just checked.
+    // This check comes last, because it uses the string indexes that were just validated.
     check_not_compared(profile, message)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The position in the buffer stays in a register, whereas pushing to a `Vec` would store and reload its length for each byte.
 
-/// The buffer is flushed when it holds more than this.
+/// The buffer is flushed when it holds more than this many bytes.
 const FULL_BYTES: usize = 1024;
 /// Maximum length of a varint.
 const BYTES_MAX: usize = 10;
@@ -29,7 +29,7 @@ impl VarintWriter<'_> {
         numbers.flush();
     }
 
-    /// Writes a number.
+    /// Writes a number as a varint.
     #[inline(always)]
     pub fn put(&mut self, mut value: u64) {
         if self.len > FULL_BYTES {

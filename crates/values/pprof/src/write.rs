@@ -19,10 +19,14 @@ impl PprofBuilder {
     }
 }
 
-/// Turns a partial result into a final one by appending its metadata, which is much cheaper than building it again.
+/// Turns a partial result into a final one by appending its metadata, which is much cheaper than
+/// rebuilding it.
 ///
-/// Returns `false`, and leaves it unchanged, if a builder must do it: for an empty or malformed profile, for a sample whose values add up
-/// to 0, and with `needs_names` for a location without a function.
+/// Returns `false` and leaves the bytes unchanged if the result must go through a [`PprofBuilder`]
+/// instead:
+/// - The profile is empty or malformed.
+/// - A sample has the value 0.
+/// - `needs_names` is set and a location has no function.
 pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnce(Coverage) -> PprofMeta) -> bool {
     let Ok(Some(TopLevelFields { coverage, coverage_bytes, strings })) = read_top_level(encoded, needs_names) else {
         return false;
@@ -35,12 +39,13 @@ pub fn finish_encoded(encoded: &mut Vec<u8>, needs_names: bool, meta: impl FnOnc
         count += 1;
         count - 1
     });
-    // `go tool pprof` takes a second time for a second profile, so the coverage must go.
+    // Replace the old time fields instead of overriding them, because `go tool pprof` treats a
+    // repeated time field as the start of a second profile.
     encoded.splice(coverage_bytes, fields);
     true
 }
 
-/// What [`finish_encoded`] must know of a partial result.
+/// The top-level fields of a partial result that [`finish_encoded`] needs.
 #[derive(Default)]
 struct TopLevelFields {
     coverage: Coverage,
@@ -50,7 +55,8 @@ struct TopLevelFields {
     strings: u64,
 }
 
-/// Reads the top level of what a [`Writer`] has written, and skips the stacks.
+/// Reads the top-level fields of a message from a [`Writer`], skipping the stacks. `None` if
+/// [`finish_encoded`] cannot handle the message.
 fn read_top_level(encoded: &[u8], needs_names: bool) -> Result<Option<TopLevelFields>, Fault> {
     let mut reader = Reader::new(encoded);
     let mut top_level = TopLevelFields::default();
@@ -295,6 +301,7 @@ pub(crate) fn put_int(out: &mut Vec<u8>, field: u32, value: u64) {
     }
 }
 
+/// Writes a length-delimited field.
 pub(crate) fn put_bytes(out: &mut Vec<u8>, field: u32, bytes: &[u8]) {
     put_varint(out, u64::from(field) << 3 | 2);
     put_varint(out, bytes.len() as u64);

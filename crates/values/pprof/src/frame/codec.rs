@@ -18,9 +18,12 @@ pub(super) const VERSION: u8 = 1;
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FrameError {
     /// The bytes were written by a newer release, or are not a frame at all.
-    #[error("frame version {found} is unknown, this program reads {}; upgrade it first", VERSION)]
+    #[error(
+        "profile frame has the unknown version {found}, but this release reads only version {}; upgrade Flamelake",
+        VERSION
+    )]
     Version {
-        /// The first byte.
+        /// The version byte that was read.
         found: u8,
     },
     /// The bytes are truncated or inconsistent.
@@ -39,21 +42,22 @@ impl Coded for FrameError {
 pub struct FrameHeader<'a> {
     /// Id of the profile.
     pub id: ProfileId,
-    /// The partition key.
+    /// The service name, which is the partition key.
     pub service_name: &'a str,
     /// Time of the profile in nanoseconds.
     pub time_ns: i64,
 }
 
 impl Frame {
-    /// Reads what [`encode`](Self::encode) wrote. Checks that every index is in range, but not that the stacks are distinct.
+    /// Decodes a frame that [`encode`](Self::encode) wrote. Checks that every index is in range,
+    /// but not that the stacks are distinct.
     ///
     /// # Errors
     /// If the version is unknown or the bytes are damaged.
     pub fn decode(bytes: &[u8]) -> Result<Self, FrameError> {
         let mut input = Input::new(bytes);
         let frame = Self::decode_all(&mut input).map_err(|what| input.error(what))?;
-        if input.reader.is_empty() { Ok(frame) } else { Err(FrameError::Damaged("bytes are left over")) }
+        if input.reader.is_empty() { Ok(frame) } else { Err(FrameError::Damaged("unexpected bytes follow its end")) }
     }
 
     /// Reads only the header.
@@ -73,7 +77,7 @@ impl Frame {
         let texts = strings.len();
         let service_name = input.index(texts, STRING)?;
         if strings.get(service_name) != header_service {
-            return Err("the header names another service");
+            return Err("the service name in the header differs from the one in the body");
         }
         let name = input.index(texts, STRING)?;
         let period_type = input.value_type(texts)?;
@@ -126,7 +130,7 @@ impl Frame {
         let mut expected = 0i64;
         let stacks = self.stack_ends.len();
         self.sample_stacks = input.items(1, |input| {
-            let stack = input.delta(expected, stacks, "a sample names a stack that is not there")?;
+            let stack = input.delta(expected, stacks, "a sample refers to a stack that does not exist")?;
             expected = i64::from(stack) + 1;
             Ok(stack)
         })?;
@@ -162,12 +166,12 @@ fn decode_strings(input: &mut Input<'_>) -> Result<StringTable, Fault> {
         end = end.checked_add(len).ok_or(STRING)?;
         Ok(end)
     })?;
-    let text = std::str::from_utf8(input.reader.bytes()?).map_err(|_| "a text is not UTF-8")?;
+    let text = std::str::from_utf8(input.reader.bytes()?).map_err(|_| "a string is not valid UTF-8")?;
     if text.len() != end as usize || ends.iter().any(|end| !text.is_char_boundary(*end as usize)) {
-        return Err("the texts do not match their lengths");
+        return Err("the string table does not match the stored string lengths");
     }
     if ends.first() != Some(&0) {
-        return Err("the first text is not empty");
+        return Err("the first entry of the string table is not empty");
     }
     Ok(StringTable { text: text.to_owned(), ends })
 }
@@ -214,12 +218,12 @@ fn decode_locations(
     let mut last_function = 0i64;
     let mut last_line = 0i64;
     let locations = input.counted_items(count, 3, |input| {
-        let mapping = input.index(mappings, "a location names a mapping that is not there")?;
+        let mapping = input.index(mappings, "a location refers to a mapping that does not exist")?;
         address = address.wrapping_add(unzigzag(input.reader.wide_varint()?) as u64);
         let of_location = input.number()?;
         let lines_start = lines.len() as u32;
         for _ in 0..of_location >> 1 {
-            let function = input.delta(last_function, functions, "a line names a function that is not there")?;
+            let function = input.delta(last_function, functions, "a line refers to a function that does not exist")?;
             last_function = function.into();
             last_line = last_line.wrapping_add(input.short_signed()?);
             lines.push(Line { function, line: last_line });
@@ -227,7 +231,11 @@ fn decode_locations(
         let is_folded = of_location & 1 != 0;
         Ok(Location { mapping, address, is_folded, lines_start, lines_end: lines.len() as u32 })
     })?;
-    if lines.len() == line_count { Ok((locations, lines)) } else { Err("the count of lines is wrong") }
+    if lines.len() == line_count {
+        Ok((locations, lines))
+    } else {
+        Err("the stored number of lines does not match the locations")
+    }
 }
 
 fn decode_stacks(input: &mut Input<'_>, locations: usize) -> Result<(Vec<u32>, Vec<u32>), Fault> {
@@ -266,7 +274,7 @@ impl<'a> Input<'a> {
         let version = self.byte()?;
         if version != VERSION {
             self.unknown_version = Some(version);
-            return Err("another version");
+            return Err("the frame version is not supported");
         }
         let id = ProfileId(self.array()?);
         let service_name = std::str::from_utf8(self.reader.bytes()?).map_err(|_| "the service name is not UTF-8")?;
@@ -325,7 +333,7 @@ impl<'a> Input<'a> {
 
     fn check_count(&self, count: u64, bytes_min: usize) -> Result<usize, Fault> {
         let most = (self.reader.rest.len() / bytes_min).min(u32::MAX as usize);
-        usize::try_from(count).ok().filter(|count| *count <= most).ok_or("a count is larger than the bytes that follow")
+        usize::try_from(count).ok().filter(|count| *count <= most).ok_or("an item count exceeds the remaining bytes")
     }
 
     fn items<T>(&mut self, bytes_min: usize, item: impl FnMut(&mut Self) -> Result<T, Fault>) -> Result<Vec<T>, Fault> {

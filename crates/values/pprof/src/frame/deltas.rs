@@ -11,9 +11,9 @@ use crate::varint_writer::VarintWriter;
 
 /// Number of items that are written in one batch.
 const RUN: usize = 64;
-const OUT_OF_RANGE: Fault = "a stack names a location that is not there";
+const OUT_OF_RANGE: Fault = "a stack refers to a location that does not exist";
 
-/// Appends all items.
+/// Appends the items to `out`, each as a zigzag-encoded delta from the previous one.
 pub(super) fn write(level: Level, out: &mut Vec<u8>, items: &[u32]) {
     let Some((first, rest)) = items.split_first() else { return };
     write_any(out, &[*first], &[0]);
@@ -32,8 +32,8 @@ fn write_any(out: &mut Vec<u8>, items: &[u32], before: &[u32]) {
     });
 }
 
-/// Appends a full run. Returns false and appends nothing if the run is shorter or a delta needs more than two bytes. The compiler
-/// vectorises the first loop.
+/// Appends a full batch of [`RUN`] deltas. Returns false and appends nothing if the batch is
+/// shorter or a delta needs more than two bytes. The compiler vectorises the first loop.
 #[inline(always)]
 fn write_short<S: Simd>(simd: S, out: &mut Vec<u8>, items: &[u32], before: &[u32]) -> bool {
     let (Some(items), Some(before)) = (items.first_chunk::<RUN>(), before.first_chunk::<RUN>()) else { return false };

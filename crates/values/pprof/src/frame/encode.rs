@@ -73,7 +73,8 @@ impl Frame {
             for at in lines {
                 out.put_signed_irregular(i64::from(at.function) - function);
                 out.put_signed_irregular(at.line.wrapping_sub(line));
-                (function, line) = (at.function.into(), at.line);
+                function = at.function.into();
+                line = at.line;
             }
         }
     }

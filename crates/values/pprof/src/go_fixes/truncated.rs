@@ -8,25 +8,27 @@ use std::ops::Range;
 use crate::id_map::ABSENT;
 use crate::list_interner::ListInterner;
 use crate::scan::{RawProfile, RawSample};
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
 /// Stacks whose outermost `WINDOW` locations are equal form one group.
 const WINDOW: usize = 24;
 /// Number of consecutive locations that two stacks must share to match.
 const KEY: usize = 16;
-/// Maximum distance between the end of a key and the root.
+/// Maximum number of locations between a matching sequence (a key) and the root of its stack.
 const SHIFT_MAX: usize = WINDOW - KEY;
+/// Maximum number of other stacks that are chained together to complete one stack.
 const LINKS_MAX: usize = 56;
 
 const HEAP_TYPES: [&[u8]; 4] = [b"alloc_objects", b"alloc_space", b"inuse_objects", b"inuse_space"];
 
-pub(crate) fn repair(profile: &mut RawProfile, texts: Texts<'_>) {
+/// Completes the truncated stacks of a Go heap or CPU profile. Other profiles are left unchanged.
+pub(crate) fn repair(profile: &mut RawProfile, texts: StringBuffers<'_>) {
     if is_candidate(profile, texts) {
         Windows::new(profile).into_missing().append_to(profile);
     }
 }
 
-fn is_candidate(profile: &RawProfile, texts: Texts<'_>) -> bool {
+fn is_candidate(profile: &RawProfile, texts: StringBuffers<'_>) -> bool {
     let deepest = profile.samples.iter().map(|sample| sample.locations().len()).max().unwrap_or(0);
     let has = |wanted: &[&[u8]]| {
         let kinds = profile.sample_types.iter().filter_map(|t| profile.strings.get(usize::try_from(t.kind).ok()?));
@@ -36,7 +38,8 @@ fn is_candidate(profile: &RawProfile, texts: Texts<'_>) -> bool {
     if has(&HEAP_TYPES) { (28..33).contains(&deepest) } else { has(&[b"cpu"]) && deepest >= 60 }
 }
 
-/// Where to find the missing part of a truncated group: the `shift` outermost locations of `group`.
+/// The source of the missing part of a truncated stack: the `shift` outermost locations of the
+/// stacks in `group`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Owner {
     group: u32,
@@ -47,7 +50,7 @@ struct Owner {
 type Window = [u32; WINDOW];
 type Key = [u32; KEY];
 
-/// The stacks, grouped by their window.
+/// The stacks of a profile, grouped by their outermost [`WINDOW`] locations.
 struct Windows<'a> {
     /// The window of each group, in order of first appearance.
     windows: Vec<&'a Window>,
@@ -81,7 +84,8 @@ impl<'a> Windows<'a> {
         a.shift > b.shift || (a.shift == b.shift && from_root(a).lt(from_root(b)))
     }
 
-    /// For each group, the owner of the key at its root end. `None` if the group is not truncated.
+    /// For each group, finds the group that continues its outermost [`KEY`] locations towards the
+    /// root. `None` if the group is not truncated.
     fn owners(&self) -> Vec<Option<Owner>> {
         // Only keys at root ends are looked up. Each distinct key gets one entry, identified by the first group that ends in it.
         let mut wanted = ListInterner::new(self.windows.len());
@@ -147,7 +151,8 @@ impl MissingRoots {
             let Ok(end) = u32::try_from(start + sample.locations().len() + missing.len()) else { return };
             profile.stack_locations.extend_from_within(sample.locations());
             profile.stack_locations.extend_from_slice(&self.locations[missing.clone()]);
-            (sample.locations_start, sample.locations_end) = (start as u32, end);
+            sample.locations_start = start as u32;
+            sample.locations_end = end;
         }
     }
 }
@@ -182,14 +187,14 @@ mod tests {
         let mut groups: Vec<Vec<u32>> = stacks.iter().filter_map(window).collect();
         groups.sort_by(|a, b| a.iter().rev().cmp(b.iter().rev()));
         groups.dedup();
-        // Rule 2.
+        // Rule 2: each key belongs to the first group that contains it at the largest shift.
         let mut owners: BTreeMap<&[u32], (usize, usize)> = BTreeMap::new();
         for shift in (1..=SHIFT_MAX).rev() {
             for (number, group) in groups.iter().enumerate() {
                 owners.entry(&group[WINDOW - shift - KEY..WINDOW - shift]).or_insert((number, shift));
             }
         }
-        // Rules 3 and 4.
+        // Rules 3 and 4: follow the owners of the keys to collect the missing locations.
         let missing = |mut at: usize| {
             let mut chain = vec![at];
             let mut missing = Vec::new();

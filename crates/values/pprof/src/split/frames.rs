@@ -13,9 +13,9 @@ use crate::frame::{
     Frame, Function, Group, Line, Location, Mapping, StringRef, StringTable, UncheckedStrings, ValueType,
 };
 use crate::id_map::ABSENT;
-use crate::normalise::{NormalisedSamples, Stub, add_values};
+use crate::normalise::{NormalisedSamples, StubLocation, add_values};
 use crate::scan::{RawFunction, RawProfile};
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 
 /// The sorted labels of a stored series, except those that derive from its sample type.
 type Labels<'a> = BTreeMap<&'a str, &'a str>;
@@ -41,7 +41,8 @@ pub(crate) struct FrameWriter {
     rebases: Vec<Option<Rebase>>,
     functions: Vec<u32>,
     locations: Vec<u32>,
-    /// The inverse of `locations`, with one spare entry for [`translate`].
+    /// The inverse of `locations`: the profile's index for each location of the frame. It has one
+    /// spare entry for [`translate`].
     first_used: Vec<u32>,
     stacks: Vec<u32>,
     /// Sample indexes, sorted by series.
@@ -52,7 +53,7 @@ pub(crate) struct FrameWriter {
 #[derive(Debug)]
 pub(crate) struct Source<'a> {
     pub(crate) profile: &'a RawProfile,
-    pub(crate) texts: Texts<'a>,
+    pub(crate) texts: StringBuffers<'a>,
     pub(crate) normalised: &'a NormalisedSamples,
 }
 
@@ -157,8 +158,8 @@ impl FrameWriter {
             (&mut self.strings, profile.strings.len()),
             (&mut self.mappings, 2 * (profile.mappings.len() + 1)),
             (&mut self.functions, profile.functions.len()),
-            (&mut self.locations, profile.locations.len() + Stub::COUNT),
-            (&mut self.first_used, profile.locations.len() + Stub::COUNT + 1),
+            (&mut self.locations, profile.locations.len() + StubLocation::COUNT),
+            (&mut self.first_used, profile.locations.len() + StubLocation::COUNT + 1),
             (&mut self.stacks, normalised.stack_ranges.len()),
         ] {
             map.clear();
@@ -255,7 +256,8 @@ impl FrameWriter {
         Ok(())
     }
 
-    /// Translates `stack_locations[start..]` to the frame's indexes, and then writes the locations that it uses first, in that order.
+    /// Translates `stack_locations[start..]` to the frame's location indexes, and writes the
+    /// locations that are new to the frame in order of first use.
     #[inline(never)]
     fn renumber(&mut self, source: &Source<'_>, start: usize, frame: &mut Frame) -> Result<(), DecodeError> {
         let written = frame.locations.len();
@@ -280,7 +282,7 @@ impl FrameWriter {
     }
 
     fn location(&mut self, source: &Source<'_>, at: usize, frame: &mut Frame) -> Result<(), DecodeError> {
-        if let Some(stub) = Stub::of(at, source.profile.locations.len()) {
+        if let Some(stub) = StubLocation::from_index(at, source.profile.locations.len()) {
             self.stub(source, stub, frame);
             return Ok(());
         }
@@ -310,12 +312,12 @@ impl FrameWriter {
         Ok(())
     }
 
-    fn stub(&mut self, source: &Source<'_>, stub: Stub, frame: &mut Frame) {
+    fn stub(&mut self, source: &Source<'_>, stub: StubLocation, frame: &mut Frame) {
         let lines_start = frame.lines.len() as u32;
         let name = match stub {
-            Stub::Unknown => None,
-            Stub::NoStack => Some("[no stack]"),
-            Stub::Truncated => Some("[truncated]"),
+            StubLocation::Unknown => None,
+            StubLocation::NoStack => Some("[no stack]"),
+            StubLocation::Truncated => Some("[truncated]"),
         };
         if let Some(name) = name {
             let name = self.texts.push(name);
@@ -342,7 +344,7 @@ impl FrameWriter {
         let mapping = raw.map_or_else(Mapping::default, |raw| {
             let has_functions = raw.has_functions && !is_unnamed;
             let [memory_start, memory_limit, file_offset] = if has_functions {
-                self.rebases[at] = Rebase::of(raw, source.text(raw.filename), source.text(raw.build_id));
+                self.rebases[at] = Rebase::for_mapping(raw, source.text(raw.filename), source.text(raw.build_id));
                 self.rebases[at].map_or([0; 3], |rebase| [rebase.start, rebase.limit, raw.file_offset])
             } else {
                 [raw.memory_start, raw.memory_limit, raw.file_offset]
@@ -427,8 +429,8 @@ impl FrameWriter {
     }
 }
 
-/// Translates indexes in place. One that `map` lacks gets the next number from `used` on, and is noted in `inverse`. Returns the next free
-/// number.
+/// Translates indexes in place through `map`. An index that is not in `map` yet gets the next free
+/// number, starting at `used`, and is recorded in `inverse`. Returns the next free number.
 #[inline(never)]
 fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used: usize) -> usize {
     // The loop is branch-free, because first uses are unpredictable.
@@ -436,7 +438,8 @@ fn translate(indexes: &mut [u32], map: &mut [u32], inverse: &mut [u32], mut used
         let known = &mut map[*index as usize];
         let is_new = *known == ABSENT;
         inverse[used] = *index;
-        // Known numbers are below `used`, and `ABSENT` is above it.
+        // Assigned numbers are below `used` and `ABSENT` is above it, so `min` changes only
+        // unassigned entries.
         *known = (*known).min(used as u32);
         *index = *known;
         used += usize::from(is_new);
@@ -544,7 +547,9 @@ mod tests {
     proptest! {
         #[test]
         fn indexes_are_numbered_in_order_of_first_use(series in vec(vec(0..8_u32, 0..20), 0..4)) {
-            let (mut map, mut inverse, mut seen) = ([ABSENT; 8], [ABSENT; 9], Vec::new());
+            let mut map = [ABSENT; 8];
+            let mut inverse = [ABSENT; 9];
+            let mut seen = Vec::new();
             for sent in series {
                 let mut translated = sent.clone();
                 let used = translate(&mut translated, &mut map, &mut inverse, seen.len());

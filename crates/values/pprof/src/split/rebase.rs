@@ -30,7 +30,7 @@ pub(super) struct Rebase {
 
 impl Rebase {
     /// Chooses the stable range of a symbolised mapping. `None` if the mapping is not backed by a file.
-    pub(super) fn of(mapping: &RawMapping, file: &[u8], build_id: &[u8]) -> Option<Self> {
+    pub(super) fn for_mapping(mapping: &RawMapping, file: &[u8], build_id: &[u8]) -> Option<Self> {
         let is_file = if file.is_empty() {
             !build_id.is_empty()
         } else {
@@ -68,7 +68,7 @@ mod tests {
     fn rebase(memory_start: u64, file_offset: u64, file: &str, build_id: &str) -> Option<Rebase> {
         let mapping =
             RawMapping { memory_start, memory_limit: memory_start + 0x2000, file_offset, ..RawMapping::default() };
-        Rebase::of(&mapping, file.as_bytes(), build_id.as_bytes())
+        Rebase::for_mapping(&mapping, file.as_bytes(), build_id.as_bytes())
     }
 
     #[test]
@@ -76,7 +76,7 @@ mod tests {
         let shop = rebase(0x40_0000, 0, "/bin/shop", "").unwrap();
         assert_eq!((shop.start, shop.limit, shop.address(0x40_1136)), (0x40_0000, 0x40_2000, 0x40_1136));
         // Agents that send file-relative addresses send no address range.
-        let none = Rebase::of(&RawMapping::default(), b"/bin/shop", b"").unwrap();
+        let none = Rebase::for_mapping(&RawMapping::default(), b"/bin/shop", b"").unwrap();
         assert_eq!((none.address(0x1136), none.address(0x7f00_0000_1136)), (0x1136, 0));
     }
 

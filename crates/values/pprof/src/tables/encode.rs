@@ -4,7 +4,7 @@ use flamelake_model::put_varint;
 
 use super::Tables;
 use crate::scan::{RawLocation, RawSample, RawValueType};
-use crate::texts::Texts;
+use crate::texts::StringBuffers;
 use crate::write::{put_bytes, put_int};
 
 impl Tables {
@@ -39,7 +39,7 @@ impl Encoder<'_> {
         for f in &profile.functions {
             self.row(5, &[f.id, f.name as u64, f.system_name as u64, f.filename as u64, f.start_line as u64]);
         }
-        let texts = Texts { message: &self.tables.texts, rewritten: &[] };
+        let texts = StringBuffers { message: &self.tables.texts, rewritten: &[] };
         profile.strings.iter().for_each(|span| put_bytes(&mut self.out, 6, texts.get(*span)));
         put_int(&mut self.out, 9, profile.time_nanos as u64);
         put_int(&mut self.out, 10, profile.duration_nanos as u64);

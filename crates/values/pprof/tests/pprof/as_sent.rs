@@ -19,7 +19,8 @@ fn samples_without_a_stack_are_in_the_total() {
 
 #[test]
 fn bytes_that_are_no_text_are_replaced() {
-    // Strings in the tail follow the builder's own four: "", "main.go", "cpu" and "nanoseconds".
+    // The appended strings start at index 4, after the builder's own: "", "main.go", "cpu" and
+    // "nanoseconds".
     let function = [wire::int(1, 9), wire::int(2, 4)].concat();
     let location = [wire::int(1, 9), wire::bytes(4, wire::int(1, 9))].concat();
     let label = [wire::int(1, 5), wire::int(2, 6)].concat();
@@ -105,7 +106,8 @@ fn addresses_stay_where_there_is_no_function() {
     assert!(frame.mappings.iter().all(|mapping| frame.strings.get(mapping.build_id) == "ab12"));
 }
 
-/// Passes both expressions as the sample type's name and unit. The builder stores those after "" and its file name, at indexes 2 and 3.
+/// Decodes a profile with the given `drop_frames` and `keep_frames`. To get both expressions into
+/// the string table, at indexes 2 and 3, they are passed as the sample type's name and unit.
 fn pruned(drop: &str, keep: &str, folded: &str) -> String {
     let fields = [wire::int(7, 2), wire::int(8, if keep.is_empty() { 0 } else { 3 })];
     text(&frame(&ProfileBuilder::new(&[(drop, keep)]).folded(folded).tail(&fields.concat()).plain()))
@@ -139,14 +141,14 @@ fn files_say_when_their_profiles_were_taken() {
     let mapping = part.mapping(flamelake_pprof::MappingParts { filename: "/bin/shop", ..Default::default() });
     let location = part.location(mapping, 0x10, false, &[]);
     part.sample(&[location], 3);
-    part.cover(coverage);
+    part.add_coverage(coverage);
     let mut whole = PprofBuilder::new();
     whole.merge_encoded(&part.encode(None)).unwrap();
     whole.merge_encoded(&part.encode(None)).unwrap();
     assert_eq!(whole.coverage(), Coverage { time_nanos: 20, duration_nanos: 40, period: 7 });
     whole.name_addresses();
     let profile_type = flamelake_model::ProfileType::parse("process_cpu:cpu:nanoseconds:cpu:nanoseconds").unwrap();
-    let meta = PprofMeta::of_file(&profile_type, flamelake_model::TimestampMs(1), whole.coverage());
+    let meta = PprofMeta::for_file(&profile_type, flamelake_model::TimestampMs(1), whole.coverage());
     let written = whole.encode(Some(&meta));
     let profile = <crate::message::Profile as prost::Message>::decode(written.as_slice()).unwrap();
     assert_eq!((profile.time_nanos, profile.duration_nanos, profile.period), (20, 40, 7));

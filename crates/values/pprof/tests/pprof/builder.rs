@@ -54,7 +54,7 @@ fn equal_stacks_are_summed() {
 
 #[test]
 fn metadata_follow_the_profile_type() {
-    let of = |id: &str| PprofMeta::of(&ProfileType::parse(id).unwrap(), TimestampMs(1234));
+    let of = |id: &str| PprofMeta::for_api_query(&ProfileType::parse(id).unwrap(), TimestampMs(1234));
     let written = built("a 1").encode(Some(&of("memory:inuse_space:bytes:space:bytes")));
     let profile = Profile::decode(written.as_slice()).unwrap();
     let value_type = |t: &crate::message::ValueType| format!("{}:{}", profile.text(t.kind), profile.text(t.unit));
@@ -117,7 +117,7 @@ fn light_leaf_parts_become_other() {
         builder.truncate(max_nodes);
         folded(&builder)
     };
-    // Totals: a 303, d 300, e 4, b 3, c 1.
+    // The functions have these totals: a 303, d 300, e 4, b 3, c 1.
     assert_eq!(cut(0), "a;b 2\na;b;c 1\na;d 300\ne 4");
     assert_eq!(cut(5), cut(0));
     assert_eq!(cut(3), "a;d 300\na;other 3\ne 4");

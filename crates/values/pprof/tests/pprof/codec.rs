@@ -70,7 +70,7 @@ fn short_and_long_bytes_are_damaged() {
     for len in 0..bytes.len() {
         assert!(Frame::decode(&bytes[..len]).is_err(), "cut at {len}");
     }
-    assert_eq!(Frame::decode(&[bytes, vec![0]].concat()), Err(FrameError::Damaged("bytes are left over")));
+    assert_eq!(Frame::decode(&[bytes, vec![0]].concat()), Err(FrameError::Damaged("unexpected bytes follow its end")));
 }
 
 /// Follows every index that a reader would use, and panics if one is out of range.

@@ -1,4 +1,5 @@
-//! Fuzzes pushes against flate2 and prost. Input that we accept must mean the same to them, and input that they reject must be rejected.
+//! Fuzzes the decoder, with flate2 and prost as references. Input that the decoder accepts must
+//! have the same content for them, and input that they reject must be rejected.
 
 use std::io::Read as _;
 

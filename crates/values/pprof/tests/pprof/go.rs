@@ -79,7 +79,8 @@ fn other_languages_are_left_alone() {
     assert_eq!(text(&frames[0]), "main;f[go.shape.int] 1");
 }
 
-/// `f10;f9;…;f1`: frames `from` (root) down to `to` (leaf).
+/// Builds a folded stack from `f{from}` at the root down to `f{to}` at the leaf, such as
+/// `f10;f9;…;f1`.
 fn chain(from: usize, to: usize) -> String {
     (to..=from).rev().map(|at| format!("f{at}")).collect::<Vec<_>>().join(";")
 }

@@ -1,4 +1,4 @@
-//! The inflater's output, and that it never exceeds the limit.
+//! Tests the output of the gzip decompressor, and that it never exceeds the size limit.
 
 use flamelake_pprof::DecodeError;
 use flamelake_pprof::inflate::Inflater;

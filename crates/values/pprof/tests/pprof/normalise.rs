@@ -1,4 +1,4 @@
-//! The rules of docs/compatibility/ingest.md#normalisation, one by one.
+//! Tests each rule of docs/compatibility/ingest.md#normalisation.
 
 use flamelake_testkit::{ProfileBuilder, wire};
 

@@ -143,7 +143,8 @@ fn labels(profile: &Profile, sample: &Sample) -> (Vec<(String, String)>, u64, [u
     let mut labels = Vec::new();
     let mut span = 0;
     let mut trace = [0; 16];
-    // The last of several ids counts. Numbers follow texts, in the order of their first use.
+    // If a sample has several ids, the last one wins. Numeric ids sort after string ids, in the
+    // order of their first use.
     let all = || profile.sample.iter().flat_map(|sample| &sample.label);
     let mut sorted = Vec::from_iter(&sample.label);
     sorted.sort_by_key(|it| (it.key, all().position(|first| it.str == 0 && first == *it), it.str));

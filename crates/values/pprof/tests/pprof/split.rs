@@ -1,4 +1,5 @@
-//! docs/compatibility/ingest.md#sample-labels: sample labels become series; span and trace ids stay on samples.
+//! Tests that sample labels become series, while span and trace ids stay on the samples
+//! (docs/compatibility/ingest.md#sample-labels).
 
 use flamelake_pprof::{DecodeError, Decoder};
 use flamelake_testkit::ProfileBuilder;

@@ -1,4 +1,4 @@
-//! The table of docs/compatibility/ingest.md#profile-validation, row by row.
+//! Tests each row of the table in docs/compatibility/ingest.md#profile-validation.
 
 use std::time::Duration;
 
