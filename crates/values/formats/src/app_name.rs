@@ -5,17 +5,17 @@ use std::collections::BTreeMap;
 
 use flamelake_model::label_name;
 
-/// An application name with its labels.
+/// An application name with its labels, as sent in the query parameter `name` of `/ingest`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AppName {
-    /// The part before the braces.
+    /// The application name, which is the part before the braces.
     pub app: String,
     /// The labels inside the braces. If a name is repeated, the last value wins.
     pub labels: BTreeMap<String, String>,
 }
 
 impl AppName {
-    /// Parses a name. The error is a message for the client.
+    /// Parses `app.name{key=value}`. The error is a message for the client.
     pub fn parse(text: &str) -> Result<Self, String> {
         let (app, labels) = text.split_once('{').map_or((text, ""), |(app, labels)| (app, labels));
         let mut name = Self { app: checked_app(app.trim())?.to_owned(), labels: BTreeMap::new() };
@@ -37,7 +37,8 @@ impl AppName {
     }
 }
 
-/// Reads a value up to the next comma or closing brace, and returns it with the rest. It may be quoted as in selectors: `{pod="a,b"}`.
+/// Reads a label value up to the next comma or closing brace, and returns it with the remaining
+/// text. The value may be quoted as in selectors: `{pod="a,b"}`.
 fn value(text: &str) -> (String, &str) {
     quoted(text.trim_start()).unwrap_or_else(|| {
         let (value, rest) = text.split_at(text.find([',', '}']).unwrap_or(text.len()));
@@ -61,7 +62,8 @@ fn quoted(text: &str) -> Option<(String, &str)> {
     None
 }
 
-/// Formats a label value for use in a name. Adds quotes if the parser would otherwise end it early, or strip its quotes or spaces.
+/// Formats a label value for use in an application name. Quotes the value if the parser would
+/// otherwise end it early, or strip its quotes or spaces.
 pub fn quoted_value(value: &str) -> Cow<'_, str> {
     if !value.contains([',', '}']) && !value.starts_with('"') && value.trim() == value {
         return Cow::Borrowed(value);
@@ -74,7 +76,9 @@ fn checked_app(app: &str) -> Result<&str, String> {
         return Err("name: service name is required".to_owned());
     }
     match app.chars().find(|c| !(c.is_ascii_alphanumeric() || "_./-".contains(*c))) {
-        Some(c) => Err(format!("name: invalid service name: {}: character is not allowed: {c:?}", short(app))),
+        Some(c) => {
+            Err(format!("name: invalid service name: {}: character is not allowed: {c:?}", truncate_for_error(app)))
+        }
         None => Ok(app),
     }
 }
@@ -84,13 +88,15 @@ fn checked_label(name: &str) -> Result<&str, String> {
         return Err("name: label name is required".to_owned());
     }
     match name.chars().find(|c| !(c.is_ascii_alphanumeric() || "_.".contains(*c))) {
-        Some(c) => Err(format!("name: invalid label name: {}: character is not allowed: {c:?}", short(name))),
+        Some(c) => {
+            Err(format!("name: invalid label name: {}: character is not allowed: {c:?}", truncate_for_error(name)))
+        }
         None => Ok(name),
     }
 }
 
 /// Truncates a name, so that a hostile one cannot inflate the error response.
-fn short(text: &str) -> &str {
+fn truncate_for_error(text: &str) -> &str {
     &text[..text.floor_char_boundary(256)]
 }
 

@@ -7,8 +7,8 @@ use crate::folded::split;
 use crate::frame_table::SourcePosition;
 use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
-use crate::text::{lines, short};
-use crate::text_type::TextType;
+use crate::text::{lines, truncate_for_error};
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 const NS_PER_US: i64 = 1000;
@@ -19,7 +19,7 @@ enum Mode {
     Wall,
     Cpu,
     Memory,
-    /// Time, an idle flag and memory: `12,0,4096`.
+    /// Each line ends in a time, an idle flag and a memory amount, such as `12,0,4096`.
     Full,
 }
 
@@ -45,7 +45,8 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         "memory" => Mode::Memory,
         "full" => Mode::Full,
         other => {
-            let text = format!("unknown mode {:?} of Austin: it must be wall, cpu, memory or full", short(other));
+            let text =
+                format!("unknown Austin mode {:?}: it must be wall, cpu, memory or full", truncate_for_error(other));
             return Err(FormatError::malformed(text));
         }
     };
@@ -67,9 +68,9 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
                 skipped.add_line(at);
                 continue;
             }
-            let metrics = short(metrics);
+            let metrics = truncate_for_error(metrics);
             return Err(FormatError::malformed(format!(
-                "line {at}: {metrics:?} is not what Austin writes in this mode"
+                "line {at}: {metrics:?} is not a valid value for the mode of this Austin profile"
             )));
         };
         add(&mut wall, stack, if mode == Mode::Cpu { 0 } else { time })?;
@@ -78,18 +79,18 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         freed += usize::from(bytes < 0);
     }
     if freed > 0 {
-        skipped.report(format!("memory that was freed is left out ({freed} samples)"));
+        skipped.report(format!("{freed} samples of freed memory were left out"));
     }
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let mut series = Vec::new();
     for (kind, stacks, per_value) in [("wall", wall, NS_PER_US), ("cpu", cpu, NS_PER_US), ("alloc_space", memory, 1)] {
-        let kind = TextType::of_suffix(kind)?;
+        let kind = SuffixProfileType::from_suffix(kind)?;
         let (mut head, _) = kind.head(source, Some(interval_us.saturating_mul(NS_PER_US)));
         if head.duration_nanos == 0 {
             head.duration_nanos = duration_us.max(0).saturating_mul(NS_PER_US);
         }
         let tables = stacks.into_tables(&head, per_value)?;
-        series.extend(tables.map(|tables| source.series_of_app(service, kind.name, &[], tables)));
+        series.extend(tables.map(|tables| source.series_from_tables(service, kind.name, &[], tables)));
     }
     Ok(DecodedBody { series, skipped: skipped.messages(), ..DecodedBody::default() })
 }
@@ -107,7 +108,7 @@ fn add(stacks: &mut Stacks, stack: &str, value: i64) -> Result<(), DecodeError> 
             _ => SourcePosition { function: frame, ..SourcePosition::default() },
         };
         let number = stacks.frame_at(position)?;
-        node = stacks.child_of(node, number)?;
+        node = stacks.child_by_frame_id(node, number)?;
     }
     stacks.add(node, value)
 }
@@ -156,7 +157,9 @@ mod tests {
 
     #[test]
     fn other_metrics_are_refused() {
-        assert!(seen("wall", "P1;T1;a.py:main:10 1,0,2").starts_with("line 5: \"1,0,2\" is not what Austin writes"));
+        assert!(
+            seen("wall", "P1;T1;a.py:main:10 1,0,2").starts_with("line 5: \"1,0,2\" is not a valid value for the mode")
+        );
         assert!(seen("gc", "P1 1").starts_with("unknown mode \"gc\" of Austin"));
         assert!(!is_recognised("# made by austin: 1\nmain 3\n") && !is_recognised("main 3\n# austin: 3\n"));
     }

@@ -11,8 +11,8 @@ use xxhash_rust::xxh3::xxh3_128;
 use crate::detect::{DetectError, packed_capture, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
-use crate::text_type::TextType;
-use crate::unpack::{is_zstd_or_lz4, unpacked};
+use crate::text_type::SuffixProfileType;
+use crate::unpack::{decompress, is_zstd_or_lz4};
 use crate::window::move_into_window;
 use crate::{
     DecodeLimits, DecodedBody, Format, FormatError, RequestParams, austin, callgrind, cpuprofile, datadog, firefox,
@@ -21,8 +21,8 @@ use crate::{
 
 const FORM: &str = "multipart/form-data";
 
-/// The format that a request states, in the parameter `format` or, for older clients, in the content type. `None` if it states no known
-/// format.
+/// Returns the format that a request declares in the parameter `format` or, for older clients, in
+/// the content type. `None` if the request declares no known format.
 pub fn stated_format(format: &str, content_type: &str) -> Option<Format> {
     match (Format::from_name(format), content_type) {
         (Some(format), _) => Some(format),
@@ -36,11 +36,12 @@ pub fn stated_format(format: &str, content_type: &str) -> Option<Format> {
 #[derive(Clone, Copy, Debug, Default)]
 struct Attachments<'a> {
     sample_types: Option<&'a pprof::SampleTypes>,
-    /// The labels snapshot for the samples of a JFR recording.
+    /// The form part `labels`, which holds the labels for the samples of a JFR recording.
     labels: Option<&'a [u8]>,
 }
 
-/// Decodes a request body in the `stated` format. A body that is unmistakably in another format is decoded in that one.
+/// Decodes a request body in the `stated` format. If the body is clearly in another format, the
+/// detected format is used instead.
 ///
 /// # Errors
 /// See [`FormatError`].
@@ -87,7 +88,7 @@ fn decode_form(
     let file = |name: &str| parts.iter().find(|part| part.is_file && part.name == name).map(|part| &part.content);
     if file("prev_profile").is_some_and(|previous| !previous.is_empty()) {
         let text =
-            "unsupported client version: prev_profile is not taken any more; update the SDK, or send deltas only";
+            "unsupported client version: prev_profile is no longer supported; update the SDK, or send deltas only";
         return Err(FormatError::malformed(text));
     }
     if let Some(recording) = file("jfr") {
@@ -123,7 +124,7 @@ fn decode_form(
 /// Finds the profile in a form that does not follow the SDKs' conventions. `None` unless exactly one part could be the profile.
 fn only_profile(parts: &[multipart::Part]) -> Option<&Bytes> {
     // Any text would parse as one stack per line. Under an unknown part name, accept text only if it has a more specific format.
-    let is_stacks = |text: &[u8]| !is_text(text) || Format::of(text).is_ok_and(|format| format != Format::Lines);
+    let is_stacks = |text: &[u8]| !is_text(text) || Format::detect(text).is_ok_and(|format| format != Format::Lines);
     let is_profile = |part: &&multipart::Part| match part.name.as_str() {
         "profile" | "jfr" => !part.content.is_empty(),
         name => {
@@ -145,20 +146,21 @@ fn decode_file(
     let read = |format, body: &Bytes| read(format, body, attachments, source, limits);
     if stated == Some(Format::Pprof) && !is_zstd_or_lz4(body) {
         // The pprof decoder handles gzip itself, under the size limit of a profile.
-        return read(Format::Pprof, body).or_else(|refused| match unpacked(body, limits.body_bytes_max) {
+        return read(Format::Pprof, body).or_else(|refused| match decompress(body, limits.body_bytes_max) {
             Ok(plain) => fall_back(Format::Pprof, &plain, refused, read),
             Err(_) => Err(refused),
         });
     }
-    // The raw capture of a profiler such as heaptrack must be converted before it is pushed. It is often truncated or too large to
-    // decompress, so try to recognise it anyway, and report that instead of the decompression error.
-    let plain = unpacked(body, limits.body_bytes_max).map_err(|refused| {
+    // The raw capture of a profiler such as heaptrack must be converted before it is pushed. Such
+    // files are often truncated or too large to decompress. If the first bytes identify one, report
+    // how to convert it instead of the decompression error.
+    let plain = decompress(body, limits.body_bytes_max).map_err(|refused| {
         packed_capture(body).map_or(refused, |capture| FormatError::malformed(capture.to_string()))
     })?;
     match stated {
         Some(format @ (Format::Folded | Format::Lines)) => read(text_format(format, &plain)?, &plain),
         Some(format) => read(format, &plain).or_else(|refused| fall_back(format, &plain, refused, read)),
-        None => match Format::of(&plain) {
+        None => match Format::detect(&plain) {
             Ok(format) => read(format, &plain),
             Err(DetectError::Empty) => stacks_to_series(Stacks::new(limits, 0), 1, source),
             // Text without a stated format defaults to folded stacks, whose decoder reports the offending line.
@@ -178,20 +180,20 @@ fn fall_back(
     if !matches!(refused, FormatError::Malformed(_)) {
         return Err(refused);
     }
-    match Format::of(plain) {
+    match Format::detect(plain) {
         Ok(found) if found != stated && found.is_certain() => read(found, plain),
         Err(foreign @ DetectError::Foreign { .. }) => Err(FormatError::malformed(foreign.to_string())),
         _ => Err(refused),
     }
 }
 
-/// Checks whether a body that is stated to be folded stacks or lines has another format. This must come first, because any text parses as
-/// stacks.
+/// Returns the real format of a body that was declared as folded stacks or lines. The check must
+/// run before decoding, because any text parses as stacks.
 fn text_format(stated: Format, plain: &[u8]) -> Result<Format, FormatError> {
     if plain.is_empty() {
         return Ok(stated);
     }
-    let found = if is_text(plain) { structured(&text(plain)) } else { Some(Format::of(plain)) };
+    let found = if is_text(plain) { structured(&text(plain)) } else { Some(Format::detect(plain)) };
     match found {
         Some(Ok(found)) if found.is_certain() => Ok(found),
         Some(Err(unrecognised)) => Err(FormatError::malformed(unrecognised.to_string())),
@@ -227,16 +229,16 @@ fn read(
         Format::Jemalloc => jemalloc::series(&text(), source, limits),
         Format::Tree => stacks_to_series(tree::tree(body, limits)?, 1, source),
         Format::Trie => stacks_to_series(tree::trie(body, limits)?, 1, source),
-        Format::Lines => stacks_to_series(folded::each_line(&text(), limits)?, 1, source),
+        Format::Lines => stacks_to_series(folded::parse_lines(&text(), limits)?, 1, source),
         Format::Folded => {
             let text = text();
             if austin::is_recognised(&text) {
                 return austin::series(&text, source, limits);
             }
-            let folded::FoldedStacks { stacks, per_count, skipped } = folded::groups(&text, limits)?;
+            let folded::FoldedStacks { stacks, per_count, skipped } = folded::parse_folded(&text, limits)?;
             let mut decoded =
                 DecodedBody { skipped: skipped.messages(), ..stacks_to_series(stacks, per_count, source)? };
-            // Text that could not be read does not show that the process was idle.
+            // If lines were skipped, an empty result does not prove that the process was idle.
             if !decoded.skipped.is_empty() {
                 decoded.idle.clear();
             }
@@ -248,8 +250,9 @@ fn read(
     }
 }
 
-/// Uses a hash of the whole recording as the profile id. Two idle processes can have equal samples but never equal recordings, so this
-/// distinguishes a retry from another process.
+/// Uses a hash of the whole recording as the profile id. Two idle processes can have equal samples
+/// but never equal recordings, so the hash distinguishes a retried push from a push of another
+/// process.
 fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody {
     let id = ProfileId(xxh3_128(recording).to_be_bytes()).to_string();
     decoded.series.iter_mut().flat_map(|series| &mut series.profiles).for_each(|profile| profile.id.clone_from(&id));
@@ -258,10 +261,10 @@ fn with_recording_id(mut decoded: DecodedBody, recording: &[u8]) -> DecodedBody 
 
 /// Converts plain stacks to a series. They carry no type or sample rate, so these come from the name and the query parameters.
 fn stacks_to_series(stacks: Stacks, per_count: i64, source: &RequestParams) -> Result<DecodedBody, FormatError> {
-    let (service, kind) = TextType::of(&source.app.app);
+    let (service, kind) = SuffixProfileType::split_suffix_or_cpu(&source.app.app);
     let (head, factor) = kind.head(source, source.period_ns());
-    let series = |tables| vec![source.series_of_app(service, kind.name, &[], tables)];
-    Ok(match stacks.into_tables_of(&head, factor, per_count)? {
+    let series = |tables| vec![source.series_from_tables(service, kind.name, &[], tables)];
+    Ok(match stacks.into_tables_with_divisor(&head, factor, per_count)? {
         Some(tables) => series(tables).into(),
         None => DecodedBody { idle: series(Tables::empty(&head)?), ..DecodedBody::default() },
     })

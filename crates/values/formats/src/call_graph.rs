@@ -1,13 +1,15 @@
-//! Estimates stacks for profilers that record only the own cost of each function and the cost of each pair of caller and callee.
+//! Estimates stacks for profilers that record only a call graph: the self cost of each function,
+//! and the cost of each pair of caller and callee.
 //!
-//! A function is placed below each of its callers, with the share of its cost that this caller caused. If the caller has several places, the
-//! share is divided among them by their size. This assumes that a call costs the same from wherever its caller was called.
+//! A function gets a node below each of its callers, with the share of its cost that this caller
+//! caused. If the caller has several nodes, the share is divided among them in proportion to their
+//! cost. This assumes that a call costs the same regardless of where its caller was called from.
 //!
 //! Invariants:
-//! - The own cost of each function is exact, and so is the total.
-//! - Direct recursion is one frame. Other circles of calls are [unrolled](circles) once.
-//! - There are at most [`PLACES_MAX`] more places than functions and calls. Places that would be too small are merged into the larger
-//!   ones below the same caller.
+//! - The self cost of each function is exact, and so is the total.
+//! - Direct recursion becomes one frame. Other call cycles are [unrolled](circles) once.
+//! - The tree has at most [`PLACES_MAX`] more nodes than the graph has functions and calls. Nodes
+//!   that would be too small are merged into the larger ones below the same caller.
 
 mod circles;
 
@@ -17,51 +19,55 @@ use flamelake_pprof::DecodeError;
 use crate::DecodeLimits;
 use crate::stacks::{ROOT, Stacks};
 
-/// The number of paths through a graph grows exponentially, so only about this many are kept.
+/// Approximate maximum number of call paths to keep. The number of paths through a graph grows
+/// exponentially.
 const PLACES_MAX: usize = 20_000;
 
-/// The label of all series whose stacks are estimated.
-pub(crate) const ESTIMATED: (&str, &str) = (label_name::ESTIMATED, "true");
+/// The label that marks a series whose stacks were estimated from a call graph.
+pub(crate) const ESTIMATED_LABEL: (&str, &str) = (label_name::ESTIMATED, "true");
 
-/// A function. `name` and `file` are positions in a list of texts.
+/// A function in the call graph. `name` and `file` are indexes into the file's string table.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Function {
     pub(crate) name: usize,
     pub(crate) file: usize,
-    /// First line; 0 = unknown.
+    /// First line of the function; 0 = unknown.
     pub(crate) line: i64,
 }
 
-/// All calls of one function by another. Both are positions in the list of functions.
+/// All calls from one function to another. `caller` and `callee` are indexes into the list of
+/// functions.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Call {
     pub(crate) caller: usize,
     pub(crate) callee: usize,
-    /// The cost of the callee and of all that it called.
+    /// The inclusive cost of the calls: the cost of the callee and of everything that it called.
     pub(crate) weight: f64,
 }
 
-/// The costs of one kind.
+/// A call graph with the costs of one measured quantity, such as time or instructions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct CallGraph {
-    /// The own cost of each function.
+    /// The self cost of each function.
     pub(crate) own: Vec<i64>,
-    /// For each function, the weight of its calls that have no recorded caller.
+    /// For each function, the cost of the calls to it that have no recorded caller.
     pub(crate) outside: Vec<f64>,
     pub(crate) calls: Vec<Call>,
 }
 
-/// A node of the stacks, and the share of its function's cost that it holds.
+/// One node of a function in the stack tree, with the share of the function's cost that it gets.
 #[derive(Clone, Copy, Debug)]
 struct Place {
     node: u32,
     share: f64,
 }
 
-/// The callers of a function with their shares, which add up to 1. `None` is the root.
+/// The callers of a function with their shares of its cost, which add up to 1. `None` is the root.
 type Callers = Vec<(Option<usize>, f64)>;
 
 impl CallGraph {
+    /// Estimates the stacks of this call graph. `texts` is the string table that `functions` refer
+    /// to.
     pub(crate) fn into_stacks(
         mut self,
         functions: &[Function],
@@ -75,14 +81,16 @@ impl CallGraph {
         let (order, _) = self.callers_first();
         let callers = self.callers(&order);
         let totals = self.totals(&order, &callers);
+        // Nodes below this cost are merged into larger ones, which bounds the size of the tree.
         let smallest = totals.iter().sum::<f64>() / PLACES_MAX.min(limits.samples_max / 2).max(1) as f64;
         let mut stacks = Stacks::new(limits, 0);
         let mut places: Vec<Vec<Place>> = vec![Vec::new(); order.len()];
         for at in order.into_iter().filter(|at| totals[*at] > 0.0) {
             let Function { name, file, line } = functions[originals[at]];
-            let name = stacks.frames.listed_text(name, texts[name].as_ref())?;
-            let file = stacks.frames.listed_text(file, texts[file].as_ref())?;
-            let frame = stacks.frames.of_texts(name, file, line, line)?;
+            let name = stacks.frames.intern_indexed_string(name, texts[name].as_ref())?;
+            let file = stacks.frames.intern_indexed_string(file, texts[file].as_ref())?;
+            let frame = stacks.frames.intern_function_line(name, file, line, line)?;
+            // Callers come first in `order`, so their nodes already exist.
             let mut own_places = Vec::new();
             for (caller, share) in &callers[at] {
                 let above = caller.map(|caller| &places[caller][..]).filter(|above| !above.is_empty());
@@ -92,7 +100,7 @@ impl CallGraph {
                 let sum: f64 = kept.iter().map(|place| place.share).sum();
                 for place in kept {
                     let share = if sum > 0.0 { share * (place.share / sum) } else { *share };
-                    own_places.push(Place { node: stacks.child_of(place.node, frame)?, share });
+                    own_places.push(Place { node: stacks.child_by_frame_id(place.node, frame)?, share });
                 }
             }
             own_places.sort_by(|a, b| b.share.total_cmp(&a.share));
@@ -102,8 +110,10 @@ impl CallGraph {
         Ok(stacks)
     }
 
-    /// Orders the functions so that only calls that close a circle lead backwards. The search starts at the entries of the program and
-    /// follows the heaviest calls first, so that these are kept. Also returns the caller from which the search reached each function.
+    /// Orders the functions by a depth-first search, so that only calls that close a cycle point
+    /// backwards. The search starts at the program's entry points and follows the most expensive
+    /// calls first, so that those calls are kept. Also returns the caller from which the search
+    /// reached each function.
     fn callers_first(&mut self) -> (Vec<usize>, Vec<Option<usize>>) {
         self.calls.sort_by(|a, b| a.caller.cmp(&b.caller).then(b.weight.total_cmp(&a.weight)));
         let mut parents = vec![None; self.own.len()];
@@ -139,6 +149,8 @@ impl CallGraph {
         (order, parents)
     }
 
+    /// Lists the callers of each function with their shares of its cost. Calls that point backwards
+    /// in `order` are ignored.
     fn callers(&self, order: &[usize]) -> Vec<Callers> {
         let mut rank = vec![0; order.len()];
         order.iter().enumerate().for_each(|(position, at)| rank[*at] = position);
@@ -158,7 +170,7 @@ impl CallGraph {
         all
     }
 
-    /// The cost of each function together with what it calls.
+    /// Computes the inclusive cost of each function: its self cost plus that of its callees.
     fn totals(&self, order: &[usize], callers: &[Callers]) -> Vec<f64> {
         let mut totals: Vec<f64> = self.own.iter().map(|own| (*own).max(0) as f64).collect();
         for at in order.iter().rev() {
@@ -172,7 +184,8 @@ impl CallGraph {
     }
 }
 
-/// Divides an own cost among the places of its function. The largest place is the first, and gets what rounding leaves.
+/// Distributes a function's self cost over its nodes. The first node is the largest, and gets the
+/// remainder after rounding.
 fn divide(own: i64, places: &[Place], stacks: &mut Stacks) -> Result<(), DecodeError> {
     let Some((largest, others)) = places.split_first().filter(|_| own > 0) else { return Ok(()) };
     let mut share = 0.0;

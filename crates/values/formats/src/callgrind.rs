@@ -1,21 +1,24 @@
-//! Decodes the callgrind format, as Valgrind's manual specifies it. Valgrind, Xdebug and several converters write it.
+//! Decodes the callgrind format, as Valgrind's manual specifies it. Valgrind, Xdebug and several
+//! converters write it.
 //!
-//! A file has the own costs of functions and the costs of calls, for one or more events. Each event becomes a profile, whose stacks
-//! [`call_graph`](crate::call_graph) estimates.
+//! A file has the self costs of functions and the costs of calls, for one or more events (measured
+//! quantities). Each event becomes a profile, with stacks estimated by
+//! [`call_graph`](crate::call_graph).
 
 mod events;
 mod parser;
 
 use self::parser::Costs;
-use crate::call_graph::{Call, CallGraph, ESTIMATED};
+use crate::call_graph::{Call, CallGraph, ESTIMATED_LABEL};
 use crate::series::SeriesList;
 use crate::text::lines;
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
-/// The line `events:` must be among this many lines at the start.
+/// Number of lines at the start of a file that are searched for the `events:` header.
 const HEADER_LINES_MAX: usize = 200;
-/// The calls of a function may cost this share less than the function itself without making it an entry, because writers round costs.
+/// Tolerance for rounded costs. A function counts as an entry point only if its cost exceeds that
+/// of the calls to it by more than this fraction.
 const ROUNDING: f64 = 0.01;
 
 /// Whether the text begins with a header that names its events.
@@ -29,25 +32,26 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 /// Decodes one series per event.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let (costs, mut skipped) = parser::parse(text, limits)?;
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let entries = find_entries(&costs);
     let mut series = SeriesList::new(limits);
     for (column, measure) in events::measures(&costs.events, &costs.creator, source)?.into_iter().enumerate() {
         let graph = graph(&costs, column, &entries);
         let negative = graph.own.iter().filter(|own| **own < 0).count();
         if negative > 0 {
-            let event = crate::text::short(&costs.events[column].name);
-            skipped.report(format!("{negative} negative own costs of the event {event} were left out"));
+            let event = crate::text::truncate_for_error(&costs.events[column].name);
+            skipped.report(format!("{negative} negative self costs of the event {event} were left out"));
         }
         let stacks = graph.into_stacks(&costs.functions, &costs.texts, limits)?;
         if let Some(tables) = stacks.into_tables(&measure.head, measure.factor)? {
-            series.push(source.series_of_app(service, measure.name, &[ESTIMATED], tables))?;
+            series.push(source.series_from_tables(service, measure.name, &[ESTIMATED_LABEL], tables))?;
         }
     }
     Ok(DecodedBody { skipped: skipped.messages(), ..series.into() })
 }
 
-/// For each function, the cost that its recorded callers do not explain, and the cost that they do.
+/// Returns two costs for each function: the part of its inclusive cost that no recorded call
+/// accounts for, and the cost of the recorded calls to it.
 fn balances(costs: &Costs<'_>, column: usize) -> Vec<(f64, f64)> {
     let mut balances: Vec<_> = costs.own.iter().map(|own| (cost(own, column) as f64, 0.0)).collect();
     for (caller, callee, inclusive) in costs.calls.iter().filter(|(caller, callee, _)| caller != callee) {
@@ -59,8 +63,8 @@ fn balances(costs: &Costs<'_>, column: usize) -> Vec<(f64, f64)> {
     balances
 }
 
-/// Whether each function was also called from outside the recording. Only the first event decides, because the memory costs of Xdebug do
-/// not add up.
+/// Flags the entry points: functions that were also called from outside the recording. Only the
+/// first event is used, because Xdebug's memory costs do not add up.
 fn find_entries(costs: &Costs<'_>) -> Vec<bool> {
     balances(costs, 0).into_iter().map(|(unexplained, called)| unexplained > called * ROUNDING + 1.0).collect()
 }
@@ -79,7 +83,7 @@ fn graph(costs: &Costs<'_>, column: usize, entries: &[bool]) -> CallGraph {
     }
 }
 
-/// Costs that a line omits at its end are 0.
+/// Returns the cost of one event. Trailing costs that a line omits are 0.
 fn cost(costs: &[i64], column: usize) -> i64 {
     costs.get(column).copied().unwrap_or_default()
 }

@@ -19,7 +19,7 @@ use serde::de::{self, Deserializer, IgnoredAny, MapAccess, Visitor};
 use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, IntegerVisitor, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// The JSON may be this many times larger than the size limit of the resulting pprof.
@@ -54,7 +54,7 @@ struct Node<'a> {
     hit_count: Option<Number>,
     /// How often each line of the function was hit.
     position_ticks: Option<Vec<LineTicks>>,
-    /// Bytes, in heap profiles.
+    /// The bytes that this node allocated. Only heap profiles have this field.
     self_size: Option<Number>,
     children: Option<Vec<Integer<i64>>>,
     parent: Option<Integer<i64>>,
@@ -77,14 +77,14 @@ struct CallFrame<'a> {
     url: Text<'a>,
     /// First line of the function, counted from 0; -1 = unknown.
     line_number: Option<Number>,
-    /// Its first column, counted likewise.
+    /// First column of the function, counted from 0.
     column_number: Option<Number>,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct LineTicks {
-    /// Counted from 1.
+    /// The source line, counted from 1.
     line: Number,
     ticks: Number,
 }
@@ -105,7 +105,7 @@ impl<'de> Visitor<'de> for SampledNodeVisitor {
     type Value = SampledNode;
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("the number of a node")
+        formatter.write_str("a node id")
     }
 
     fn visit_i64<E>(self, node: i64) -> Result<SampledNode, E> {
@@ -145,10 +145,12 @@ impl Node<'_> {
     fn frame(&self, line: Option<i64>, stacks: &mut Stacks) -> Result<u32, DecodeError> {
         let column = self.call_frame.as_ref().and_then(|frame| frame.column_number).map_or(0, |at| (at.0 + 1.0) as u32);
         let position = self.position();
-        stacks.frames.at_column(SourcePosition { line: line.unwrap_or(position.line), ..position }, column)
+        stacks
+            .frames
+            .intern_position_with_column(SourcePosition { line: line.unwrap_or(position.line), ..position }, column)
     }
 
-    /// Lists the lines that were hit, each with its share of the node's own time.
+    /// Lists the source lines that were sampled, each with its share of the node's self time.
     fn line_shares(&self) -> Vec<(i64, f64)> {
         let hit =
             || self.position_ticks.iter().flatten().filter(|position| position.line.0 >= 1.0 && position.ticks.0 > 0.0);
@@ -177,13 +179,13 @@ pub(crate) fn series(
     }
     // Old files give the start and end in seconds rather than microseconds.
     let second = if flat.is_some() { 1e6 } else { 1.0 };
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let tables = tables(&file, second, body.len(), source, limits)?;
-    Ok(tables.map(|(name, tables)| source.series_of_app(service, name, &[], tables)).into_iter().collect())
+    Ok(tables.map(|(name, tables)| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
 }
 
-/// Returns `__name__` and the profile, or `None` if it is empty. `second` converts the file's start and end to microseconds, and `bytes` is
-/// its size.
+/// Returns `__name__` and the profile, or `None` if the profile is empty. `second` is the factor
+/// that converts the file's start and end to microseconds, and `bytes` is the size of the file.
 fn tables(
     file: &File<'_>,
     second: f64,
@@ -212,18 +214,18 @@ fn tables(
         let lines = of_file.line_shares();
         for &(line, share) in &lines {
             let frame = of_file.frame(Some(line), &mut stacks)?;
-            let at_line = stacks.child_of(stacks.parent(node), frame)?;
+            let at_line = stacks.child_by_frame_id(stacks.parent(node), frame)?;
             stacks.add(at_line, rounder.round(value * share * per_value))?;
         }
         if lines.is_empty() {
             stacks.add(node, rounder.round(value * per_value))?;
         }
     }
-    let kind = TextType::of_suffix(kind)?;
+    let kind = SuffixProfileType::from_suffix(kind)?;
     let (mut head, _) = kind.head(source, Some((INTERVAL_US * NS_PER_US) as i64));
     if let Some(start_ns) = start.map(|start| (start * NS_PER_US) as i64) {
         let end_ns = end.map_or(start_ns, |end| (end * NS_PER_US) as i64);
-        head.time_nanos = source.time_of((start_ns, end_ns)).0;
+        head.time_nanos = source.start_and_duration(start_ns, end_ns).0;
         head.duration_nanos = if end_ns > start_ns { end_ns.saturating_sub(start_ns) } else { head.duration_nanos };
     }
     Ok(stacks.into_tables(&head, 1)?.map(|tables| (kind.name, tables)))
@@ -251,7 +253,7 @@ fn values_from_samples(
     let mut values = vec![0.0; file.nodes.len()];
     for (SampledNode(id), length) in samples.iter().zip(lengths) {
         let Some(at) = known.get(id) else {
-            return Err(not_cpuprofile(format!("a sample names node {id}, which is not among the nodes")));
+            return Err(not_cpuprofile(format!("a sample refers to node {id}, which does not exist")));
         };
         values[*at] += length;
     }
@@ -277,7 +279,7 @@ impl Tree {
         let known: HashMap<i64, usize> = nodes.iter().enumerate().map(|(at, node)| (node.id.0, at)).collect();
         let find = |Integer(id): &Integer<i64>| {
             let at = known.get(id).copied();
-            at.ok_or_else(|| not_cpuprofile(format!("a node names node {id}, which is not among the nodes")))
+            at.ok_or_else(|| not_cpuprofile(format!("a node refers to node {id}, which does not exist")))
         };
         let mut parents = vec![None; nodes.len()];
         for (at, node) in nodes.iter().enumerate() {
@@ -303,7 +305,7 @@ impl Tree {
                     break;
                 }
                 if path.len() > nodes.len() {
-                    return Err(not_cpuprofile("a node is below itself"));
+                    return Err(not_cpuprofile("its call tree contains a cycle"));
                 }
                 path.push(at);
                 next = self.parents[at];
@@ -312,7 +314,7 @@ impl Tree {
                 let is_root = self.parents[at].is_none() && nodes[at].position().function == "(root)";
                 if !is_root {
                     let frame = nodes[at].frame(None, stacks)?;
-                    above = stacks.child_of(above, frame)?;
+                    above = stacks.child_by_frame_id(above, frame)?;
                 }
                 inserted[at] = Some(above);
             }

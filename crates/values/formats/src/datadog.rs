@@ -7,16 +7,17 @@ use serde::Deserialize;
 
 use crate::multipart::Part;
 use crate::series::SeriesList;
-use crate::unpack::unpacked;
+use crate::unpack::decompress;
 use crate::{DecodeLimits, DecodedBody, Format, FormatError, RequestParams, pprof};
 
+/// Datadog's tag names, each with the label name that it is stored under.
 const RENAMED: [(&str, &str); 4] = [
     ("service", label_name::SERVICE_NAME),
     ("runtime-id", "runtime_id"),
     ("git.commit.sha", "service_git_ref"),
     ("git.repository_url", "service_repository"),
 ];
-/// Tags with these starts describe only the profiler.
+/// Tags with these prefixes describe only the profiler, and do not become labels.
 const DROPPED: [&str; 3] = ["_", "profiler_", "go_execution_trace"];
 const TAGS_BYTES_MAX: usize = 16 << 10;
 
@@ -24,14 +25,15 @@ const TAGS_BYTES_MAX: usize = 16 << 10;
 #[serde(default)]
 struct Event {
     tags_profiler: String,
-    /// When the period began, as in RFC 3339.
+    /// The start of the profiled period, as an RFC 3339 timestamp.
     start: serde_json::Value,
 }
 
 impl Event {
     fn parse(parts: &[Part]) -> Result<Self, FormatError> {
         let Some(part) = parts.iter().find(|part| part.name == "event") else { return Ok(Self::default()) };
-        let invalid = |error| FormatError::malformed(format!("the event of Datadog's profiler is not valid: {error}"));
+        let invalid =
+            |error| FormatError::malformed(format!("the `event` part of the Datadog upload is not valid: {error}"));
         serde_json::from_slice(&part.content).map_err(invalid)
     }
 
@@ -40,12 +42,15 @@ impl Event {
     }
 }
 
-/// Older profilers send fields in place of the event.
+/// Whether a form comes from a Datadog profiler. It has a part `event` or, from older profilers,
+/// `tags[]` fields.
 pub(crate) fn is_recognised(parts: &[Part]) -> bool {
     let has = |names: [&str; 2]| parts.iter().any(|part| names.contains(&&*part.name));
     has(["event", "tags[]"]) && !has(["profile", "jfr"])
 }
 
+/// Decodes each pprof and JFR file of a Datadog upload with `read`, and labels the series with the
+/// upload's tags.
 pub(crate) fn series(
     parts: &[Part],
     source: &RequestParams,
@@ -60,16 +65,17 @@ pub(crate) fn series(
     let mut skipped = Vec::new();
     let is_other = |name: &str| name == "event" || name.contains(".json") || name.contains(".trace");
     for Part { name, content, .. } in parts.iter().filter(|part| part.is_file && !is_other(&part.name)) {
-        let mut plain = unpacked(content, room.max(1))?;
+        let mut plain = decompress(content, room.max(1))?;
         room = room.saturating_sub(plain.len());
-        let format = match Format::of(&plain) {
+        let format = match Format::detect(&plain) {
             Ok(format @ (Format::Jfr | Format::Pprof)) => format,
             _ if name.contains(".pprof") => Format::Pprof,
             _ => continue,
         };
         let is_delta = name.contains("delta-");
         if format == Format::Pprof && !plain.is_empty() {
-            // The profiles of Node.js and the deltas of Go state the end of their period as their time.
+            // Node.js profiles and Go's delta profiles carry the end of their period as their
+            // timestamp, instead of the start.
             let is_late = |time_ns: i64, duration_ns: i64| {
                 let is_near_end = |start_ns: i64| {
                     time_ns.abs_diff(start_ns.saturating_add(duration_ns)) < duration_ns.unsigned_abs() / 2
@@ -82,7 +88,8 @@ pub(crate) fn series(
         }
         let decoded = read(format, &plain, &source)?;
         for mut one in decoded.series {
-            // Go's profiles of blocking and of mutexes have the same types.
+            // Go's block and mutex profiles have the same sample types, so only the file name
+            // distinguishes them.
             if name.contains("block.pprof") {
                 one.labels
                     .iter_mut()
@@ -109,7 +116,9 @@ fn add_tags(event: &Event, parts: &[Part], mut source: RequestParams) -> Result<
         tags.extend([",", &String::from_utf8_lossy(&part.content)]);
     }
     if tags.len() > TAGS_BYTES_MAX {
-        return Err(FormatError::malformed(format!("the tags have more than {TAGS_BYTES_MAX} bytes")));
+        return Err(FormatError::malformed(format!(
+            "the tags of the Datadog upload exceed the limit of {TAGS_BYTES_MAX} bytes"
+        )));
     }
     for (name, value) in tags.split(',').map(str::trim).map(|tag| tag.split_once(':').unwrap_or((tag, "true"))) {
         if !name.is_empty() && !Meaning::Noise.has(name) && !DROPPED.iter().any(|start| name.starts_with(start)) {

@@ -5,7 +5,7 @@ mod foreign;
 mod json;
 mod protobuf;
 
-pub use self::captures::INSTRUMENTS;
+pub use self::captures::INSTRUMENTS_TRACE_ERROR;
 use crate::text::{is_text, lines, text};
 use crate::unpack::first_bytes;
 use crate::{Format, austin, callgrind, folded, go_text, jemalloc, perf_script, pstats, tree};
@@ -21,12 +21,12 @@ pub enum DetectError {
     Foreign {
         /// A description of the file, such as "a ZIP archive".
         what: &'static str,
-        /// What to do instead.
+        /// Advice for the user, such as how to convert the file.
         advice: &'static str,
     },
     /// Only some of the lines end in a count.
     #[error(
-        "{counted} of {lines} lines end in a count: these are neither folded stacks nor stacks that count one each"
+        "{counted} of {lines} lines end in a count: either every line must end in a count (folded stacks) or none (one stack per line)"
     )]
     Mixed {
         /// Number of lines with a count.
@@ -49,11 +49,12 @@ impl Format {
     ///
     /// # Errors
     /// If the format is not supported. The error describes the file, if it is recognised.
-    pub fn of(body: &[u8]) -> Result<Self, DetectError> {
+    pub fn detect(body: &[u8]) -> Result<Self, DetectError> {
         if body.is_empty() {
             return Err(DetectError::Empty);
         }
-        // Recording pipelines often compress while they write.
+        // JFR recordings are often compressed while they are written, so also check the first
+        // decompressed bytes.
         if body.starts_with(JFR_MAGIC) || first_bytes::<{ JFR_MAGIC.len() }>(body) == JFR_MAGIC {
             return Ok(Self::Jfr);
         }
@@ -86,7 +87,7 @@ fn of_text(text: &str) -> Result<Format, DetectError> {
 /// Detects the text formats that can be recognised from their beginning. `None` if the text may be plain stacks.
 pub(crate) fn structured(text: &str) -> Option<Result<Format, DetectError>> {
     let is_found = |is_recognised: fn(&str) -> bool, format| is_recognised(text).then_some(Ok(format));
-    // A panic comes first, because a log of any kind may precede it.
+    // Check for Go text first, because a goroutine dump may be preceded by log output of any kind.
     is_found(go_text::is_recognised, Format::GoText)
         .or_else(|| json::format(text))
         .or_else(|| captures::text(text).or_else(|| foreign::text(text)).map(Err))
@@ -110,7 +111,8 @@ struct LineCounts {
     count_first: usize,
     /// Lines that could be a stack without a count.
     stacks: usize,
-    /// Lines with several frames. A list of single words could be anything.
+    /// Lines with several stack frames. At least one is required, because a list of single words
+    /// could be any kind of file.
     multi_frame: usize,
 }
 
@@ -144,13 +146,14 @@ fn stacks(text: &str) -> Result<Format, DetectError> {
         // Allow one line for the table's header.
         0 if table_rows > 0 && table_rows + 1 >= all => Err(DetectError::Foreign {
             what: "a table of stacks and counts",
-            advice: "put a space in place of the separator before each count",
+            advice: "replace the separator before each count with a space",
         }),
         0 if count_first == all => Err(DetectError::Foreign {
             what: "a list with the counts before the stacks",
-            advice: "put each count behind its stack",
+            advice: "put each count after its stack",
         }),
-        // These are counts with units, such as `5ms`. Let the decoder report the invalid line.
+        // The lines end in counts with units, such as `5ms`. Let the decoder report the invalid
+        // line.
         0 if numbered == all => Ok(Format::Folded),
         0 if stacks == all && multi_frame > 0 => Ok(Format::Lines),
         0 => Err(DetectError::Unknown),

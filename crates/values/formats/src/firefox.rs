@@ -1,7 +1,9 @@
-//! Decodes the processed format of the Firefox Profiler, which the profiler saves and samply writes.
+//! Decodes the processed format of the Firefox Profiler, which the profiler saves and samply
+//! writes.
 //!
-//! A sample counts its weight × the interval as wall-clock time, and the CPU time that its thread used since the sample before. Threads with
-//! equal names become one series of each type.
+//! Each sample contributes its weight times the interval as wall-clock time. It also contributes
+//! the CPU time that its thread used since the previous sample. Threads with the same name are
+//! merged into one series per profile type.
 
 mod file;
 mod stack_reader;
@@ -16,35 +18,37 @@ use self::stack_reader::StackReader;
 use crate::json::{self, Rounder};
 use crate::series::SeriesList;
 use crate::stacks::Stacks;
-use crate::text::short;
-use crate::text_type::TextType;
+use crate::text::truncate_for_error;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 /// The JSON may be this many times larger than the size limit of the resulting pprof.
 const BODY_PER_PROFILE_MAX: usize = 16;
-/// Maximum number of names of threads. Further threads share one name.
+/// Maximum number of distinct thread names. Further threads are grouped as `other threads`.
 const NAMES_MAX: usize = 1000;
 const NS_PER_MS: f64 = 1e6;
-/// The [types](TextType::of_suffix) that a thread can have.
+/// The name suffixes of the [profile types](SuffixProfileType::from_suffix) that a thread can have.
 const KINDS: [&str; 4] = ["wall", "cpu", "bytes", "alloc_space"];
 
 /// A column of values, with the stacks that they belong to.
 struct Measurement<'a> {
     stacks: &'a [f64],
-    /// Empty = each sample counts 1.
+    /// The value of each sample. If empty, each sample counts as 1.
     values: &'a [f64],
-    /// Converts a value to nanoseconds or bytes.
+    /// The factor that converts a value to nanoseconds or bytes.
     factor: f64,
 }
 
+/// Decodes a processed Firefox profile into one series per thread name and profile type.
 pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     if body.len() / BODY_PER_PROFILE_MAX > limits.bytes_max {
         return Err(DecodeError::TooLarge { limit: limits.bytes_max }.into());
     }
     let text = json::text(body);
     let file: File<'_> = serde_json::from_str(&text).map_err(not_firefox)?;
-    let (service, _) = TextType::split_suffix(&source.app.app);
-    let (time_nanos, duration_nanos) = source.time_of(file.span_ns());
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
+    let (start_ns, end_ns) = file.span_ns();
+    let (time_nanos, duration_nanos) = source.start_and_duration(start_ns, end_ns);
     let mut series = SeriesList::new(limits);
     let mut negative = 0_usize;
     for (name, threads) in group_by_name(&file.threads) {
@@ -57,7 +61,8 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
                 for Measurement { stacks: ids, values, factor } in measurements(&file, thread, suffix)? {
                     for (at, id) in ids.iter().enumerate() {
                         let value = if values.is_empty() { 1.0 } else { values.get(at).copied().unwrap_or_default() };
-                        // Allocations list what was freed as negative values, which is expected.
+                        // Allocation tables list freed memory as negative values, so those are not
+                        // reported as a problem.
                         negative += usize::from(value < 0.0 && suffix != "alloc_space");
                         if value > 0.0 {
                             let node = reader.node(*id, &mut stacks)?;
@@ -66,11 +71,12 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
                     }
                 }
             }
-            let kind = TextType::of_suffix(suffix)?;
+            let kind = SuffixProfileType::from_suffix(suffix)?;
             let mut head = kind.head(source, Some((file.interval_ms() * NS_PER_MS) as i64)).0;
-            (head.time_nanos, head.duration_nanos) = (time_nanos, duration_nanos);
+            head.time_nanos = time_nanos;
+            head.duration_nanos = duration_nanos;
             if let Some(tables) = stacks.into_tables(&head, 1)? {
-                series.push(source.series_of_app(service, kind.name, &[("profile_name", &name)], tables))?;
+                series.push(source.series_from_tables(service, kind.name, &[("profile_name", &name)], tables))?;
             }
         }
     }
@@ -102,7 +108,7 @@ fn group_by_name<'a>(threads: &'a [Thread<'a>]) -> Vec<(String, Vec<&'a Thread<'
     groups
 }
 
-/// What a thread has of one of the [`KINDS`].
+/// Returns the columns of a thread that measure `kind`, which is one of [`KINDS`].
 fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Result<Vec<Measurement<'a>>, FormatError> {
     let samples = &thread.samples;
     let weighted =
@@ -112,7 +118,10 @@ fn measurements<'a>(file: &File<'_>, thread: &'a Thread<'_>, kind: &str) -> Resu
         "tracing-ms" => ("wall", NS_PER_MS),
         "bytes" => ("bytes", 1.0),
         other => {
-            return Err(not_firefox(format!("the weightType {:?} is not samples, tracing-ms or bytes", short(other))));
+            return Err(not_firefox(format!(
+                "the weightType {:?} is not samples, tracing-ms or bytes",
+                truncate_for_error(other)
+            )));
         }
     };
     Ok(match kind {

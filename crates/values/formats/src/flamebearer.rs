@@ -1,12 +1,12 @@
 //! Decodes flamebearer documents (version 1, format `single`): the JSON flame graphs that the legacy routes return and users save.
 
 use flamelake_model::SECOND_NS;
-use flamelake_pprof::ProfileHead;
+use flamelake_pprof::ProfileHeader;
 use serde::Deserialize;
 
 use crate::stacks::{ROOT, Stacks};
-use crate::text::short;
-use crate::text_type::TextType;
+use crate::text::truncate_for_error;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 const VERSION: u32 = 1;
@@ -17,7 +17,8 @@ struct Document {
     flamebearer: Bars,
     #[serde(default)]
     metadata: Metadata,
-    /// Present in server responses. It is untyped because its shape differs between releases.
+    /// The timeline, which only server responses have. It is untyped because its shape differs
+    /// between releases.
     #[serde(default)]
     timeline: serde_json::Value,
 }
@@ -45,33 +46,36 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         .map_err(|error| FormatError::malformed(format!("the flamebearer document is not valid: {error}")))?;
     let metadata = document.metadata;
     if document.version.unwrap_or(VERSION) != VERSION || !["", "single"].contains(&metadata.format.as_str()) {
-        return Err(FormatError::malformed("the flamebearer document is not of version 1 and format single"));
+        return Err(FormatError::malformed(
+            "unsupported flamebearer document: only version 1 with the format `single` is supported",
+        ));
     }
     let mut stacks = Stacks::new(limits, text.len());
     if !add_bars(&mut stacks, &document.flamebearer)? {
-        return Err(FormatError::malformed("the flamebearer document's levels are damaged"));
+        return Err(FormatError::malformed("the flamebearer document is not valid: its `levels` are inconsistent"));
     }
     let is_time = metadata.units == "samples" && metadata.sample_rate > 0;
     let unit = match metadata.units.as_str() {
         "samples" if is_time => "nanoseconds",
         "samples" | "objects" | "goroutines" | "lock_samples" | "" => "count",
         "lock_nanoseconds" => "nanoseconds",
-        other => short(other),
+        other => truncate_for_error(other),
     };
-    let kind = if metadata.name.is_empty() { "samples" } else { short(&metadata.name) };
-    let (service, stated) = TextType::split_suffix(&source.app.app);
-    let own = TextType::of_suffix(kind).ok().or(stated);
-    let (time_nanos, duration_nanos) = source.time_of(time_range(&document.timeline));
-    let head = ProfileHead {
+    let kind = if metadata.name.is_empty() { "samples" } else { truncate_for_error(&metadata.name) };
+    let (service, stated) = SuffixProfileType::split_suffix(&source.app.app);
+    let own = SuffixProfileType::from_suffix(kind).ok().or(stated);
+    let (start_ns, end_ns) = time_range(&document.timeline);
+    let (time_nanos, duration_nanos) = source.start_and_duration(start_ns, end_ns);
+    let head = ProfileHeader {
         sample_types: vec![(kind.to_owned(), unit.to_owned())],
         time_nanos,
         duration_nanos,
-        ..ProfileHead::default()
+        ..ProfileHeader::default()
     };
     let factor = if is_time { (SECOND_NS / metadata.sample_rate).max(1) } else { 1 };
     let name = own.map_or("process_cpu", |kind| kind.name);
     let tables = stacks.into_tables(&head, factor)?;
-    Ok(tables.map(|tables| source.series_of_app(service, name, &[], tables)).into_iter().collect())
+    Ok(tables.map(|tables| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
 }
 
 /// Start and end of a timeline in nanoseconds; 0 = unknown. The timeline has one value per step.
@@ -162,10 +166,13 @@ mod tests {
     #[test]
     fn damaged_documents_are_refused() {
         for (from, to) in [("[0,5,1,1]", "[0,5,1]"), ("[0,5,1,1]", "[0,5,1,9]"), ("[0,5,1,1]", "[9,5,1,1]")] {
-            assert_eq!(seen(&DOCUMENT.replace(from, to)).unwrap_err(), "the flamebearer document's levels are damaged");
+            assert_eq!(
+                seen(&DOCUMENT.replace(from, to)).unwrap_err(),
+                "the flamebearer document is not valid: its `levels` are inconsistent"
+            );
         }
         for (from, to) in [("\"version\":1", "\"version\":2"), ("\"single\"", "\"double\"")] {
-            assert!(seen(&DOCUMENT.replace(from, to)).unwrap_err().ends_with("of version 1 and format single"));
+            assert!(seen(&DOCUMENT.replace(from, to)).unwrap_err().ends_with("with the format `single` is supported"));
         }
     }
 }

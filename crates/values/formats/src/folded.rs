@@ -5,12 +5,12 @@ use std::borrow::Cow;
 
 use crate::skipped::SkippedParts;
 use crate::stacks::{NO_STACK, Stacks};
-use crate::text::{lines, short};
+use crate::text::{lines, truncate_for_error};
 use crate::{DecodeLimits, FormatError};
 
 /// Maximum length of a line in the format `lines`.
 const LINE_BYTES_MAX: usize = 64 << 10;
-/// Fractional counts are stored as millionths.
+/// Scale factor for fractional counts, which are stored as millionths.
 const MILLION: i64 = 1_000_000;
 
 /// The result of parsing folded stacks.
@@ -23,15 +23,17 @@ pub(crate) struct FoldedStacks {
 }
 
 /// Parses lines of `<stack> <count>`. The count is the text after the last space or tab.
-pub(crate) fn groups(text: &str, limits: DecodeLimits) -> Result<FoldedStacks, FormatError> {
+pub(crate) fn parse_folded(text: &str, limits: DecodeLimits) -> Result<FoldedStacks, FormatError> {
     match read(text, limits, 1)? {
         Some(folded) => Ok(folded),
         // Fractional counts are rare, so only files that have them pay for a second pass.
-        None => read(text, limits, MILLION)?.ok_or_else(|| FormatError::malformed("a count is too exact")),
+        None => read(text, limits, MILLION)?
+            .ok_or_else(|| FormatError::malformed("a count in the folded stacks has too many decimal places")),
     }
 }
 
-/// Returns `None` at the first fractional count if `per_count` is 1.
+/// Parses folded stacks, scaling each count by `per_count`. If `per_count` is 1, returns `None` at
+/// the first fractional count.
 fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<FoldedStacks>, FormatError> {
     let mut folded =
         FoldedStacks { stacks: Stacks::new(limits, text.len()), per_count, skipped: SkippedParts::default() };
@@ -46,16 +48,16 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         let (stack, count) = match split(line) {
             Some(parts) => parts,
             // Samplers write a bare count for a thread without a stack.
-            None if Count::of(line).is_some() => (NO_STACK, line),
+            None if Count::parse(line).is_some() => (NO_STACK, line),
             None => {
                 folded.skipped.add_line(at);
                 continue;
             }
         };
-        let value = match Count::of(count) {
+        let value = match Count::parse(count) {
             Some(Count::Whole(value)) => value.saturating_mul(per_count),
             Some(Count::Decimal(_)) if per_count == 1 => return Ok(None),
-            // The cast saturates.
+            // The cast to `i64` saturates instead of overflowing.
             Some(Count::Decimal(value)) => (value * per_count as f64).round() as i64,
             None if (is_truncated(text, line) && !starts_like_number(count))
                 || is_remark(stack, count)
@@ -74,12 +76,12 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
         folded.stacks.add_folded(unquoted(stack).as_bytes(), value)?;
     }
     if counted > 0 && counted == twice {
-        let text = "each line ends in two counts, as difffolded.pl writes them: send the two profiles that were compared, each by itself";
+        let text = "each line ends in two counts, as difffolded.pl writes them: send each of the two compared profiles separately";
         return Err(FormatError::malformed(text));
     }
     if counted == 0 && folded.skipped.lines > 0 {
         return Err(FormatError::malformed(
-            "no line ends in a count; stacks that count one each have the format lines",
+            "no line ends in a count; if each line is one stack without a count, use the format `lines`",
         ));
     }
     if negative > 0 {
@@ -89,7 +91,7 @@ fn read(text: &str, limits: DecodeLimits, per_count: i64) -> Result<Option<Folde
 }
 
 /// Parses one stack per line, skipping blank lines and comments.
-pub(crate) fn each_line(text: &str, limits: DecodeLimits) -> Result<Stacks, FormatError> {
+pub(crate) fn parse_lines(text: &str, limits: DecodeLimits) -> Result<Stacks, FormatError> {
     let mut stacks = Stacks::new(limits, text.len());
     for (at, line) in lines(text) {
         if line.len() > LINE_BYTES_MAX {
@@ -102,8 +104,8 @@ pub(crate) fn each_line(text: &str, limits: DecodeLimits) -> Result<Stacks, Form
     Ok(stacks)
 }
 
-/// Whether a line is a comment. Ruby frames that start with `#<` are not, and neither is a stack of several frames whose first starts with
-/// `#`.
+/// Whether a line is a comment. Two kinds of line start with `#` and are still stacks: Ruby frames
+/// that start with `#<`, and lines with several frames.
 pub(crate) fn is_comment(line: &str) -> bool {
     let Some(rest) = line.strip_prefix('#') else { return false };
     match rest.as_bytes().first() {
@@ -122,7 +124,8 @@ pub(crate) fn split(line: &str) -> Option<(&str, &str)> {
         count = count.trim_end();
         let frame = count.trim_end_matches(|c: char| is_number_char(c) || c.is_whitespace());
         if count[frame.len()..].starts_with(char::is_whitespace) {
-            (stack, count) = (&line[..start + frame.len()], count[frame.len()..].trim_start());
+            stack = &line[..start + frame.len()];
+            count = count[frame.len()..].trim_start();
         }
     }
     let stack = stack.trim_end_matches([' ', '\t']);
@@ -141,7 +144,7 @@ pub(crate) enum Count {
 }
 
 impl Count {
-    pub(crate) fn of(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         if let Ok(whole) = text.parse() {
             return Some(Self::Whole(whole));
         }
@@ -182,10 +185,11 @@ fn unquoted(stack: &str) -> Cow<'_, str> {
 
 /// Whether the last word of the stack is a count too.
 fn ends_in_count(stack: &str) -> bool {
-    stack.ends_with(|c: char| c.is_ascii_digit()) && split(stack).is_some_and(|(_, word)| Count::of(word).is_some())
+    stack.ends_with(|c: char| c.is_ascii_digit()) && split(stack).is_some_and(|(_, word)| Count::parse(word).is_some())
 }
 
-/// Whether the file was truncated in this line: it is the last one and has no line ending.
+/// Whether this line looks like the cut-off end of a truncated file: it is the last line, has
+/// several frames, and has no line ending.
 fn is_truncated(text: &str, line: &str) -> bool {
     text.ends_with(line) && line.contains(';')
 }
@@ -210,11 +214,11 @@ fn bad_count_message(text: &str) -> String {
     let is_grouped =
         text.starts_with(|c: char| c.is_ascii_digit()) && text.chars().all(|c| is_number_char(c) || c.is_whitespace());
     let advice = if is_grouped {
-        "write it without separators, decimals behind a point"
+        "write it without thousands separators, and use a point for decimals"
     } else {
         "write a whole number after the last space"
     };
-    format!("{:?} is not a count; {advice}", short(text))
+    format!("{:?} is not a count; {advice}", truncate_for_error(text))
 }
 
 #[cfg(test)]
@@ -224,7 +228,7 @@ mod tests {
 
     /// The sum of the counts, and the messages about skipped lines.
     fn sum(text: &str) -> Result<(f64, Vec<String>), String> {
-        let folded = groups(text, limits()).map_err(|refused| refused.to_string())?;
+        let folded = parse_folded(text, limits()).map_err(|refused| refused.to_string())?;
         Ok((folded.stacks.sum() as f64 / folded.per_count as f64, folded.skipped.messages()))
     }
 
@@ -248,7 +252,7 @@ mod tests {
 
     #[test]
     fn a_semicolon_at_the_end_is_not_a_frame() {
-        assert_eq!(crate::shown::shown("main;load; 4\n"), crate::shown::shown("main;load 4\n"));
+        assert_eq!(crate::shown::render_file("main;load; 4\n"), crate::shown::render_file("main;load 4\n"));
     }
 
     #[test]

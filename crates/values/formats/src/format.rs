@@ -25,13 +25,13 @@ pub enum Format {
     PerfScript,
     /// A trace of Chrome's Performance panel.
     ChromeTrace,
-    /// The processed format of the Firefox Profiler, which samply writes too.
+    /// The processed format of the Firefox Profiler, which samply also writes.
     Firefox,
     /// The format of Valgrind's callgrind, which Xdebug writes too.
     Callgrind,
     /// The files of Python's cProfile.
     Pstats,
-    /// Go's profiles as text, and its dumps of goroutines.
+    /// Go's text profiles (`?debug=1`) and goroutine dumps.
     GoText,
     /// The heap files of jemalloc.
     Jemalloc,
@@ -44,7 +44,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// All formats.
+    /// All supported formats.
     pub const ALL: [Self; 19] = [
         Self::Pprof,
         Self::Jfr,
@@ -68,7 +68,7 @@ impl Format {
     ];
 
     /// The format's name in the parameter `format` and the flag `--format`.
-    pub fn word(self) -> &'static str {
+    pub fn name(self) -> &'static str {
         match self {
             Self::Pprof => "pprof",
             Self::Jfr => "jfr",
@@ -96,11 +96,12 @@ impl Format {
     pub fn from_name(word: &str) -> Option<Self> {
         match word {
             "groups" | "collapsed" => Some(Self::Folded),
-            _ => Self::ALL.into_iter().find(|format| format.word() == word),
+            _ => Self::ALL.into_iter().find(|format| format.name() == word),
         }
     }
 
-    /// Whether detecting this format is reliable. A short body of any kind can pass for a tree, a trie or lines.
+    /// Whether detection of this format is reliable. Almost any short body can be mistaken for the
+    /// formats `tree`, `trie` and `lines`.
     pub(crate) fn is_certain(self) -> bool {
         !matches!(self, Self::Lines | Self::Tree | Self::Trie)
     }

@@ -1,6 +1,6 @@
 //! Stores each stack frame of a profile once: by name, by position in the source code, or by address in a binary.
 
-use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
+use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, TablesBuilder};
 use hashbrown::HashMap;
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
@@ -17,10 +17,12 @@ pub(crate) struct SourcePosition<'a> {
     pub(crate) line: i64,
 }
 
-/// The name, the file, and the line and column of the start.
+/// Identifies a function by the string indexes of its name and file, and by its start line and
+/// column.
 type FunctionKey = (u32, u32, i64, u32);
 
-/// The tables of one profile. Their size limit keeps the ids of frames within 32 bits.
+/// Interns the stack frames of one profile. The profile's size limit keeps frame ids within 32
+/// bits.
 #[derive(Debug)]
 pub(crate) struct FrameTable {
     pub(crate) tables: TablesBuilder,
@@ -30,7 +32,7 @@ pub(crate) struct FrameTable {
     /// Ids of the mappings by path and build id. `addresses` holds their frame ids.
     binaries: Map<(u32, u32), u64>,
     addresses: Map<(u64, u64), u32>,
-    /// The results of [`Self::listed_text`].
+    /// Caches the results of [`Self::intern_indexed_string`] by the string's index in the input file.
     listed: Map<usize, u32>,
 }
 
@@ -47,31 +49,36 @@ impl FrameTable {
     }
 
     /// Interns a frame by name and returns its id.
-    pub(crate) fn named(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
+    pub(crate) fn intern_name(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
         self.tables.location(name, 0).map(|frame| frame as u32)
     }
 
     /// Interns a frame with a source position. Functions with the same name in different files stay distinct.
-    pub(crate) fn at(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
+    pub(crate) fn intern_position(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
         let SourcePosition { function, file, start_line, line } = position;
         let name = self.tables.text(function.as_bytes())?;
         let filename = self.tables.text(file.as_bytes())?;
-        self.of_texts(name, filename, start_line, line)
+        self.intern_function_line(name, filename, start_line, line)
     }
 
-    /// Like [`Self::at`], for a function of JavaScript that begins at this column, counted from 1. In a bundle, only that tells it apart.
-    pub(crate) fn at_column(&mut self, position: SourcePosition<'_>, column: u32) -> Result<u32, DecodeError> {
+    /// Like [`Self::intern_position`], for a JavaScript function that starts at `column`, counted from 1. In a
+    /// minified bundle, only the column distinguishes functions.
+    pub(crate) fn intern_position_with_column(
+        &mut self,
+        position: SourcePosition<'_>,
+        column: u32,
+    ) -> Result<u32, DecodeError> {
         if column == 0 || position.file.is_empty() {
-            return self.at(position);
+            return self.intern_position(position);
         }
         let name = self.tables.text(position.function.as_bytes())?;
         let filename = self.tables.text(position.file.as_bytes())?;
         self.of_function((name, filename, position.start_line, column), position.line)
     }
 
-    /// Interns a text that has a number in its file. Each number is looked up once, because a small file can refer to a long text very
-    /// often.
-    pub(crate) fn listed_text(&mut self, number: usize, text: &str) -> Result<u32, DecodeError> {
+    /// Interns a string that has the index `number` in the input file's string table. The result is
+    /// cached by that index, because a small file can refer to a long string many times.
+    pub(crate) fn intern_indexed_string(&mut self, number: usize, text: &str) -> Result<u32, DecodeError> {
         if let Some(known) = self.listed.get(&number) {
             return Ok(*known);
         }
@@ -80,13 +87,13 @@ impl FrameTable {
         Ok(new)
     }
 
-    /// Forgets the numbers of [`Self::listed_text`]. Call it before switching to another list of texts.
-    pub(crate) fn forget_list(&mut self) {
+    /// Clears the cache of [`Self::intern_indexed_string`]. Call it before switching to another string table.
+    pub(crate) fn clear_indexed_strings(&mut self) {
         self.listed = Map::default();
     }
 
-    /// Like [`Self::at`], for interned texts.
-    pub(crate) fn of_texts(
+    /// Like [`Self::intern_position`], for a function name and a file name that are already interned.
+    pub(crate) fn intern_function_line(
         &mut self,
         name: u32,
         filename: u32,
@@ -121,9 +128,10 @@ impl FrameTable {
         Ok(new)
     }
 
-    /// Interns a frame without a name, by the interned path and build id of its binary. `address` counts from the start of that binary, so
-    /// all processes of a program share their stacks.
-    pub(crate) fn in_binary(&mut self, filename: u32, build_id: u32, address: u64) -> Result<u32, DecodeError> {
+    /// Interns a frame that has no function name, given the interned path and build id of its
+    /// binary. `address` is relative to the start of the binary, so all processes of a program
+    /// share their stacks.
+    pub(crate) fn intern_address(&mut self, filename: u32, build_id: u32, address: u64) -> Result<u32, DecodeError> {
         let mapping = match self.binaries.get(&(filename, build_id)) {
             Some(known) => *known,
             None => {
@@ -141,10 +149,11 @@ impl FrameTable {
         Ok(new)
     }
 
-    pub(crate) fn finish(self, head: &ProfileHead) -> Result<Tables, DecodeError> {
+    /// Adds the profile's header and returns the finished tables.
+    pub(crate) fn finish(self, head: &ProfileHeader) -> Result<Tables, DecodeError> {
         if self.binaries.is_empty() {
             return self.tables.finish(head);
         }
-        self.tables.finish(&ProfileHead { has_mapping: true, ..head.clone() })
+        self.tables.finish(&ProfileHeader { has_mapping: true, ..head.clone() })
     }
 }

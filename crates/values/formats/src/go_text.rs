@@ -1,29 +1,32 @@
-//! Decodes the profiles that Go writes as text (`?debug=1`), and dumps of goroutines (`?debug=2`, a panic).
+//! Decodes Go's text profiles (`?debug=1`) and goroutine dumps (`?debug=2`, or the output of a
+//! panic).
 //!
-//! They get the same names and types as the binary profiles. A text has a header line, and then one record per stack: its values, `@` and
-//! its addresses, followed by one line `# address function+offset file:line` per frame.
+//! They get the same names and types as Go's binary profiles. A text profile has a header line and
+//! then one record per stack. A record has its values, `@` and its addresses, followed by one line
+//! `# address function+offset file:line` per frame.
 
 mod dump;
 mod labels;
 
 use flamelake_model::{is_state, label_name};
-use flamelake_pprof::{DecodeError, ProfileHead};
+use flamelake_pprof::{DecodeError, ProfileHeader};
 
 use crate::frame_table::SourcePosition;
 use crate::rows::Rows;
 use crate::skipped::SkippedParts;
 use crate::text::lines;
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams, heap_samples};
 
-/// What the header says that a text measures.
+/// The kind of a Go text profile, according to its header line.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Kind<'a> {
-    /// Goroutines, threads, or a profile that the program has defined.
+    /// A profile that counts goroutines, threads, or objects that the program defines. Holds the
+    /// profile's name.
     Count(&'a str),
-    /// The number is the sampling rate in bytes.
+    /// A heap profile, with its sampling rate in bytes.
     Heap(i64),
-    /// `mutex` or `block`.
+    /// A contention profile, with its name: `mutex` or `block`.
     Contention(&'static str),
 }
 
@@ -45,14 +48,14 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// `__name__` and the header.
-    fn naming(self) -> (&'a str, ProfileHead) {
+    /// Returns the value of `__name__` and the profile's header for this kind.
+    fn naming(self) -> (&'a str, ProfileHeader) {
         let pair = |kind: &str, unit: &str| (kind.to_owned(), unit.to_owned());
-        let head = |sample_types: Vec<(String, String)>| ProfileHead {
+        let head = |sample_types: Vec<(String, String)>| ProfileHeader {
             period_type: sample_types[0].clone(),
             period: 1,
             sample_types,
-            ..ProfileHead::default()
+            ..ProfileHeader::default()
         };
         match self {
             Self::Count("goroutine") => ("goroutines", head(vec![pair("goroutine", "count")])),
@@ -62,7 +65,8 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Reads the values before the `@` of a record. Go has already multiplied the values of mutexes by their sampling period.
+    /// Parses the values before the `@` of a record. Go has already scaled the values of mutex
+    /// profiles by their sampling period.
     fn values(self, text: &str, cycles_per_second: f64) -> Option<Vec<i64>> {
         match self {
             Self::Count(_) => Some(vec![text.trim().parse().ok()?]),
@@ -76,16 +80,17 @@ impl<'a> Kind<'a> {
     }
 }
 
-/// The lines that are neither empty nor the fence of a code block.
+/// Iterates over the numbered lines, skipping empty lines and Markdown code fences.
 fn content(text: &str) -> impl Iterator<Item = (usize, &str)> {
     lines(text).map(|(at, line)| (at, line.trim())).filter(|(_, line)| !line.is_empty() && !line.starts_with("```"))
 }
 
+/// Whether the text is a Go text profile or contains a goroutine dump.
 pub(crate) fn is_recognised(text: &str) -> bool {
     Kind::of(text).is_some() || dump::is_recognised(text)
 }
 
-/// Decodes one series.
+/// Decodes a Go text profile or goroutine dump into one series.
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut rows = Rows::new(limits);
     let mut skipped = SkippedParts::default();
@@ -94,11 +99,12 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         None => dump::read(text, &mut rows, &mut skipped).map(|()| Kind::Count("goroutine"))?,
     };
     let (name, head) = kind.naming();
-    // The profiles that a program defines may have the path of a package as their name.
+    // A custom profile may be named after a package path, so replace everything except letters and
+    // digits.
     let name = name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     let is_cumulative = !matches!(kind, Kind::Count(_));
     let duration_nanos = if is_cumulative { 0 } else { source.duration_ns() };
-    let tables = rows.finish(&ProfileHead { time_nanos: source.from_ns, duration_nanos, ..head })?;
+    let tables = rows.finish(&ProfileHeader { time_nanos: source.from_ns, duration_nanos, ..head })?;
     let labels: &[_] = if is_cumulative {
         &[(label_name::DELTA, "true")]
     } else if is_state(&format!(":{name}")) {
@@ -106,10 +112,10 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
     } else {
         &[(label_name::STATES, "*")]
     };
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let is_empty = tables.samples() == 0;
     let series =
-        vec![source.series_of_app(service, &name, if is_empty && is_cumulative { &[] } else { labels }, tables)];
+        vec![source.series_from_tables(service, &name, if is_empty && is_cumulative { &[] } else { labels }, tables)];
     let (series, idle) = if is_empty { (Vec::new(), series) } else { (series, Vec::new()) };
     Ok(DecodedBody { series, idle, skipped: skipped.messages(), ..DecodedBody::default() })
 }
@@ -123,14 +129,14 @@ fn read_records(text: &str, kind: Kind<'_>, rows: &mut Rows, skipped: &mut Skipp
         }
         if Kind::of(line).is_some() {
             skipped
-                .report(format!("another profile begins in line {at} and was left out: send each profile by itself"));
+                .report(format!("another profile begins in line {at} and was left out: send each profile separately"));
             break;
         }
         if line.starts_with(['#', 'c', 's']) && (line.starts_with('#') || line.contains('=')) {
             continue;
         }
         if matches!(kind, Kind::Contention(_)) && cycles_per_second.is_none() {
-            return Err(FormatError::malformed("not a Go profile as text: it has no valid line cycles/second"));
+            return Err(FormatError::malformed("invalid Go text profile: it has no valid `cycles/second` line"));
         }
         let record = line.split_once('@').and_then(|(values, addresses)| {
             Some((kind.values(values, cycles_per_second.unwrap_or(1) as f64)?, addresses))
@@ -158,7 +164,8 @@ fn read_records(text: &str, kind: Kind<'_>, rows: &mut Rows, skipped: &mut Skipp
     Ok(())
 }
 
-/// Reads `address function+offset file:line`, of which all but the address may be missing.
+/// Parses and interns a frame of the form `address function+offset file:line`. Only the address is
+/// required.
 fn frame(line: &str, rows: &mut Rows) -> Result<Option<u32>, DecodeError> {
     let (address, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
     // Threads that the runtime starts have only the address 0.
@@ -172,7 +179,9 @@ fn frame(line: &str, rows: &mut Rows) -> Result<Option<u32>, DecodeError> {
     };
     let (file, line) = place.trim().rsplit_once(':').unwrap_or_default();
     let function = &if function.is_empty() { address } else { function }.replace(dump::TYPE_ARGUMENTS, "");
-    rows.frames.at(SourcePosition { function, file, start_line: 0, line: line.parse().unwrap_or(0) }).map(Some)
+    rows.frames
+        .intern_position(SourcePosition { function, file, start_line: 0, line: line.parse().unwrap_or(0) })
+        .map(Some)
 }
 
 #[cfg(test)]

@@ -1,9 +1,11 @@
-//! The counts of sampling heap profilers, which Go and jemalloc both write as `objects: bytes [objects: bytes]`.
+//! Parses the counts of sampling heap profilers, which Go and jemalloc both write as `objects:
+//! bytes [objects: bytes]`.
 //!
-//! Both sample once per `rate` bytes on average, so an object of `size` bytes is seen with the probability 1 − e^(−size / rate). Their text
-//! files hold what was seen. Dividing by that probability gives the estimate that `go tool pprof` and `jeprof` show.
+//! Both take one sample per `rate` bytes on average, so an object of `size` bytes is sampled with
+//! the probability 1 − e^(−size / rate). The text files hold the sampled counts. Dividing by that
+//! probability gives the estimate that `go tool pprof` and `jeprof` show.
 
-use flamelake_pprof::ProfileHead;
+use flamelake_pprof::ProfileHeader;
 
 /// The sample types of a heap profile, as Go names and orders them.
 const TYPES: [(&str, &str); 4] =
@@ -20,7 +22,7 @@ pub(crate) fn parse(text: &str, rate: i64) -> Option<([i64; 4], &str)> {
 
 fn pair(text: &str, rate: i64) -> Option<[i64; 2]> {
     let (objects, bytes) = text.split_once(':')?;
-    // Counters that race with the dump can fall below zero.
+    // A counter can be negative if it was updated while the dump was written.
     let number = |text: &str| text.trim().parse::<i64>().ok().map(|number| number.max(0));
     let objects = number(objects)?;
     let bytes = number(bytes)?;
@@ -32,12 +34,12 @@ fn pair(text: &str, rate: i64) -> Option<[i64; 2]> {
 }
 
 /// The header of a heap profile. Without `has_allocations`, it has only the last two values of [`parse`].
-pub(crate) fn head(rate: i64, has_allocations: bool) -> ProfileHead {
+pub(crate) fn head(rate: i64, has_allocations: bool) -> ProfileHeader {
     let types = &TYPES[if has_allocations { 0 } else { 2 }..];
-    ProfileHead {
+    ProfileHeader {
         sample_types: types.iter().map(|(kind, unit)| ((*kind).to_owned(), (*unit).to_owned())).collect(),
         period_type: ("space".to_owned(), "bytes".to_owned()),
         period: rate,
-        ..ProfileHead::default()
+        ..ProfileHeader::default()
     }
 }

@@ -5,18 +5,20 @@
 use std::collections::HashMap;
 
 use flamelake_model::label_name;
-use flamelake_pprof::{DecodeError, ProfileHead};
+use flamelake_pprof::{DecodeError, ProfileHeader};
 
 use crate::rows::Rows;
 use crate::skipped::SkippedParts;
 use crate::text::lines;
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams, heap_samples};
 
 const HEADER: &str = "heap_v2/";
-/// Programs that are loaded below this address are not relocated, so their addresses are already those of their files.
+/// Programs that are loaded below this address are not relocated, so their runtime addresses equal
+/// the addresses in the binary.
 const FIXED_BELOW: u64 = 1 << 32;
-/// The functions through which programs enter the allocator, without the prefixes of bundled copies.
+/// The allocator's entry points, without prefixes such as `je_` that bundled copies of jemalloc
+/// add.
 const ALLOCATOR: [&str; 9] =
     ["malloc", "calloc", "realloc", "mallocx", "rallocx", "xallocx", "posix_memalign", "aligned_alloc", "memalign"];
 const NO_NAMES: &str = "the file has addresses but no function names: to see names, send the output of `jeprof --collapsed PROGRAM FILE` as \
@@ -32,12 +34,13 @@ struct Mapping<'a> {
     is_allocator: bool,
 }
 
-/// What a file says about its addresses.
+/// The memory map and the symbol table of a heap file, which are used to resolve its addresses.
 #[derive(Debug, Default)]
 struct AddressBook<'a> {
-    /// Sorted by address.
+    /// The memory map, sorted by start address.
     mappings: Vec<Mapping<'a>>,
-    /// For each address, the frames of its function and of those inlined there, leaf first, and whether it is an entry of the allocator.
+    /// For each address: the frames of its function and of the functions inlined there, leaf first,
+    /// and whether it is an entry point of the allocator.
     names: HashMap<u64, (Vec<u32>, bool)>,
 }
 
@@ -47,6 +50,7 @@ fn content(text: &str) -> impl Iterator<Item = (usize, &str)> {
         .filter(|(_, line)| !line.is_empty() && !line.starts_with(['#', '`']))
 }
 
+/// Whether the text is a jemalloc heap file, with or without the symbol table that jeprof prepends.
 pub(crate) fn is_recognised(text: &str) -> bool {
     let mut lines = content(text).map(|(_, line)| line);
     lines.next().is_some_and(|first| {
@@ -58,18 +62,18 @@ pub(crate) fn is_recognised(text: &str) -> bool {
 pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -> Result<DecodedBody, FormatError> {
     let mut lines = content(text).skip_while(|(_, line)| !line.starts_with(HEADER));
     let rate = lines.next().and_then(|(_, line)| line[HEADER.len()..].parse::<i64>().ok());
-    let rate =
-        rate.ok_or_else(|| FormatError::malformed("not a heap file of jemalloc: it has no line heap_v2/RATE"))?;
+    let rate = rate.ok_or_else(|| FormatError::malformed("not a jemalloc heap file: it has no `heap_v2/RATE` line"))?;
     let counts = |line: &str| heap_samples::parse(line.strip_prefix("t*:")?, rate).map(|(values, _)| values);
     let has_allocations = content(text).filter_map(|(_, line)| counts(line)).any(|values| values[1] > 0);
     let mut rows = Rows::new(limits);
     let mut skipped = SkippedParts::default();
     let book = AddressBook::read(text, &mut rows)?;
-    // The counts before the first stack are totals, and those of single threads are parts of `t*`.
+    // The stack line that is waiting for its `t*` counts. Other counts are ignored: those before
+    // the first stack are totals, and per-thread counts are included in `t*`.
     let mut pending: Option<(usize, &str)> = None;
     for (at, line) in lines.take_while(|(_, line)| *line != "MAPPED_LIBRARIES:") {
         if line.starts_with(HEADER) {
-            skipped.report(format!("another profile begins in line {at} and was left out: send each file by itself"));
+            skipped.report(format!("another profile begins in line {at} and was left out: send each file separately"));
             break;
         } else if let Some(addresses) = line.strip_prefix('@') {
             pending.replace((at, addresses)).into_iter().for_each(|(at, _)| skipped.add_line(at));
@@ -78,19 +82,19 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         {
             let addresses: Option<Vec<u64>> = addresses.split_whitespace().map(hex).collect();
             let invalid =
-                || FormatError::malformed(format!("not a heap file of jemalloc: line {at} is not a list of addresses"));
+                || FormatError::malformed(format!("not a jemalloc heap file: line {at} is not a list of addresses"));
             let stack = book.stack(&addresses.ok_or_else(invalid)?, &mut rows, limits)?;
             rows.add(stack, Vec::new(), &values[if has_allocations { 0 } else { 2 }..])?;
         }
     }
     pending.into_iter().for_each(|(at, _)| skipped.add_line(at));
     let tables =
-        rows.finish(&ProfileHead { time_nanos: source.from_ns, ..heap_samples::head(rate, has_allocations) })?;
+        rows.finish(&ProfileHeader { time_nanos: source.from_ns, ..heap_samples::head(rate, has_allocations) })?;
     let mut decoded = DecodedBody { skipped: skipped.messages(), ..DecodedBody::default() };
     if tables.samples() > 0 {
         let labels: &[_] = if has_allocations { &[(label_name::DELTA, "true")] } else { &[] };
-        let (service, _) = TextType::split_suffix(&source.app.app);
-        decoded.series.push(source.series_of_app(service, "memory", labels, tables));
+        let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
+        decoded.series.push(source.series_from_tables(service, "memory", labels, tables));
         decoded.warnings.extend(book.names.is_empty().then(|| NO_NAMES.to_owned()));
     }
     Ok(decoded)
@@ -111,7 +115,8 @@ impl<'a> AddressBook<'a> {
             let is_allocator = names
                 .iter()
                 .any(|name| ALLOCATOR.contains(&name.trim_start_matches("_rjem_").trim_start_matches("je_")));
-            let frames = names.iter().rev().map(|name| rows.frames.named(name.as_bytes())).collect::<Result<_, _>>()?;
+            let frames =
+                names.iter().rev().map(|name| rows.frames.intern_name(name.as_bytes())).collect::<Result<_, _>>()?;
             book.names.insert(address, (frames, is_allocator));
         }
         let map = content(text).skip_while(|(_, line)| *line != "MAPPED_LIBRARIES:");
@@ -120,9 +125,11 @@ impl<'a> AddressBook<'a> {
         Ok(book)
     }
 
-    /// The frames of a stack, leaf first. Those of the allocator are left out, so that the memory is the own cost of its caller.
+    /// Resolves the addresses of a stack to frames, leaf first. The allocator's frames are omitted,
+    /// so that the memory becomes the self cost of the calling function.
     fn stack(&self, addresses: &[u64], rows: &mut Rows, limits: DecodeLimits) -> Result<Vec<u32>, DecodeError> {
-        // A return address follows its call, which may be the last instruction of a function.
+        // Subtract 1 from return addresses to get into the call instruction, which may be the last
+        // instruction of its function.
         let calls: Vec<u64> =
             addresses.iter().enumerate().map(|(at, address)| address.saturating_sub(u64::from(at > 0))).collect();
         let in_library = calls.iter().take_while(|call| self.mapping(**call).is_some_and(|(_, own)| own.is_allocator));
@@ -134,10 +141,14 @@ impl<'a> AddressBook<'a> {
                 (Some((frames, _)), _) => stack.extend(frames),
                 (None, Some((at, mapping))) => {
                     let relative = (call - mapping.start).saturating_add(mapping.offset);
-                    let path = rows.frames.listed_text(at, mapping.path)?;
-                    stack.push(rows.frames.in_binary(path, 0, if *call < FIXED_BELOW { *call } else { relative })?);
+                    let path = rows.frames.intern_indexed_string(at, mapping.path)?;
+                    stack.push(rows.frames.intern_address(
+                        path,
+                        0,
+                        if *call < FIXED_BELOW { *call } else { relative },
+                    )?);
                 }
-                (None, None) => stack.push(rows.frames.named(format!("{call:#x}").as_bytes())?),
+                (None, None) => stack.push(rows.frames.intern_name(format!("{call:#x}").as_bytes())?),
             }
             if stack.len() > limits.bytes_max {
                 return Err(DecodeError::TooLarge { limit: limits.bytes_max });
@@ -152,8 +163,8 @@ impl<'a> AddressBook<'a> {
     }
 }
 
-/// Splits `outer--inner` into its functions, without the `<address>` that jeprof appends to names. Inlining is never deeper than the limit,
-/// which bounds the work per address.
+/// Splits `outer--inner` into its functions, and removes the `<address>` that jeprof appends to
+/// names. The number of splits is limited to bound the work per address.
 fn split_inlined(names: &str) -> Vec<&str> {
     const INLINED_MAX: usize = 256;
     let mut all = Vec::new();
@@ -172,7 +183,8 @@ fn split_inlined(names: &str) -> Vec<&str> {
 }
 
 impl<'a> Mapping<'a> {
-    /// Reads `start-end rights offset device inode path`. `None` for memory that belongs to no file.
+    /// Parses `start-end permissions offset device inode path`. `None` for memory that is not
+    /// backed by a file.
     fn read(line: &'a str) -> Option<Self> {
         let mut rest = line;
         let mut word = || {

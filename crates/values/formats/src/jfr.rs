@@ -33,8 +33,9 @@ use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 pub(crate) use labels_snapshot::LabelsSnapshot;
 
-/// Decodes one profile per chunk and kind of profile, or per kind if [`Schedule`] keeps the recording together. `labels` is the form part
-/// of that name. An unfinished tail is skipped and reported.
+/// Decodes a recording into one profile per chunk and kind of profile. [`Schedule`] may combine
+/// several chunks into one profile. `labels` is the form part of that name. An unfinished last
+/// chunk is skipped and reported.
 pub(crate) fn series(
     body: &[u8],
     labels: Option<&[u8]>,
@@ -51,7 +52,8 @@ pub(crate) fn series(
     let mut rest = body;
     let mut has_chunk = false;
     let mut unfinished = 0;
-    // Each chunk lists its stacks once, but several kinds may use them.
+    // Limit the total size of the profiles. A chunk lists each stack once, but every kind of
+    // profile gets its own copy.
     let mut bytes = 0;
     let bytes_max = body.len().saturating_add(limits.bytes_max).saturating_mul(4);
     while !rest.is_empty() {
@@ -61,7 +63,8 @@ pub(crate) fn series(
             break;
         };
         match read_chunk(raw, &mut profiles) {
-            // In a chunk that is still being written, the header and the tables may be out of step.
+            // In a chunk that is still being written, the header and the tables may be
+            // inconsistent.
             Err(FormatError::Malformed(_)) if raw.is_open() => {
                 profiles.drop_chunk();
                 unfinished = before;
@@ -85,7 +88,7 @@ pub(crate) fn series(
                 unfinished = rest.len();
                 break;
             }
-            return broken("behind a chunk stands something else");
+            return broken("a chunk is followed by data that is not a JFR chunk");
         }
     }
     if !has_chunk {
@@ -104,7 +107,7 @@ pub(crate) fn series(
              jdk.ExecutionSample, or record with settings=profile",
         ));
     }
-    let message = format!("the recording is unfinished: what its last {unfinished} bytes hold was left out");
+    let message = format!("the recording is unfinished: its last {unfinished} bytes were left out");
     Ok(DecodedBody {
         series,
         idle: profiles.idle,

@@ -1,7 +1,9 @@
-//! Decodes the files of profilers into the series of tables that the push path takes. Every route uses the same decoder for a format.
+//! Decodes the files of profilers into series that can be ingested. Every route uses the same
+//! decoder for a format.
 //!
-//! Decoders check only what the push path can no longer see: the shape of the input, and how large it may grow. The push path checks
-//! labels, time window, samples and rate once for all protocols. The crate has no I/O and no async code.
+//! Decoders check only what ingestion cannot check later: the structure of the input, and its
+//! decoded size. Labels, time window, samples and rate are checked during ingestion, once for all
+//! protocols. The crate has no I/O and no async code.
 
 mod format;
 mod series;
@@ -39,21 +41,22 @@ mod stackprof;
 mod tree;
 
 use flamelake_model::label_name;
-use flamelake_pprof::{DecodeError, ProfileHead, RejectReason, Tables};
+use flamelake_pprof::{DecodeError, ProfileHeader, RejectReason, Tables};
 
 pub use app_name::{AppName, quoted_value};
 pub use body::{decode, stated_format};
-pub use detect::{DetectError, INSTRUMENTS, packed_capture};
+pub use detect::{DetectError, INSTRUMENTS_TRACE_ERROR, packed_capture};
 pub use format::Format;
 pub use pprof::{is_average, pprof_name};
 pub use series::{Content, DecodedBody, PushSeries, RawProfile};
 pub use text_type::is_type_suffix;
-pub use unpack::{is_compressed, unpacked};
+pub use unpack::{decompress, is_compressed};
 
-/// Smaller timestamps count from the boot of a machine: no profile predates 2001, and no machine has been up for 31 years.
+/// Timestamps below this value are relative to the boot of a machine: no profile predates 2001, and
+/// no machine has been up for 31 years.
 const YEAR_2001_NS: i64 = 1_000_000_000_000_000_000;
 
-/// Limits for decoding one body. The limits of sizes and counts must be above zero.
+/// Limits and options for decoding one request body. Size and count limits must be above zero.
 #[derive(Clone, Copy, Debug)]
 pub struct DecodeLimits {
     /// Maximum size of a decompressed part, and of the resulting profile as a pprof message.
@@ -70,14 +73,15 @@ pub struct DecodeLimits {
     pub age_max_ns: i64,
     /// How far a profile's time may be in the future. 0 = no limit.
     pub ahead_max_ns: i64,
-    /// Whether samples of JFR get the name of their thread as a label.
+    /// If true, JFR samples get the name of their thread pool as the label `thread_name`.
     pub names_threads: bool,
-    /// Whether allocations of JFR get their class as a frame, also if an agent has pushed the recording.
+    /// If true, JFR allocation samples from agents get the allocated class as an extra leaf frame.
+    /// Uploaded files always get it.
     pub names_classes: bool,
 }
 
 impl DecodeLimits {
-    /// Limits only the size, for a file that is viewed and not stored.
+    /// Creates limits that restrict only the size, for a file that is viewed and not stored.
     pub const fn of_bytes(bytes: usize) -> Self {
         Self {
             bytes_max: bytes,
@@ -93,7 +97,7 @@ impl DecodeLimits {
     }
 }
 
-/// What the query string of a request states about its profile.
+/// The query parameters of an ingest request, which describe its profile.
 #[derive(Clone, Debug)]
 pub struct RequestParams {
     /// The name of the application, with its labels.
@@ -102,29 +106,31 @@ pub struct RequestParams {
     pub from_ns: i64,
     /// End of the profile, in nanoseconds since the Unix epoch.
     pub until_ns: i64,
-    /// If true, the profile gets the time `from_ns`, whatever time its file states.
+    /// If true, the profile gets the time `from_ns`, regardless of the time in its file.
     pub is_now: bool,
     /// Whether the query string states a time. If not, `from_ns` is the current time, and a time in the file takes precedence.
     pub has_time: bool,
     /// Samples per second. 0 = values are not scaled.
     pub sample_rate: u32,
-    /// The client's name for the profiler.
+    /// The name of the profiler, as the client reports it, such as `pyspy`.
     pub spy: String,
 }
 
 impl RequestParams {
-    /// The service that the request names, for reports about a body that could not be decoded.
+    /// The service name in the request. It is used to report a body that could not be decoded.
     pub fn service(&self) -> &str {
         let stated = self.app.labels.get(label_name::SERVICE_NAME).filter(|name| !name.is_empty());
-        stated.map_or_else(|| text_type::TextType::split_suffix(&self.app.app).0, String::as_str)
+        stated.map_or_else(|| text_type::SuffixProfileType::split_suffix(&self.app.app).0, String::as_str)
     }
 
-    /// Whether an agent has sent the profile, and not a person with a file. Dashboards depend on the stacks of agents.
-    pub(crate) fn is_of_agent(&self) -> bool {
+    /// Whether the profile comes from an agent rather than from a manual upload. The stacks of
+    /// agents are not altered by default, because dashboards depend on them.
+    pub(crate) fn is_from_agent(&self) -> bool {
         !["", "unknown", "flamelake-push"].contains(&self.spy.as_str())
     }
 
-    /// Nanoseconds between two samples; `None`: values are not scaled.
+    /// Nanoseconds between two samples. `None` if the sample rate is 0, which means that values are
+    /// not scaled.
     pub(crate) fn period_ns(&self) -> Option<i64> {
         (self.sample_rate > 0).then(|| 1_000_000_000 / i64::from(self.sample_rate))
     }
@@ -133,14 +139,15 @@ impl RequestParams {
         self.until_ns.saturating_sub(self.from_ns).max(0)
     }
 
-    /// A header that has only the time and duration of the request.
-    pub(crate) fn head(&self) -> ProfileHead {
-        ProfileHead { time_nanos: self.from_ns, duration_nanos: self.duration_ns(), ..ProfileHead::default() }
+    /// Creates a profile header that has only the time and duration of the request.
+    pub(crate) fn head(&self) -> ProfileHeader {
+        ProfileHeader { time_nanos: self.from_ns, duration_nanos: self.duration_ns(), ..ProfileHeader::default() }
     }
 
-    /// Start and duration of a profile whose file states its first and last moment. The query string takes precedence over the file. A
-    /// file gets the current time if its clock counts from the boot of its machine.
-    pub(crate) fn time_of(&self, (start_ns, end_ns): (i64, i64)) -> (i64, i64) {
+    /// Chooses the start and duration of a profile whose file covers `start_ns` to `end_ns`. The
+    /// query string takes precedence over the file. The request's time is also used if the file's
+    /// clock counts from the boot of its machine.
+    pub(crate) fn start_and_duration(&self, start_ns: i64, end_ns: i64) -> (i64, i64) {
         let own_ns = end_ns.saturating_sub(start_ns).max(0);
         if self.has_time || start_ns < YEAR_2001_NS {
             return (self.from_ns, Some(self.duration_ns()).filter(|stated| *stated > 0).unwrap_or(own_ns));
@@ -169,8 +176,15 @@ impl RequestParams {
         PushSeries { labels, profiles: vec![RawProfile { content, id: String::new() }] }
     }
 
-    /// As [`series`](Self::series); where the client names the service, the application's name is kept as `app_name`.
-    pub(crate) fn series_of_app(&self, app: &str, name: &str, more: &[(&str, &str)], tables: Tables) -> PushSeries {
+    /// Like [`series`](Self::series), for decoded tables. If the client sets `service_name`, the
+    /// application name is kept in the label `app_name`.
+    pub(crate) fn series_from_tables(
+        &self,
+        app: &str,
+        name: &str,
+        more: &[(&str, &str)],
+        tables: Tables,
+    ) -> PushSeries {
         let mut series = self.series(app, name, more, Content::Tables(Box::new(tables)));
         let has = |wanted: &str| self.app.labels.get(wanted).is_some_and(|value| !value.is_empty());
         if has(label_name::SERVICE_NAME) && !has("app_name") {
@@ -180,13 +194,14 @@ impl RequestParams {
     }
 }
 
-/// Why a body is refused.
+/// Why a request body could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum FormatError {
     /// The body does not match its format.
     #[error("{0}")]
     Malformed(String),
-    /// The application's name does not state what is measured. This is a variant of its own because the response depends on the format.
+    /// The suffix of the application name is not a known profile type. This is a separate variant
+    /// because the response depends on the format.
     #[error(
         "pyroscopeIngesterAdapter failed to convert metadata: unknown profile type: {0}; end the name in .cpu, .wall, .inuse_space or another of docs/ingest.md"
     )]
@@ -204,7 +219,7 @@ pub enum FormatError {
     Limit {
         /// The limit that is exceeded.
         reason: RejectReason,
-        /// Tells the client what to change.
+        /// A message for the client that explains what to change.
         message: String,
     },
 }
@@ -214,7 +229,7 @@ impl FormatError {
         Self::Malformed(what.into())
     }
 
-    /// The reason under which metrics count the refusal.
+    /// The value of the `reason` label in the discard metrics.
     pub fn reason(&self) -> RejectReason {
         match self {
             Self::Malformed(_) | Self::UnknownType(_) | Self::Otlp { .. } => RejectReason::MalformedProfile,

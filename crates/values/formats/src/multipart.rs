@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-/// Maximum number of parts. No SDK comes near it.
+/// Maximum number of parts in a form. SDKs send far fewer.
 const PARTS_MAX: usize = 1000;
 /// Maximum size of a part's headers.
 const HEADER_BYTES_MAX: usize = 16 << 10;
@@ -19,23 +19,25 @@ pub(crate) struct Part {
 /// Splits a form into its named parts, in order.
 pub(crate) fn parts(content_type: &str, body: &Bytes) -> Result<Vec<Part>, String> {
     let boundary = parameter(content_type, "boundary").filter(|boundary| (1..=70).contains(&boundary.len()));
-    let boundary = boundary.ok_or("the Content-Type has no boundary of 1 to 70 characters")?;
+    let boundary = boundary.ok_or("the Content-Type of the multipart form has no boundary of 1 to 70 characters")?;
     let delimiter = format!("--{boundary}").into_bytes();
     let mut parts = Vec::new();
-    let mut at = next_line(body, 0, &delimiter).ok_or("the body does not hold the boundary of its Content-Type")?;
+    let mut at = next_line(body, 0, &delimiter)
+        .ok_or("the multipart body does not contain the boundary given in its Content-Type")?;
     for _ in 0..PARTS_MAX {
         let rest = &body[at..];
         if rest.starts_with(b"--") {
             return Ok(parts);
         }
-        let rest_at = at + line_end(rest).ok_or("a boundary is not followed by a line end")?;
+        let rest_at = at + line_end(rest).ok_or("a multipart boundary is not followed by a line break")?;
         let window = &body[rest_at..body.len().min(rest_at + HEADER_BYTES_MAX)];
         let (headers, content) = match find(window, b"\r\n\r\n") {
             _ if window.starts_with(b"\r\n") => (&window[..0], rest_at + 2),
             Some(end) => (&window[..end], rest_at + end + 4),
-            None => return Err(format!("the headers of a part do not end within {HEADER_BYTES_MAX} bytes")),
+            None => return Err(format!("the headers of a multipart part do not end within {HEADER_BYTES_MAX} bytes")),
         };
-        let after = next_line(body, content.saturating_sub(2), &delimiter).ok_or("the last part does not end")?;
+        let after = next_line(body, content.saturating_sub(2), &delimiter)
+            .ok_or("the last part of the multipart body has no closing boundary")?;
         // The line break before a boundary is not part of the content.
         let end = (after - delimiter.len()).saturating_sub(2).max(content);
         if let Some((name, is_file)) = name(headers) {
@@ -43,7 +45,7 @@ pub(crate) fn parts(content_type: &str, body: &Bytes) -> Result<Vec<Part>, Strin
         }
         at = after;
     }
-    Err(format!("the body has more than {PARTS_MAX} parts"))
+    Err(format!("the multipart body has more than {PARTS_MAX} parts"))
 }
 
 /// Finds the next delimiter at the start of a line, and returns the offset after it.
@@ -150,7 +152,7 @@ mod tests {
     #[test]
     fn broken_bodies_are_told() {
         let no_boundary = names("multipart/form-data", "--b1--").unwrap_err();
-        assert_eq!(no_boundary, "the Content-Type has no boundary of 1 to 70 characters");
+        assert_eq!(no_boundary, "the Content-Type of the multipart form has no boundary of 1 to 70 characters");
         assert!(names(TYPE, "").is_err());
         assert!(names(TYPE, "--b1\r\nno end").is_err());
         assert!(names(TYPE, "--b1\r\n\r\nno end").is_err());

@@ -51,7 +51,9 @@ fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<
         return Err("the request has no dictionary".to_owned());
     }
     if is_newest && raw.json_layout == wire::JSON_LAYOUT_1_7 {
-        return Err("its names are those of opentelemetry-proto 1.7, not of version 1 as its header says".to_owned());
+        return Err(
+            "the request uses the field names of opentelemetry-proto 1.7, but its header declares version 1".to_owned()
+        );
     }
     let evidence = match raw.json_layout {
         _ if is_newest => Evidence::Certain(Layout::V1_10),
@@ -67,8 +69,9 @@ fn read(raw: &RawExport, is_newest: bool, budget: &impl MemoryBudget) -> Result<
     }
 }
 
-/// Decodes a request whose wire types fit both 1.10, where field 2 of a sample has attributes, and 1.9, where it has values. A dictionary
-/// contains only entries that are used, so the request is 1.10 if some attribute is not referenced from anywhere else.
+/// Decodes a request whose wire types fit both 1.10 and 1.9. Field 2 of a sample holds attribute
+/// indexes in 1.10, and values in 1.9. A dictionary contains only entries that are used, so the
+/// request is 1.10 if some attribute is not referenced from anywhere else.
 fn decode_ambiguous(raw: &RawExport, budget: &impl MemoryBudget) -> Result<Export, String> {
     match decode_newest(raw, budget) {
         Ok(export) if are_attributes_used_elsewhere(&export) => older::v1_9(raw, budget).or(Ok(export)),

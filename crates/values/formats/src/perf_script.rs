@@ -7,13 +7,13 @@ mod header;
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::{DecodeError, ProfileHead};
+use flamelake_pprof::{DecodeError, ProfileHeader};
 
 use crate::perf_script::header::{Event, sampling_period_ns};
 use crate::skipped::SkippedParts;
 use crate::stacks::{ROOT, Stacks};
 use crate::text::lines;
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 /// Maximum number of event kinds in one file.
@@ -53,7 +53,7 @@ fn is_record(line: &str) -> bool {
     line.contains(" PERF_RECORD_")
 }
 
-/// The events of one kind.
+/// The summed stacks of one kind of perf event.
 struct EventStacks {
     /// Number of events per stack.
     events: Stacks,
@@ -77,7 +77,7 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
             odd += 1;
             if odd == 1 {
                 skipped.report(format!(
-                    "line {at} is neither an event nor a frame of perf script; lines like it were left out"
+                    "line {at} of the perf script output is neither an event nor a stack frame; such lines were left out"
                 ));
             }
             continue;
@@ -90,7 +90,9 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
         let key = (event.kind, event.period.is_some());
         if kinds.len() >= KINDS_MAX && !kinds.contains_key(&key) {
-            return Err(FormatError::malformed(format!("the text has more than {KINDS_MAX} kinds of events")));
+            return Err(FormatError::malformed(format!(
+                "the perf script output has more than {KINDS_MAX} kinds of events"
+            )));
         }
         let kind = kinds.entry(key).or_insert_with(|| {
             let new = || Stacks::new(limits, 0);
@@ -102,15 +104,15 @@ pub(crate) fn series(text: &str, source: &RequestParams, limits: DecodeLimits) -
         }
     }
     if kinds.is_empty() {
-        return Err(FormatError::malformed("the text of perf script has no events"));
+        return Err(FormatError::malformed("the perf script output has no events"));
     }
     let period_ns = sampling_period_ns(text).or(source.period_ns());
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let mut series = Vec::new();
     for ((event, _), EventStacks { events, periods }) in kinds {
         for (name, head, stacks, factor) in measures(event, events, periods, period_ns, source)? {
             let tables = stacks.into_tables(&head, factor)?;
-            series.extend(tables.map(|tables| source.series_of_app(service, name, &[], tables)));
+            series.extend(tables.map(|tables| source.series_from_tables(service, name, &[], tables)));
         }
     }
     Ok(DecodedBody { series, skipped: skipped.messages(), ..DecodedBody::default() })
@@ -134,7 +136,7 @@ fn add(stacks: &mut Stacks, program: &str, frames: &[Frame<'_>], value: i64) -> 
 }
 
 /// A profile's name, its header, its stacks, and the factor for their values.
-type Measure = (&'static str, ProfileHead, Stacks, i64);
+type Measure = (&'static str, ProfileHeader, Stacks, i64);
 
 fn measures(
     event: &str,
@@ -143,7 +145,7 @@ fn measures(
     period_ns: Option<i64>,
     source: &RequestParams,
 ) -> Result<Vec<Measure>, FormatError> {
-    let cpu = TextType::of_suffix("cpu")?;
+    let cpu = SuffixProfileType::from_suffix("cpu")?;
     match (event.rsplit('/').next().unwrap_or(event), periods) {
         // The periods of clock events are nanoseconds.
         ("cpu-clock" | "task-clock", Some(periods)) => {
@@ -158,12 +160,12 @@ fn measures(
         (_, periods) => {
             let own = (event.replace(':', "_"), "count".to_owned());
             let samples = ("samples".to_owned(), "count".to_owned());
-            let head = |kind: &(String, String)| ProfileHead {
+            let head = |kind: &(String, String)| ProfileHeader {
                 sample_types: vec![kind.clone()],
                 period_type: own.clone(),
                 time_nanos: source.from_ns,
                 duration_nanos: source.duration_ns(),
-                ..ProfileHead::default()
+                ..ProfileHeader::default()
             };
             let is_tracepoint = event.contains(':') && periods.is_none();
             let mut out = vec![("perf", head(if is_tracepoint { &own } else { &samples }), events, 1)];
@@ -176,7 +178,7 @@ fn measures(
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Frame<'a> {
     Function(&'a str),
-    /// The function is unknown, so the frame is named after its binary.
+    /// A frame whose function is unknown. It is named after its binary.
     Binary(&'a str),
 }
 

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use crate::{Content, PushSeries};
 use crate::{DecodeLimits, FormatError, RequestParams};
 
-/// A time within the year 1970 is treated as missing.
+/// The end of the year 1970. Earlier timestamps are treated as missing.
 const YEAR_1970_NS: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
 /// An entry of the client's `sample_type_config`. Units and sampling are taken from the profile itself.
@@ -32,6 +32,7 @@ pub(crate) struct SampleType {
     _sampled: Option<bool>,
 }
 
+/// The client's `sample_type_config`, keyed by the name of the sample type.
 pub(crate) type SampleTypes = HashMap<String, SampleType>;
 
 /// Reads a `sample_type_config`.
@@ -40,7 +41,7 @@ pub(crate) fn sample_types(json: &[u8]) -> Result<SampleTypes, FormatError> {
         .map_err(|error| FormatError::malformed(format!("sample_type_config is not valid: {error}")))
 }
 
-/// Whether the name of an aggregation declares values that are averaged over time.
+/// Whether an `aggregation` setting means that values are averaged over time instead of summed.
 pub fn is_average(aggregation: &str) -> bool {
     ["average", "avg"].iter().any(|word| aggregation.eq_ignore_ascii_case(word))
 }
@@ -53,7 +54,8 @@ pub fn pprof_name(message: &[u8]) -> Result<String, DecodeError> {
     Ok(parts(message)?.name(None))
 }
 
-/// Corrects a profile whose time is its end. `is_late` tells that from its time and its duration.
+/// Moves a profile's timestamp from the end of its period to the start, if `is_late(time_ns,
+/// duration_ns)` returns true.
 pub(crate) fn move_to_start(message: &mut Vec<u8>, is_late: impl Fn(i64, i64) -> bool) -> Result<(), DecodeError> {
     let ProfileFields { time_ns, duration_ns, .. } = parts(message)?;
     if is_late(time_ns, duration_ns) {
@@ -86,7 +88,8 @@ pub(crate) fn series(
         append_field(&mut message, 9, FieldValue::Int(source.from_ns as u64));
     }
     let Declarations { states, is_cumulative } = parts.declarations(&name, types, source);
-    // Heap and lock profiles of SDKs cover the time of the request without stating it. Cumulative values cover an unknown, longer time.
+    // The heap and lock profiles of SDKs have no duration, so use that of the request. Cumulative
+    // values are excluded, because they cover an unknown, longer time.
     if parts.duration_ns <= 0 && source.duration_ns() > 0 && !is_cumulative {
         append_field(&mut message, 10, FieldValue::Int(source.duration_ns() as u64));
     }
@@ -96,7 +99,7 @@ pub(crate) fn series(
     Ok(Some(source.series(&source.app.app, &name, &declared, Content::Pprof(message.into()))))
 }
 
-/// What the client says about the values of a profile.
+/// How the values of a profile must be aggregated, as declared by the client.
 struct Declarations {
     /// The sample types that are averaged over time, as the value of the label `__states__`.
     states: String,
@@ -270,7 +273,9 @@ impl Repair<'_> {
                     let part = reader.bytes()?;
                     let part = self.function(part, functions, &mut texts);
                     if texts.bytes > bytes_max {
-                        return Err("its functions with their files are longer than a profile may be");
+                        return Err(
+                            "the profile exceeds the size limit after its file names were added to its function names",
+                        );
                     }
                     append_field(&mut out, 5, FieldValue::Bytes(&part));
                     functions += 1;

@@ -10,16 +10,18 @@ use std::collections::HashMap;
 use flamelake_model::SECOND_NS;
 
 use self::marshal::{Document, Value};
-use crate::call_graph::{Call, CallGraph, ESTIMATED, Function};
-use crate::text_type::TextType;
+use crate::call_graph::{Call, CallGraph, ESTIMATED_LABEL, Function};
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
-/// Whether a file begins with a dictionary that is empty, or whose first key is a tuple of three.
+/// Whether a file looks like pstats: it begins with a marshalled dictionary that is empty, or whose
+/// first key is a tuple of three items.
 pub(crate) fn is_recognised(body: &[u8]) -> bool {
     matches!(body, [b'{' | 0xfb, b'0'] | [b'{' | 0xfb, b')' | 0xa9, 3, ..] | [b'{' | 0xfb, b'(' | 0xa8, 3, 0, 0, 0, ..])
 }
 
-/// Decodes one series. It is wall-clock time unless the request says CPU time, because the file does not name its clock.
+/// Decodes a pstats file into one series. The file does not name its clock, so the type is
+/// wall-clock time unless the request specifies CPU time.
 pub(crate) fn series(
     body: &[u8],
     source: &RequestParams,
@@ -28,15 +30,19 @@ pub(crate) fn series(
     let document = marshal::read(body).map_err(not_pstats)?;
     let mut reader = Reader::new(&document, body.len());
     reader.read().map_err(not_pstats)?;
-    let (service, stated) = TextType::split_suffix(&source.app.app);
-    let kind = stated.filter(|kind| kind.scaled.is_some()).map_or_else(|| TextType::of_suffix("wall"), Ok)?;
+    let (service, stated) = SuffixProfileType::split_suffix(&source.app.app);
+    let kind =
+        stated.filter(|kind| kind.scaled.is_some()).map_or_else(|| SuffixProfileType::from_suffix("wall"), Ok)?;
     let stacks = reader.graph.into_stacks(&reader.functions, &document.texts, limits)?;
     let tables = stacks.into_tables(&kind.exact_head(source), 1)?;
-    Ok(tables.map(|tables| source.series_of_app(service, kind.name, &[ESTIMATED], tables)).into_iter().collect())
+    Ok(tables
+        .map(|tables| source.series_from_tables(service, kind.name, &[ESTIMATED_LABEL], tables))
+        .into_iter()
+        .collect())
 }
 
 fn not_pstats(what: impl std::fmt::Display) -> FormatError {
-    FormatError::malformed(format!("not a file of cProfile: {what}"))
+    FormatError::malformed(format!("not a cProfile (pstats) file: {what}"))
 }
 
 struct Reader<'a> {
@@ -44,7 +50,8 @@ struct Reader<'a> {
     functions: Vec<Function>,
     known: HashMap<Function, usize>,
     graph: CallGraph,
-    /// Functions could share one dictionary of callers, and so have far more calls than the file has bytes.
+    /// Maximum number of calls. Without it, functions that share one dictionary of callers could
+    /// yield far more calls than the file has bytes.
     calls_max: usize,
 }
 
@@ -56,12 +63,13 @@ impl<'a> Reader<'a> {
     fn read(&mut self) -> Result<(), &'static str> {
         let entries = self.document.entries(self.document.root).ok_or("it is not a dictionary")?;
         for [key, value] in entries {
-            // Other keys are marks, such as that of Python's sampling profiler.
+            // Skip keys with a single item. They are markers, such as the one that Python's
+            // sampling profiler writes.
             if self.document.items(*key).is_none_or(|key| key.len() != 1) {
                 self.read_function(*key, *value).ok_or("an entry is not a function with its times and callers")?;
             }
             if self.graph.calls.len() > self.calls_max {
-                return Err("its functions share their callers");
+                return Err("it lists more calls than a file of this size can hold");
             }
         }
         Ok(())
@@ -88,7 +96,7 @@ impl<'a> Reader<'a> {
             self.graph.calls.push(Call { caller, callee, weight });
         }
         if calls > known_calls {
-            // Within a circle of calls, the times of the callers overlap and can exceed the total.
+            // Within a call cycle, the times of the callers overlap and can exceed the total.
             self.graph.outside[callee] = (total - known_total).max(total * (calls - known_calls) / calls / 100.0);
         }
         Some(())

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use crate::shown::{decoded, own_costs};
+use crate::shown::{decode_any_format, own_costs};
 use crate::tests::{frames, limits, source};
 use crate::{Format, decode};
 
@@ -18,7 +18,7 @@ fn real_json_files_have_their_totals() {
         ("stackprof/simple-cpu-stackprof.json", Format::Stackprof, 489_000_000),
     ] {
         let Some(body) = flamelake_testkit::shared_file(who, &format!("field/files/{file}")) else { continue };
-        assert_eq!(Format::of(&body), Ok(format), "{file}");
+        assert_eq!(Format::detect(&body), Ok(format), "{file}");
         let decoded = decode(&Bytes::from(body), "", None, &source("s"), limits()).unwrap();
         let seen: i64 = decoded.series.iter().flat_map(frames).flat_map(|frame| frame.sample_values).sum();
         assert_eq!(seen, total, "{file}");
@@ -34,6 +34,6 @@ fn real_traces_have_their_totals() {
     ] {
         let path = format!("field/files/{file}");
         let Some(body) = flamelake_testkit::shared_file("real_traces_have_their_totals", &path) else { continue };
-        assert_eq!(own_costs(&decoded(body).unwrap().series)[kind].values().sum::<i64>(), total, "{file}");
+        assert_eq!(own_costs(&decode_any_format(body).unwrap().series)[kind].values().sum::<i64>(), total, "{file}");
     }
 }

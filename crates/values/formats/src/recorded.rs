@@ -1,18 +1,19 @@
-//! Checks the files in `testdata` against the numbers that their own tools report, also as people save them. They are the corpus of the
-//! fuzz targets too.
+//! Checks the files in `testdata` against the numbers that their profilers' own tools report, also
+//! with other encodings and line endings. The files are also the corpus of the fuzz targets.
 
 use bytes::Bytes;
 use flamelake_testkit::fuzz;
 
-use crate::shown::{decoded, own_costs};
+use crate::shown::{decode_any_format, own_costs};
 use crate::tests::{limits, source};
-use crate::{Format, decode, unpacked};
+use crate::{Format, decode, decompress};
 
 const WALL: &str = "wall:wall:nanoseconds";
 const GOROUTINES: &str = "goroutines:goroutine:count";
 const IN_USE: &str = "memory:inuse_space:bytes";
 
-/// A file, a type, its total, and a function with its own cost.
+/// The test cases: file name, profile type, expected total, a function, and the expected self cost
+/// of that function.
 const EXPECTED: [(&str, &str, i64, &str, i64); 19] = [
     ("callgrind.out.gz", "callgrind:instructions:count", 18_259_998, "small", 700_011),
     ("callgrind.out.gz", "callgrind:data_writes:count", 2_012_115, "fib", 5 + 7886),
@@ -37,13 +38,13 @@ const EXPECTED: [(&str, &str, i64, &str, i64); 19] = [
 
 fn file(name: &str) -> Vec<u8> {
     let path = flamelake_testkit::package_dir().join("testdata").join(name);
-    unpacked(&std::fs::read(path).unwrap().into(), 1 << 24).unwrap().into()
+    decompress(&std::fs::read(path).unwrap().into(), 1 << 24).unwrap().into()
 }
 
 #[test]
 fn totals_and_own_costs_are_those_of_the_tools() {
     for (name, kind, total, function, own) in EXPECTED {
-        let decoded = decoded(file(name)).unwrap();
+        let decoded = decode_any_format(file(name)).unwrap();
         let costs = &own_costs(&decoded.series)[kind];
         let seen = (costs.values().sum::<i64>(), costs.get(function).copied().unwrap_or_default());
         assert_eq!((seen, &decoded.skipped[..]), ((total, own), &[][..]), "{name} {kind}");
@@ -57,7 +58,7 @@ fn text_is_read_as_people_save_it() {
     names.dedup();
     for name in names {
         let text = String::from_utf8(file(name)).unwrap();
-        let expected = own_costs(&decoded(&text).unwrap().series);
+        let expected = own_costs(&decode_any_format(&text).unwrap().series);
         let utf16: Vec<u8> = format!("\u{feff}{text}").encode_utf16().flat_map(u16::to_le_bytes).collect();
         let saved = [
             format!("\u{feff}{}", text.replace('\n', "\r\n")),
@@ -66,7 +67,11 @@ fn text_is_read_as_people_save_it() {
             text.trim_end().to_owned(),
         ];
         for (at, body) in saved.map(String::into_bytes).into_iter().chain([utf16]).enumerate() {
-            assert_eq!(decoded(body).map(|own| own_costs(&own.series)).as_ref(), Ok(&expected), "{name} {at}");
+            assert_eq!(
+                decode_any_format(body).map(|own| own_costs(&own.series)).as_ref(),
+                Ok(&expected),
+                "{name} {at}"
+            );
         }
     }
 }
@@ -77,7 +82,7 @@ pub(crate) fn fuzz(format: Format, start: &str, more: &[&[u8]]) {
     names.dedup();
     let small = names.into_iter().map(file).filter(|file| file.len() < 4096);
     let corpus: Vec<Vec<u8>> = small.chain(more.iter().map(|input| input.to_vec())).collect();
-    fuzz::run(format.word(), &corpus, |input| {
+    fuzz::run(format.name(), &corpus, |input| {
         let _ = decode(&Bytes::copy_from_slice(input), "", Some(format), &source("s"), limits());
     });
 }

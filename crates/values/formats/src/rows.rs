@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_pprof::{DecodeError, ProfileHead, Tables};
+use flamelake_pprof::{DecodeError, ProfileHeader, Tables};
 
 use crate::DecodeLimits;
 use crate::frame_table::FrameTable;
@@ -11,7 +11,7 @@ use crate::stacks::NO_STACK;
 /// The interned name and value of a label.
 pub(crate) type Label = (u32, u32);
 
-/// The samples of one profile.
+/// Collects the samples of one profile, and merges those with equal stack and labels.
 #[derive(Debug)]
 pub(crate) struct Rows {
     pub(crate) frames: FrameTable,
@@ -24,6 +24,7 @@ impl Rows {
         Self { frames: FrameTable::new(limits.bytes_max), known: HashMap::new(), samples_max: limits.samples_max }
     }
 
+    /// Interns the name and value of a label.
     pub(crate) fn label(&mut self, name: &str, value: &str) -> Result<Label, DecodeError> {
         Ok((self.frames.tables.text(name.as_bytes())?, self.frames.tables.text(value.as_bytes())?))
     }
@@ -34,7 +35,7 @@ impl Rows {
             return Ok(());
         }
         if stack.is_empty() {
-            stack.push(self.frames.named(NO_STACK.as_bytes())?);
+            stack.push(self.frames.intern_name(NO_STACK.as_bytes())?);
         }
         let key = (stack, labels);
         let samples = self.known.len();
@@ -50,7 +51,7 @@ impl Rows {
         Ok(())
     }
 
-    pub(crate) fn finish(self, head: &ProfileHead) -> Result<Tables, DecodeError> {
+    pub(crate) fn finish(self, head: &ProfileHeader) -> Result<Tables, DecodeError> {
         self.frames.finish(head)
     }
 }

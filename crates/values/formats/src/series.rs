@@ -26,7 +26,8 @@ impl From<Vec<PushSeries>> for DecodedBody {
     }
 }
 
-/// The series of one file. Their total size is limited, because threads or events that share their stacks can multiply a small file.
+/// The series that are decoded from one file. Their total size is limited, because each thread or
+/// event gets its own copy of shared stacks, which can multiply the size of a small file.
 #[derive(Debug)]
 pub(crate) struct SeriesList {
     series: Vec<PushSeries>,
@@ -35,7 +36,8 @@ pub(crate) struct SeriesList {
 }
 
 impl SeriesList {
-    /// All profiles together may be this many times as large as one, but no larger than a body.
+    /// The series of a file may total this many times the size limit of one profile, but no more
+    /// than the size limit of a body.
     const PER_PROFILE_MAX: usize = 8;
 
     pub(crate) fn new(limits: DecodeLimits) -> Self {
@@ -61,7 +63,7 @@ impl From<SeriesList> for DecodedBody {
 pub struct PushSeries {
     /// The labels as sent. They may be unsorted, repeated or empty.
     pub labels: Vec<(String, String)>,
-    /// Each is stored as a separate profile.
+    /// The profiles of the series. Each is stored separately.
     pub profiles: Vec<RawProfile>,
 }
 

@@ -8,7 +8,8 @@ use flamelake_pprof::unnamed_frame;
 use super::tests::{frames, limits, source};
 use crate::{DecodedBody, PushSeries};
 
-/// Renders `service name:type:unit [profile_name]`, then one line per stack, root first, with frames as `function file:line`.
+/// Renders each series as a line `service name:type:unit [profile_name]`, followed by one line per
+/// stack. Stacks are root first, with frames as `function file:line`.
 pub(crate) fn render(series: &[PushSeries]) -> String {
     let one = |series: &PushSeries| frames(series).iter().map(|frame| render_frame(series, frame)).collect::<String>();
     series.iter().map(one).collect()
@@ -43,7 +44,8 @@ fn render_frame(series: &PushSeries, frame: &Frame) -> String {
     out + &stacks.concat() + "\n"
 }
 
-/// The own cost of each function, by `name:type:unit`, summed over all series. Frames without a function are named as in a flame graph.
+/// Sums the self cost of each function over all series, by `name:type:unit`. Frames without a
+/// function are named as in a flame graph.
 pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<String, i64>> {
     let mut costs: BTreeMap<String, BTreeMap<String, i64>> = BTreeMap::new();
     for frame in series.iter().flat_map(frames) {
@@ -64,12 +66,14 @@ pub(crate) fn own_costs(series: &[PushSeries]) -> BTreeMap<String, BTreeMap<Stri
 }
 
 /// Decodes a file of any format, as `/ingest` does.
-pub(crate) fn decoded(file: impl AsRef<[u8]>) -> Result<DecodedBody, String> {
+pub(crate) fn decode_any_format(file: impl AsRef<[u8]>) -> Result<DecodedBody, String> {
     let body = bytes::Bytes::copy_from_slice(file.as_ref());
     crate::decode(&body, "", None, &source("s"), limits()).map_err(|refused| refused.to_string())
 }
 
-/// Renders a file of any format, followed by the messages about what was skipped, or returns its refusal.
-pub(crate) fn shown(file: impl AsRef<[u8]>) -> String {
-    decoded(file).map_or_else(|refused| refused, |decoded| render(&decoded.series) + &decoded.skipped.join("\n"))
+/// Decodes a file of any format and renders it, followed by the messages about skipped data.
+/// Returns the error message if the file is rejected.
+pub(crate) fn render_file(file: impl AsRef<[u8]>) -> String {
+    decode_any_format(file)
+        .map_or_else(|refused| refused, |decoded| render(&decoded.series) + &decoded.skipped.join("\n"))
 }

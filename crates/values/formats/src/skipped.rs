@@ -1,6 +1,6 @@
 //! Tracks the parts of a body that are not stored. They are reported to the client and recorded with the tenant's rejections.
 
-/// The skipped parts of one body. Usually empty.
+/// Collects messages about the parts of one body that were skipped. Usually empty.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SkippedParts {
     /// Number of lines that were skipped because they have no count.

@@ -10,14 +10,14 @@ use std::borrow::Cow;
 use std::collections::HashMap;
 use std::fmt;
 
-use flamelake_pprof::{DecodeError, ProfileHead};
+use flamelake_pprof::{DecodeError, ProfileHeader};
 use serde::Deserialize;
 
 use self::samples::Samples;
 use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{NO_STACK, ROOT, Stacks};
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 const SCHEMA: &str = "https://www.speedscope.app/file-format-schema.json";
@@ -26,7 +26,8 @@ const BODY_PER_PROFILE_MAX: usize = 16;
 /// Maximum number of profiles that differ in name or type. Each becomes a separate series.
 const PROFILES_MAX: usize = 1000;
 const ALLOCATIONS: &str = "allocations";
-/// dotnet-trace and PerfView end every stack with one of these frames. They are left out, because they would take all own cost.
+/// Pseudo-frames that dotnet-trace and PerfView put at the leaf of every stack. They are omitted,
+/// because they would get all of the self cost.
 const PSEUDO_FRAMES: [&str; 3] = ["CPU_TIME", "UNMANAGED_CODE_TIME", "BLOCKED_TIME"];
 
 #[derive(Debug, Deserialize)]
@@ -89,7 +90,8 @@ impl Profile<'_> {
         self.start.unwrap_or_default().0
     }
 
-    /// The unit of the weights. The format has none for allocations, so memory profilers write `none`, which otherwise means CPU samples.
+    /// The unit of the weights. The format has no unit for allocations, so memory profilers write
+    /// `none`, which otherwise means CPU samples.
     fn unit(&self, exporter: &str) -> &str {
         let unit = self.unit.0.trim();
         let is_count = unit.is_empty() || unit.eq_ignore_ascii_case("none");
@@ -97,7 +99,8 @@ impl Profile<'_> {
         if is_count && is_memory { ALLOCATIONS } else { unit }
     }
 
-    /// Samplers such as py-spy count from 0 to the sum of a thread's samples. That end is not a time, so it gives no duration.
+    /// Whether `endValue` is only the sum of the samples, as py-spy writes it. Such a value
+    /// excludes idle time, so it is not the profile's duration.
     fn omits_idle_time(&self) -> bool {
         self.start() == 0.0
             && self.kind.0.trim().eq_ignore_ascii_case("sampled")
@@ -108,7 +111,7 @@ impl Profile<'_> {
 /// The type of a profile's values, and the factor that converts a weight to that type's unit.
 #[derive(Clone, Copy, Debug, PartialEq)]
 struct Measure {
-    kind: TextType,
+    kind: SuffixProfileType,
     factor: f64,
     /// Whether the weights are durations.
     timed: bool,
@@ -116,7 +119,7 @@ struct Measure {
 
 impl Measure {
     /// Chooses the type from the file's unit. The type `stated` from the request's name is used only if it has a matching unit.
-    fn of(unit: &str, stated: Option<TextType>, source: &RequestParams) -> Result<Self, FormatError> {
+    fn of(unit: &str, stated: Option<SuffixProfileType>, source: &RequestParams) -> Result<Self, FormatError> {
         let measured_in = |unit: &str| stated.filter(|kind| kind.head(source, Some(1)).0.sample_types[0].1 == unit);
         let (unit, default, factor) = match &*unit.trim().to_ascii_lowercase() {
             "nanoseconds" => ("nanoseconds", "wall", 1.0),
@@ -126,21 +129,24 @@ impl Measure {
             "bytes" => ("bytes", "bytes", 1.0),
             ALLOCATIONS => ("count", "alloc_objects", 1.0),
             "none" | "" => {
-                let kind = stated.map_or_else(|| TextType::of_suffix("cpu"), Ok)?;
+                let kind = stated.map_or_else(|| SuffixProfileType::from_suffix("cpu"), Ok)?;
                 let factor = kind.head(source, source.period_ns()).1 as f64;
                 return Ok(Self { kind, factor, timed: false });
             }
             _ => {
                 let units = "none, nanoseconds, microseconds, milliseconds, seconds, bytes";
-                return Err(FormatError::malformed(format!("the unit {:?} is not one of {units}", short(unit))));
+                return Err(FormatError::malformed(format!(
+                    "the unit {:?} is not one of {units}",
+                    truncate_for_error(unit)
+                )));
             }
         };
-        let kind = measured_in(unit).map_or_else(|| TextType::of_suffix(default), Ok)?;
+        let kind = measured_in(unit).map_or_else(|| SuffixProfileType::from_suffix(default), Ok)?;
         Ok(Self { kind, factor, timed: unit == "nanoseconds" })
     }
 
     /// The profile's header. Its period is 0 if the weights are durations.
-    fn head(&self, source: &RequestParams) -> ProfileHead {
+    fn head(&self, source: &RequestParams) -> ProfileHeader {
         if !self.timed {
             return self.kind.head(source, source.period_ns()).0;
         }
@@ -157,7 +163,9 @@ impl Measure {
         let shortest = match &*profile.kind.0.trim().to_ascii_lowercase() {
             "evented" => evented::read(profile, self.factor, frames, stacks).map(|()| 0)?,
             "sampled" => sampled(profile, self.factor, frames, stacks)?,
-            _ => return Err(FormatError::malformed("a profile's type is neither evented nor sampled")),
+            _ => {
+                return Err(FormatError::malformed("a speedscope profile has a type other than `evented` or `sampled`"));
+            }
         };
         if self.timed {
             let ns = |at: f64| (at * self.factor) as i64;
@@ -184,10 +192,10 @@ impl Timing {
     }
 
     /// Overrides the header's period, time and duration wherever the file provides them.
-    fn apply_to(self, head: &mut ProfileHead, source: &RequestParams) {
+    fn apply_to(self, head: &mut ProfileHeader, source: &RequestParams) {
         let Self { period, start, end } = self;
         head.period = period.max(head.period);
-        head.time_nanos = source.time_of((start, end)).0;
+        head.time_nanos = source.start_and_duration(start, end).0;
         head.duration_nanos = if end > start { end - start } else { head.duration_nanos };
     }
 }
@@ -207,7 +215,7 @@ pub(crate) fn series(
     let Some(shared) = file.shared.filter(|_| file.schema.is_empty() || file.schema.contains("speedscope")) else {
         return Err(FormatError::malformed(format!("not a speedscope file: $schema must be {SCHEMA}")));
     };
-    let (service, stated) = TextType::split_suffix(&source.app.app);
+    let (service, stated) = SuffixProfileType::split_suffix(&source.app.app);
     let mut groups: Vec<Vec<(Measure, &Profile<'_>)>> = Vec::new();
     let mut known = HashMap::new();
     let mut longest_ns = if source.has_time { source.duration_ns() } else { 0 };
@@ -222,7 +230,7 @@ pub(crate) fn series(
             None if group < PROFILES_MAX => groups.push(vec![(measure, profile)]),
             None => {
                 return Err(FormatError::malformed(format!(
-                    "the file holds more than {PROFILES_MAX} different profiles"
+                    "the speedscope file has more than {PROFILES_MAX} different profiles"
                 )));
             }
         }
@@ -244,7 +252,7 @@ pub(crate) fn series(
         }
         if let Some(tables) = stacks.into_tables(&head, 1)? {
             let labels = [("profile_name", &*first.name.0)];
-            series.push(source.series_of_app(service, measure.kind.name, &labels, tables));
+            series.push(source.series_from_tables(service, measure.kind.name, &labels, tables));
         }
     }
     Ok(series)
@@ -255,7 +263,7 @@ fn not_speedscope(error: impl fmt::Display) -> FormatError {
 }
 
 /// Truncates text, so that hostile input cannot inflate the error response.
-fn short(text: &str) -> &str {
+fn truncate_for_error(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }
 
@@ -275,7 +283,10 @@ impl Frames<'_> {
 
     fn child(&mut self, stacks: &mut Stacks, parent: u32, frame: u32) -> Result<u32, FormatError> {
         let Some((found, number)) = self.frames.get(frame as usize).zip(self.known.get_mut(frame as usize)) else {
-            let text = format!("frame {frame} is not among the {} shared frames", self.frames.len());
+            let text = format!(
+                "the speedscope file refers to frame {frame}, but has only {} shared frames",
+                self.frames.len()
+            );
             return Err(FormatError::malformed(text));
         };
         if parent != ROOT && PSEUDO_FRAMES.contains(&&*found.name.0) {
@@ -290,7 +301,7 @@ impl Frames<'_> {
                 start_line: 0,
             })?;
         }
-        Ok(stacks.child_of(parent, *number)?)
+        Ok(stacks.child_by_frame_id(parent, *number)?)
     }
 }
 
@@ -304,13 +315,17 @@ fn sampled(
     if profile.samples.len() != profile.weights.len() {
         let samples = profile.samples.len();
         let weights = profile.weights.len();
-        return Err(FormatError::malformed(format!("a profile has {samples} samples and {weights} weights")));
+        return Err(FormatError::malformed(format!(
+            "a speedscope profile has {samples} samples and {weights} weights, but needs one weight per sample"
+        )));
     }
     let mut rounder = Rounder::default();
     let mut smallest = i64::MAX;
     for (sample, Number(weight)) in profile.samples.iter().zip(&profile.weights) {
         if !(*weight >= 0.0 && weight.is_finite()) {
-            return Err(FormatError::malformed(format!("a weight is {weight}, and cannot be negative")));
+            return Err(FormatError::malformed(format!(
+                "a speedscope sample has the weight {weight}, but weights must be finite and not negative"
+            )));
         }
         let node = match sample {
             [] => stacks.child(ROOT, NO_STACK.as_bytes())?,

@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, HashMap};
 use std::fmt;
 
-use flamelake_pprof::{DecodeError, ProfileHead};
+use flamelake_pprof::{DecodeError, ProfileHeader};
 use serde::Deserialize;
 
 use crate::frame_table::SourcePosition;
 use crate::json::{self, Integer, Number, Rounder, Text};
 use crate::stacks::{ROOT, Stacks};
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// The JSON may be this many times larger than the size limit of the resulting pprof.
@@ -47,13 +47,15 @@ struct Frame<'a> {
     /// First line of the function.
     line: Option<Integer<i64>>,
     samples: Integer<u64>,
-    /// For each line, the samples with its callees and its own.
+    /// For each source line, the number of samples including callees, and the number of self
+    /// samples.
     lines: Option<BTreeMap<i64, LineCounts>>,
     /// For each callee, the number of samples in which this function called it.
     edges: Option<BTreeMap<u64, Integer<u64>>>,
 }
 
-/// Old files count only the samples with callees.
+/// The sample counts of a source line. Old files have only the count that includes callees, which
+/// is ignored.
 #[derive(Debug, Deserialize)]
 #[serde(untagged)]
 enum LineCounts {
@@ -75,7 +77,8 @@ impl Frame<'_> {
         SourcePosition { function, file: &self.file.0, start_line, line }
     }
 
-    /// Adds the function's own value below `caller`, split over its lines as its own samples are.
+    /// Adds the function's self value below `caller`, split over its source lines in proportion to
+    /// their self samples.
     fn add_by_lines(
         &self,
         caller: u32,
@@ -89,7 +92,7 @@ impl Frame<'_> {
         let all: f64 = counts.iter().map(|(_, own)| own).sum();
         for (line, own) in counts {
             let frame = stacks.frame_at(self.position(line))?;
-            let node = stacks.child_of(caller, frame)?;
+            let node = stacks.child_by_frame_id(caller, frame)?;
             stacks.add(node, rounder.round(value * own / all))?;
         }
         Ok(())
@@ -113,20 +116,20 @@ pub(crate) fn series(
         Some(raw) => add_raw_stacks(&file, raw, factor, &mut stacks)?,
         None => add_estimated_stacks(&file.frames, factor, &mut stacks)?,
     }
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let tables = stacks.into_tables(&head, 1)?;
-    Ok(tables.map(|tables| source.series_of_app(service, name, &[], tables)).into_iter().collect())
+    Ok(tables.map(|tables| source.series_from_tables(service, name, &[], tables)).into_iter().collect())
 }
 
 fn not_stackprof(error: impl fmt::Display) -> FormatError {
-    FormatError::malformed(format!("not a JSON file of stackprof: {error}"))
+    FormatError::malformed(format!("not a stackprof JSON file: {error}"))
 }
 
 /// Returns the profile's name, its header, and the value of one sample.
-fn measure(file: &File<'_>, source: &RequestParams) -> Result<(&'static str, ProfileHead, f64), FormatError> {
+fn measure(file: &File<'_>, source: &RequestParams) -> Result<(&'static str, ProfileHeader, f64), FormatError> {
     let interval = file.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0);
     let time = |kind: &str| {
-        let kind = TextType::of_suffix(kind)?;
+        let kind = SuffixProfileType::from_suffix(kind)?;
         let period = interval.unwrap_or(INTERVAL_US) * 1000.0;
         Ok((kind.name, kind.head(source, Some(period as i64)).0, period))
     };
@@ -134,22 +137,22 @@ fn measure(file: &File<'_>, source: &RequestParams) -> Result<(&'static str, Pro
         "cpu" => time("cpu"),
         "wall" | "" => time("wall"),
         "object" => {
-            let kind = TextType::of_suffix("alloc_objects")?;
+            let kind = SuffixProfileType::from_suffix("alloc_objects")?;
             Ok((kind.name, kind.head(source, None).0, interval.unwrap_or(1.0)))
         }
         "custom" => {
-            let head = TextType::of_suffix("exceptions")?.head(source, None).0;
+            let head = SuffixProfileType::from_suffix("exceptions")?.head(source, None).0;
             Ok(("custom", head, 1.0))
         }
         _ => {
-            let mode = short(&file.mode.0);
+            let mode = truncate_for_error(&file.mode.0);
             Err(not_stackprof(format!("unknown mode {mode:?}: it must be cpu, wall, object or custom")))
         }
     }
 }
 
 fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &mut Stacks) -> Result<(), FormatError> {
-    let cut = || not_stackprof("raw is cut short");
+    let cut = || not_stackprof("the `raw` array is truncated");
     let lines = file.raw_lines.as_deref().filter(|lines| lines.len() == raw.len());
     let mut rounder = Rounder::default();
     let mut known = HashMap::new();
@@ -165,13 +168,14 @@ fn add_raw_stacks(file: &File<'_>, raw: &[Integer<u64>], factor: f64, stacks: &m
                 Some(number) => *number,
                 None => {
                     let frame = file.frames.get(&id);
-                    let frame = frame.ok_or_else(|| not_stackprof(format!("raw names the unknown frame {id}")))?;
+                    let frame = frame
+                        .ok_or_else(|| not_stackprof(format!("the `raw` array refers to the unknown frame {id}")))?;
                     let number = stacks.frame_at(frame.position(line))?;
                     known.insert((id, line), number);
                     number
                 }
             };
-            node = stacks.child_of(node, number)?;
+            node = stacks.child_by_frame_id(node, number)?;
         }
         stacks.add(node, rounder.round(samples as f64 * factor))?;
         at = end + 1;
@@ -214,7 +218,7 @@ fn add_estimated_stacks(
         }
         for id in path.into_iter().rev() {
             let number = stacks.frame_at(frames[&id].position(None))?;
-            above = stacks.child_of(above, number)?;
+            above = stacks.child_by_frame_id(above, number)?;
             made.insert(id, above);
         }
         frame.add_by_lines(stacks.parent(made[id]), frame.samples.0 as f64 * factor, &mut rounder, stacks)?;
@@ -223,7 +227,7 @@ fn add_estimated_stacks(
 }
 
 /// Truncates text, so that hostile input cannot inflate the error response.
-fn short(text: &str) -> &str {
+fn truncate_for_error(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }
 

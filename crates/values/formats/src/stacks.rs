@@ -1,6 +1,6 @@
 //! A tree of stack frames with one value per stack. Equal stacks are merged as they are added.
 
-use flamelake_pprof::{DecodeError, ProfileHead, Tables};
+use flamelake_pprof::{DecodeError, ProfileHeader, Tables};
 use hashbrown::HashMap;
 
 use crate::frame_table::{FrameTable, SourcePosition};
@@ -10,7 +10,8 @@ use crate::{DecodeLimits, FormatError};
 pub(crate) const NO_STACK: &str = "[no stack]";
 /// The root node, which is the parent of all stacks.
 pub(crate) const ROOT: u32 = 0;
-/// A node keeps this many children in a linked list, which is enough for most nodes. Further children go into a hash map.
+/// Maximum number of children that a node keeps in a linked list, which is enough for most nodes.
+/// Further children go into a hash map.
 const LISTED_MAX: usize = 8;
 /// Estimated input bytes per distinct frame, used to reserve capacity for at most [`FRAMES_RESERVED_MAX`] frames.
 const FRAME_BYTES: usize = 40;
@@ -67,11 +68,11 @@ impl Stacks {
     /// Returns the child node of `parent` for a frame. At the depth limit it returns `parent`, which truncates the stack at the leaf.
     pub(crate) fn child(&mut self, parent: u32, frame: &[u8]) -> Result<u32, DecodeError> {
         let frame = self.frame(frame)?;
-        self.child_of(parent, frame)
+        self.child_by_frame_id(parent, frame)
     }
 
     /// Like [`child`](Self::child), for a frame id.
-    pub(crate) fn child_of(&mut self, parent: u32, frame: u32) -> Result<u32, DecodeError> {
+    pub(crate) fn child_by_frame_id(&mut self, parent: u32, frame: u32) -> Result<u32, DecodeError> {
         let Node { depth, child, .. } = self.nodes[parent as usize];
         if depth as usize >= self.limits.depth_max {
             return Ok(parent);
@@ -83,7 +84,8 @@ impl Stacks {
             if node.frame == frame {
                 return Ok(at);
             }
-            (at, listed) = (node.sibling, listed + 1);
+            at = node.sibling;
+            listed += 1;
         }
         if listed == LISTED_MAX
             && let Some(node) = self.children.get(&(parent, frame))
@@ -153,15 +155,15 @@ impl Stacks {
     }
 
     /// Converts to tables, multiplying each value by `factor`. `None` if there are no stacks.
-    pub(crate) fn into_tables(self, head: &ProfileHead, factor: i64) -> Result<Option<Tables>, FormatError> {
-        self.into_tables_of(head, factor, 1)
+    pub(crate) fn into_tables(self, head: &ProfileHeader, factor: i64) -> Result<Option<Tables>, FormatError> {
+        self.into_tables_with_divisor(head, factor, 1)
     }
 
     /// Like [`into_tables`](Self::into_tables), but also divides each value by `parts`. Rounding errors carry over to the next stack, so
     /// the sum stays correct.
-    pub(crate) fn into_tables_of(
+    pub(crate) fn into_tables_with_divisor(
         mut self,
-        head: &ProfileHead,
+        head: &ProfileHeader,
         factor: i64,
         parts: i64,
     ) -> Result<Option<Tables>, FormatError> {
@@ -170,7 +172,7 @@ impl Stacks {
         }
         let sum: i128 = self.nodes.iter().map(|node| i128::from(node.value)).sum();
         if sum * i128::from(factor) / i128::from(parts) > i128::from(i64::MAX) {
-            let text = "the counts add up to more than a profile holds: if they are nanoseconds already, set the sample rate to 1000000000";
+            let text = "the sum of the scaled counts overflows 64 bits: if the counts are already nanoseconds, set the sample rate to 1000000000";
             return Err(FormatError::malformed(text));
         }
         self.frames.tables.reserve_samples(self.stacks, self.locations);
@@ -205,12 +207,12 @@ impl Stacks {
 
     /// Interns a frame by name and returns its id.
     pub(crate) fn frame(&mut self, name: &[u8]) -> Result<u32, DecodeError> {
-        self.frames.named(name)
+        self.frames.intern_name(name)
     }
 
     /// Interns a frame with a source position.
     pub(crate) fn frame_at(&mut self, position: SourcePosition<'_>) -> Result<u32, DecodeError> {
-        self.frames.at(position)
+        self.frames.intern_position(position)
     }
 
     fn too_large(&self) -> DecodeError {

@@ -8,7 +8,7 @@ use flamelake_testkit::fuzz;
 use super::app_name::AppName;
 use super::stacks::Stacks;
 use super::text::text;
-use super::text_type::TextType;
+use super::text_type::SuffixProfileType;
 use super::{DecodeLimits, FormatError, RequestParams, folded, jfr, pprof, speedscope, tree};
 use crate::{Format, PushSeries, decode};
 
@@ -56,14 +56,15 @@ fn label<'a>(series: &'a PushSeries, name: &str) -> &'a str {
     series.label(name)
 }
 
-fn groups(text: &str, limits: DecodeLimits) -> Result<Stacks, FormatError> {
-    folded::groups(text, limits).map(|folded| folded.stacks)
+fn parse_folded(text: &str, limits: DecodeLimits) -> Result<Stacks, FormatError> {
+    folded::parse_folded(text, limits).map(|folded| folded.stacks)
 }
 
-/// The estimated pprof size of the stacks, which is enough to show that something was written.
+/// Returns the estimated pprof size of the stacks. Tests use it to check that something was
+/// decoded.
 fn pprof_of(stacks: Result<Stacks, FormatError>) -> Result<usize, FormatError> {
     let source = source("a.cpu");
-    let (_, kind) = TextType::of("a.cpu");
+    let (_, kind) = SuffixProfileType::split_suffix_or_cpu("a.cpu");
     let (head, factor) = kind.head(&source, source.period_ns());
     Ok(stacks?.into_tables(&head, factor)?.map_or(0, |tables| tables.bytes()))
 }
@@ -71,7 +72,7 @@ fn pprof_of(stacks: Result<Stacks, FormatError>) -> Result<usize, FormatError> {
 fn same(a: Result<Stacks, FormatError>, b: Result<Stacks, FormatError>) {
     let pprof = |stacks: Result<Stacks, FormatError>| {
         let source = source("a.cpu");
-        let (head, factor) = TextType::of("a.cpu").1.head(&source, source.period_ns());
+        let (head, factor) = SuffixProfileType::split_suffix_or_cpu("a.cpu").1.head(&source, source.period_ns());
         stacks.unwrap().into_tables(&head, factor).unwrap().unwrap().encode()
     };
     assert_eq!(pprof(a), pprof(b));
@@ -83,9 +84,9 @@ const TRIE: &[u8] = &[0, 0, 1, 4, b'a', b'b', b';', b'x', 0, 2, 1, b'c', 1, 0, 1
 #[test]
 fn four_formats_say_the_same() {
     let limits = limits();
-    same(groups("a;b 1\na;c 1\nnothing\r\n\na;c 1\n", limits), tree::tree(TREE, limits));
-    same(folded::each_line("a;b\n\na;c\r\na;c", limits), tree::tree(TREE, limits));
-    same(groups("ab;xc 1\nab;xd 2", limits), tree::trie(TRIE, limits));
+    same(parse_folded("a;b 1\na;c 1\nnothing\r\n\na;c 1\n", limits), tree::tree(TREE, limits));
+    same(folded::parse_lines("a;b\n\na;c\r\na;c", limits), tree::tree(TREE, limits));
+    same(parse_folded("ab;xc 1\nab;xd 2", limits), tree::trie(TRIE, limits));
 }
 
 #[test]
@@ -93,32 +94,35 @@ fn bad_texts_and_trees_are_told() {
     let told = |stacks: Result<Stacks, FormatError>| stacks.unwrap_err().to_string();
     let limits = limits();
     let count = "line 2: \"x\" is not a count; write a whole number after the last space";
-    assert_eq!(told(groups("a 1\na x", limits)), count);
-    assert_eq!(told(tree::tree(&[0, 0, 1], limits)), "the body is not a tree: a varint is cut short");
+    assert_eq!(told(parse_folded("a 1\na x", limits)), count);
+    assert_eq!(
+        told(tree::tree(&[0, 0, 1], limits)),
+        "the body is not valid in the format `tree` or `trie`: a varint is cut short"
+    );
     let huge = [&[0xff; 9][..], &[1]].concat();
     assert!(told(tree::tree(&huge, limits)).starts_with("tree node name length 18446744073709551615 exceeds maximum"));
     assert!(tree::trie(&huge, limits).is_err());
     assert_eq!(told(tree::tree(&[0, 0, 4], small())), "tree node children count 4 exceeds maximum 3");
     assert!(tree::trie(&TRIE[..7], limits).is_err());
-    assert!(told(folded::each_line(&"a".repeat(70_000), limits)).contains("is longer than"));
+    assert!(told(folded::parse_lines(&"a".repeat(70_000), limits)).contains("is longer than"));
 }
 
 #[test]
 fn what_a_body_grows_to_is_bounded() {
     let reason = |stacks: Result<Stacks, FormatError>| stacks.unwrap_err().reason().as_str();
-    assert_eq!(reason(groups("a 1\nb 1\nc 1\nd 1", small())), "samples_limit");
-    assert_eq!(reason(groups(&format!("{} 1", "a".repeat(2000)), small())), "profile_size_limit");
+    assert_eq!(reason(parse_folded("a 1\nb 1\nc 1\nd 1", small())), "samples_limit");
+    assert_eq!(reason(parse_folded(&format!("{} 1", "a".repeat(2000)), small())), "profile_size_limit");
     // Frames beyond the depth limit are cut, so these become one stack.
-    assert!(pprof_of(groups("a;b;c 1\na;b;d 1\na;b;e 1\na;b;f 1", small())).is_ok());
+    assert!(pprof_of(parse_folded("a;b;c 1\na;b;d 1\na;b;e 1\na;b;f 1", small())).is_ok());
 }
 
 #[test]
 fn a_text_becomes_a_series_that_the_push_path_takes() {
     let source = source("my.app.inuse_space{env=dev,__x__=y,__session_id__=1}");
-    let (service, kind) = TextType::of(&source.app.app);
+    let (service, kind) = SuffixProfileType::split_suffix_or_cpu(&source.app.app);
     let (head, factor) = kind.head(&source, source.period_ns());
-    let tables = groups("a;b 5", limits()).unwrap().into_tables(&head, factor).unwrap().unwrap();
-    let series = source.series_of_app(service, kind.name, &[], tables);
+    let tables = parse_folded("a;b 5", limits()).unwrap().into_tables(&head, factor).unwrap().unwrap();
+    let series = source.series_from_tables(service, kind.name, &[], tables);
     assert_eq!(label(&series, "service_name"), "my.app");
     assert_eq!((label(&series, "__name__"), label(&series, "env"), label(&series, "__x__")), ("memory", "dev", ""));
     assert_eq!((label(&series, "__session_id__"), label(&series, "app_name")), ("1", ""));
@@ -127,7 +131,7 @@ fn a_text_becomes_a_series_that_the_push_path_takes() {
 
 #[test]
 fn the_clients_own_service_name_wins() {
-    let series = source("my.app{service_name=s}").series_of_app("my.app", "memory", &[], Tables::default());
+    let series = source("my.app{service_name=s}").series_from_tables("my.app", "memory", &[], Tables::default());
     assert_eq!((label(&series, "service_name"), label(&series, "app_name")), ("s", "my.app"));
 }
 
@@ -187,7 +191,7 @@ fn packed_files_are_read_as_what_they_hold() {
             assert_eq!(decoded.series.len(), series, "{format:?} {stated:?}");
         }
         // Only a JFR recording is recognised while it is still compressed.
-        assert_eq!(Format::of(&packed).is_ok(), format == Format::Jfr);
+        assert_eq!(Format::detect(&packed).is_ok(), format == Format::Jfr);
     }
 }
 
@@ -207,8 +211,8 @@ fn spied(spy: &str) -> RequestParams {
 fn fuzz_folded() {
     fuzz::run("folded", &[b"a;b 1\na;c 2\n\nx\n".to_vec()], |input| {
         let text = text(input);
-        let _ = pprof_of(groups(&text, limits()));
-        let _ = pprof_of(folded::each_line(&text, small()));
+        let _ = pprof_of(parse_folded(&text, limits()));
+        let _ = pprof_of(folded::parse_lines(&text, small()));
     });
 }
 

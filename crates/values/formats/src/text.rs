@@ -2,7 +2,8 @@
 
 use std::borrow::Cow;
 
-/// Without a byte-order mark, this many bytes are inspected to decide whether a body is text, and in which encoding.
+/// Number of leading bytes that are inspected to decide whether a body without a byte-order mark is
+/// text, and in which encoding.
 const INSPECTED_BYTES: usize = 4096;
 /// Minimum number of code units for detecting UTF-16. Fewer could match by accident.
 const UTF16_UNITS_MIN: usize = 3;
@@ -21,7 +22,8 @@ pub(crate) fn text(body: &[u8]) -> Cow<'_, str> {
     }
 }
 
-/// Tries the vectorised `from_utf8` first, because most input is valid.
+/// Decodes UTF-8, replacing invalid bytes. Tries the faster `from_utf8` first, because most input
+/// is valid.
 fn utf8(body: &[u8]) -> Cow<'_, str> {
     std::str::from_utf8(body).map_or_else(|_| String::from_utf8_lossy(body), Cow::Borrowed)
 }
@@ -84,7 +86,7 @@ pub(crate) fn lines(text: &str) -> impl Iterator<Item = (usize, &str)> {
 }
 
 /// Truncates user input to a length that an error message can quote.
-pub(crate) fn short(text: &str) -> &str {
+pub(crate) fn truncate_for_error(text: &str) -> &str {
     &text[..text.floor_char_boundary(64)]
 }
 

@@ -1,14 +1,14 @@
 //! Derives the profile type from the suffix of the application name, for formats that carry no type
 //! (docs/compatibility/ingest.md#post-ingest).
 
-use flamelake_pprof::ProfileHead;
+use flamelake_pprof::ProfileHeader;
 
 use crate::{FormatError, RequestParams};
 
 /// The profile type that a name suffix selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub(crate) struct TextType {
-    /// `__name__`.
+pub(crate) struct SuffixProfileType {
+    /// The value of the label `__name__`.
     pub(crate) name: &'static str,
     kind: &'static str,
     unit: &'static str,
@@ -16,22 +16,25 @@ pub(crate) struct TextType {
     pub(crate) scaled: Option<&'static str>,
 }
 
-const CPU: TextType = TextType { name: "process_cpu", kind: "samples", unit: "count", scaled: Some("cpu") };
+const CPU: SuffixProfileType =
+    SuffixProfileType { name: "process_cpu", kind: "samples", unit: "count", scaled: Some("cpu") };
 
-impl TextType {
+impl SuffixProfileType {
     /// Like [`split_suffix`](Self::split_suffix), but defaults to `cpu` if the name has no type suffix.
-    pub(crate) fn of(app: &str) -> (&str, Self) {
+    pub(crate) fn split_suffix_or_cpu(app: &str) -> (&str, Self) {
         let (service, stated) = Self::split_suffix(app);
         (service, stated.unwrap_or(CPU))
     }
 
     /// Splits `app.suffix` if the suffix is a known type. Any other dot is part of the name.
     pub(crate) fn split_suffix(app: &str) -> (&str, Option<Self>) {
-        let stated = app.rsplit_once('.').and_then(|(service, suffix)| Some((service, Self::of_suffix(suffix).ok()?)));
+        let stated =
+            app.rsplit_once('.').and_then(|(service, suffix)| Some((service, Self::from_suffix(suffix).ok()?)));
         stated.map_or((app, None), |(service, kind)| (service, Some(kind)))
     }
 
-    pub(crate) fn of_suffix(suffix: &str) -> Result<Self, FormatError> {
+    /// Looks up the profile type for a name suffix such as `cpu` or `inuse_space`.
+    pub(crate) fn from_suffix(suffix: &str) -> Result<Self, FormatError> {
         let plain = |name, kind, unit| Ok(Self { name, kind, unit, scaled: None });
         let timed = |name, scaled| Ok(Self { name, kind: "samples", unit: "count", scaled: Some(scaled) });
         match suffix {
@@ -58,9 +61,9 @@ impl TextType {
     }
 
     /// Returns the profile's header and the factor for its values. For time profiles, `scale` is the number of nanoseconds per count.
-    pub(crate) fn head(self, source: &RequestParams, scale: Option<i64>) -> (ProfileHead, i64) {
+    pub(crate) fn head(self, source: &RequestParams, scale: Option<i64>) -> (ProfileHeader, i64) {
         let sample_types = vec![(self.kind.to_owned(), self.unit.to_owned())];
-        let mut head = ProfileHead { sample_types, ..source.head() };
+        let mut head = ProfileHeader { sample_types, ..source.head() };
         let Some((scaled, period)) = self.scaled.zip(scale) else { return (head, 1) };
         head.sample_types = vec![(scaled.to_owned(), "nanoseconds".to_owned())];
         head.period_type = ("cpu".to_owned(), "nanoseconds".to_owned());
@@ -68,15 +71,16 @@ impl TextType {
         (head, period)
     }
 
-    /// The header for times that were measured and not sampled, and so have no period.
-    pub(crate) fn exact_head(self, source: &RequestParams) -> ProfileHead {
-        ProfileHead { period: 0, ..self.head(source, Some(1)).0 }
+    /// Returns the profile header for times that were measured exactly rather than sampled, and so
+    /// have no sampling period.
+    pub(crate) fn exact_head(self, source: &RequestParams) -> ProfileHeader {
+        ProfileHeader { period: 0, ..self.head(source, Some(1)).0 }
     }
 }
 
 /// Whether a word is a known type suffix, such as `cpu` or `inuse_space`.
 pub fn is_type_suffix(word: &str) -> bool {
-    TextType::of_suffix(word).is_ok()
+    SuffixProfileType::from_suffix(word).is_ok()
 }
 
 #[cfg(test)]
@@ -85,11 +89,17 @@ mod tests {
 
     #[test]
     fn the_last_part_is_the_type() {
-        let (service, kind) = TextType::of("my.app.inuse_space");
+        let (service, kind) = SuffixProfileType::split_suffix_or_cpu("my.app.inuse_space");
         assert_eq!((service, kind.name, kind.unit), ("my.app", "memory", "bytes"));
-        assert_eq!(TextType::of("app"), ("app", TextType::of_suffix("cpu").unwrap()));
-        assert_eq!(TextType::of("com.acme.checkout"), ("com.acme.checkout", CPU));
-        assert_eq!(TextType::split_suffix("com.acme.checkout.wall").1, TextType::of_suffix("wall").ok());
-        assert_eq!(TextType::of_suffix("service"), Err(FormatError::UnknownType("service".to_owned())));
+        assert_eq!(
+            SuffixProfileType::split_suffix_or_cpu("app"),
+            ("app", SuffixProfileType::from_suffix("cpu").unwrap())
+        );
+        assert_eq!(SuffixProfileType::split_suffix_or_cpu("com.acme.checkout"), ("com.acme.checkout", CPU));
+        assert_eq!(
+            SuffixProfileType::split_suffix("com.acme.checkout.wall").1,
+            SuffixProfileType::from_suffix("wall").ok()
+        );
+        assert_eq!(SuffixProfileType::from_suffix("service"), Err(FormatError::UnknownType("service".to_owned())));
     }
 }

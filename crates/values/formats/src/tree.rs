@@ -8,7 +8,8 @@ use flamelake_pprof::reader::Reader;
 use crate::stacks::{ROOT, Stacks};
 use crate::{DecodeLimits, Format, FormatError};
 
-/// Maximum total length of the frames looked up for one trie. A small body can give a long frame many endings, and each repeats the lookup.
+/// Maximum total length of the frame names that are looked up for one trie. In a small body, many
+/// keys can share one long prefix, and each of them repeats the lookup.
 const TRIE_FRAME_BYTES_MAX: usize = 256 << 20;
 
 /// An encoded node.
@@ -19,7 +20,7 @@ struct Record<'a> {
 }
 
 fn record<'a>(reader: &mut Reader<'a>, limits: Option<DecodeLimits>) -> Result<Record<'a>, FormatError> {
-    let fault = |what| FormatError::malformed(format!("the body is not a tree: {what}"));
+    let fault = |what| FormatError::malformed(format!("the body is not valid in the format `tree` or `trie`: {what}"));
     let length = reader.varint().map_err(fault)?;
     if let Some(max) = limits.map(|limits| limits.name_bytes_max as u64).filter(|max| length > *max) {
         return Err(FormatError::malformed(format!("tree node name length {length} exceeds maximum {max}")));
@@ -78,7 +79,7 @@ pub(crate) fn trie(body: &[u8], limits: DecodeLimits) -> Result<Stacks, FormatEr
     let mut child = |stacks: &mut Stacks, node: u32, frame: &[u8]| {
         looked_up = looked_up.saturating_add(frame.len());
         if looked_up > TRIE_FRAME_BYTES_MAX {
-            let text = format!("the frames of the trie hold more than {TRIE_FRAME_BYTES_MAX} bytes");
+            let text = format!("the frame names of the trie expand to more than {TRIE_FRAME_BYTES_MAX} bytes");
             return Err(FormatError::malformed(text));
         }
         Ok(stacks.child(node, frame)?)

@@ -26,12 +26,12 @@ enum Codec {
 ///
 /// # Errors
 /// If the file is damaged, too large, or has too many layers.
-pub fn unpacked(body: &Bytes, bytes_max: usize) -> Result<Bytes, FormatError> {
+pub fn decompress(body: &Bytes, bytes_max: usize) -> Result<Bytes, FormatError> {
     let mut plain = body.clone();
     for layer in 0.. {
         let Some(codec) = Codec::of(&plain) else { break };
         if layer == LAYERS_MAX {
-            return Err(FormatError::malformed("the file is packed more than three times"));
+            return Err(FormatError::malformed("the file has more than three layers of compression"));
         }
         plain = match codec {
             Codec::Gzip => Bytes::copy_from_slice(Inflater::default().run(&plain, bytes_max)?),
@@ -62,7 +62,7 @@ impl Codec {
         match body {
             [0x1f, 0x8b, ..] => Some(Self::Gzip),
             [0x28, 0xb5, 0x2f, 0xfd, ..] => Some(Self::Zstd),
-            // The second magic is the legacy format of `lz4 -l`.
+            // The second magic number is that of the legacy format, which `lz4 -l` writes.
             [0x04, 0x22, 0x4d, 0x18, ..] | [0x02, 0x21, 0x4c, 0x18, ..] => Some(Self::Lz4),
             _ => None,
         }
@@ -115,7 +115,7 @@ mod tests {
     }
 
     fn seen(body: Vec<u8>, bytes_max: usize) -> Result<Vec<u8>, String> {
-        unpacked(&body.into(), bytes_max).map(Vec::from).map_err(|refused| refused.to_string())
+        decompress(&body.into(), bytes_max).map(Vec::from).map_err(|refused| refused.to_string())
     }
 
     #[test]
@@ -149,6 +149,6 @@ mod tests {
             assert_eq!(seen(cut, noise.len()), Err(format!("the {name} file is damaged or cut short")));
         }
         let four = (0..4).fold(TEXT.to_vec(), |plain, _| zstd(&plain));
-        assert_eq!(seen(four, 1000), Err("the file is packed more than three times".to_owned()));
+        assert_eq!(seen(four, 1000), Err("the file has more than three layers of compression".to_owned()));
     }
 }

@@ -1,15 +1,18 @@
-//! Moves a recording that states its own time into the time window that the tenant accepts, and says so.
+//! Shifts the timestamps of an old or future recording into the tenant's ingestion window, and
+//! warns the client.
 //!
-//! People upload files long after they were recorded, and a refusal would lose them. All parts of a recording move together, so rates stay
-//! true. Only its last part has to be within the window, because the push path judges a recording as a whole.
+//! People upload files long after they were recorded, and those files would otherwise be rejected.
+//! All profiles of a recording are shifted by the same amount, so rates stay correct. Only the last
+//! profile has to be within the window, because ingestion accepts or rejects a recording as a
+//! whole.
 
 use flamelake_model::describe_length;
 use flamelake_pprof::Tables;
 
 use crate::{Content, DecodeLimits, DecodedBody};
 
-/// Moves the profiles that are too old or too far in the future, and adds a warning. pprof messages are left to the push path, which
-/// refuses them.
+/// Shifts profiles that are too old or too far in the future, and adds a warning. pprof messages
+/// are not shifted, so ingestion rejects them.
 pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: DecodeLimits) {
     let profiles = decoded.series.iter_mut().chain(&mut decoded.idle).flat_map(|series| &mut series.profiles);
     let (mut all, ids): (Vec<&mut Tables>, Vec<&mut String>) = profiles
@@ -21,12 +24,12 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let starts = || all.iter().map(|tables| tables.time_ns());
     let Some((first, last)) = starts().min().zip(starts().max()) else { return };
     let end = all.iter().map(|tables| tables.time_ns().saturating_add(tables.duration_ns())).fold(last, i64::max);
-    // Stay a little within the limit, because the push path checks the age a moment later.
+    // Leave a margin to the age limit, because ingestion checks the age again a moment later.
     let age_ns = limits.age_max_ns - limits.age_max_ns / 60;
     let oldest = if age_ns == 0 { i64::MIN } else { now_ns.saturating_sub(age_ns) };
     let newest = if limits.ahead_max_ns == 0 { i64::MAX } else { now_ns.saturating_add(limits.ahead_max_ns) };
     if first < last {
-        // The push path recognises the parts of a recording by their common id.
+        // Ingestion recognises the profiles of one recording by their common id.
         ids.into_iter().filter(|id| id.is_empty()).for_each(|id| id.push_str("recording"));
     }
     if (oldest..newest).contains(&last) {
@@ -49,8 +52,8 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
     let target = if is_end_taken { end } else { now_ns };
     all.iter_mut().for_each(|tables| tables.set_time_ns(target.saturating_sub(last.saturating_sub(tables.time_ns()))));
     decoded.warnings.push(match (is_end_taken, first == last) {
-        (true, _) => format!("{why}: it was stored with the time of its end"),
-        (false, true) => format!("{why}: it was stored with the time of now"),
+        (true, _) => format!("{why}: it was stored with its end time"),
+        (false, true) => format!("{why}: it was stored with the current time"),
         (false, false) => {
             format!("{why}: it was stored in the {} before now", describe_length(last.saturating_sub(first)))
         }
@@ -59,24 +62,25 @@ pub(crate) fn move_into_window(decoded: &mut DecodedBody, now_ns: i64, limits: D
 
 #[cfg(test)]
 mod tests {
-    use flamelake_pprof::ProfileHead;
+    use flamelake_pprof::ProfileHeader;
 
     use flamelake_model::SECOND_NS;
 
     use super::*;
     use crate::tests::{limits, source};
 
-    /// Places profiles of five minutes that began these minutes ago. Returns their new ages in whole minutes, and the warning.
+    /// Runs `move_into_window` on five-minute profiles with the given ages in minutes. Returns
+    /// their new ages in whole minutes, and the warning.
     fn placed(ages: &[i64]) -> (Vec<i64>, String) {
         let source = source("a");
         let duration_nanos = 5 * 60 * SECOND_NS;
         let series = ages.iter().map(|age| {
-            let head = ProfileHead {
+            let head = ProfileHeader {
                 time_nanos: source.from_ns - age * 60 * SECOND_NS,
                 duration_nanos,
-                ..ProfileHead::default()
+                ..ProfileHeader::default()
             };
-            source.series_of_app("a", "process_cpu", &[], Tables::empty(&head).unwrap())
+            source.series_from_tables("a", "process_cpu", &[], Tables::empty(&head).unwrap())
         });
         let mut decoded = DecodedBody::from(series.collect::<Vec<_>>());
         move_into_window(&mut decoded, source.from_ns, limits());
@@ -94,9 +98,9 @@ mod tests {
         assert_eq!(placed(&[120, 90, 10]), (vec![120, 90, 10], String::new()));
         for (ages, expected, words) in [
             (&[4320][..], &[0][..], "began 3 days ago, which is older than the server accepts (60 minutes;"),
-            (&[4320], &[0], "it was stored with the time of now"),
-            (&[62], &[57], "it was stored with the time of its end"),
-            (&[-120], &[0], "is 2 hours in the future (reject_newer_than): it was stored with the time of now"),
+            (&[4320], &[0], "it was stored with the current time"),
+            (&[62], &[57], "it was stored with its end time"),
+            (&[-120], &[0], "is 2 hours in the future (reject_newer_than): it was stored with the current time"),
             (&[4800, 4560, 4320], &[480, 240, 0], "it was stored in the 8 hours before now"),
         ] {
             let (ages, warning) = placed(ages);

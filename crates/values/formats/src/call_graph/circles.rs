@@ -1,19 +1,24 @@
-//! Replaces a call that closes a circle by a call of a copy.
+//! Removes cycles from a call graph by redirecting the call that closes a cycle to a copy of the
+//! callee.
 //!
-//! A decorator calls `checkout`, which calls the decorator again to reach `query`. Without that last call, `checkout` would lose most of its
-//! total. So a copy of the decorator goes below `checkout`, and takes as much of the decorator's work as the call has cost.
+//! For example, a decorator calls `checkout`, which calls the decorator again to reach `query`. If
+//! that second call were dropped, `checkout` would lose most of its total. Instead, a copy of the
+//! decorator is placed below `checkout`, and takes over as much of the decorator's cost as the call
+//! had.
 
 use std::collections::BinaryHeap;
 
 use super::{Call, CallGraph};
 
-/// These bound the work. Only the costliest circles and callees are moved, and only the first functions of a circle are copied.
+/// Limits on the work of unrolling. Only the most expensive cycles and callees are processed, and
+/// only the first functions of a cycle are copied.
 const CIRCLES_MAX: usize = 200;
 const CALLEES_MAX: usize = 50;
 const COPIES_MAX: usize = 12;
 
 impl CallGraph {
-    /// Afterwards, the graph has no circles. Returns the original of each function.
+    /// Removes all cycles from the graph. Returns, for each function or copy, the index of the
+    /// original function.
     pub(super) fn unroll_circles(&mut self) -> Vec<usize> {
         let (order, parents) = self.callers_first();
         let mut ranks = vec![0; order.len()];
@@ -29,7 +34,8 @@ impl CallGraph {
         closing.sort_by(|a, b| b.weight.total_cmp(&a.weight));
         closing.truncate(CIRCLES_MAX);
         let ranks = self.rank(&order, &closing, &incoming);
-        // The innermost call has the fewest callees to choose from, so it chooses first.
+        // Process the innermost call first, because it has the fewest callees that can be moved
+        // below it.
         closing.sort_by_key(|call| std::cmp::Reverse(ranks[call.caller]));
         let mut originals = Vec::from_iter(0..order.len());
         let mut added = Vec::new();
@@ -51,7 +57,8 @@ impl CallGraph {
         originals
     }
 
-    /// Adds a copy of a function, which takes over up to `wanted` of its own cost and of its movable calls. Returns how much it took.
+    /// Adds a copy of a function, and moves up to `wanted` of its self cost and of its movable
+    /// calls to the copy. Returns the cost that was moved.
     fn copy(&mut self, original: usize, wanted: f64, is_movable: impl Fn(usize) -> bool, added: &mut Vec<Call>) -> f64 {
         let range = self.calls_of(original);
         let own = self.own[original].max(0);
@@ -70,7 +77,8 @@ impl CallGraph {
         there * share
     }
 
-    /// Ranks callers before their callees. Functions that lead to a closing call come as early as they can, and the costliest first.
+    /// Ranks callers before their callees. Functions that lead to a cycle-closing call are ranked
+    /// as early as possible, the most expensive first.
     fn rank(&self, order: &[usize], closing: &[Call], incoming: &[f64]) -> Vec<usize> {
         let mut leads_back = vec![false; order.len()];
         let mut waiting = vec![0_usize; order.len()];
@@ -84,7 +92,8 @@ impl CallGraph {
         let mut ranks = vec![0; order.len()];
         let mut next = 0;
         while let Some((.., at)) = ready.pop() {
-            (ranks[at], next) = (next, next + 1);
+            ranks[at] = next;
+            next += 1;
             for call in &self.calls[self.calls_of(at)] {
                 waiting[call.callee] -= 1;
                 ready.extend((waiting[call.callee] == 0).then(|| entry(call.callee, next)));

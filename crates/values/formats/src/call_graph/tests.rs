@@ -1,4 +1,5 @@
-//! Tests that estimated stacks keep own costs, and that they are the true stacks where the graph determines them.
+//! Tests that estimated stacks preserve self costs, and that they equal the true stacks where the
+//! call graph is unambiguous.
 
 use std::collections::BTreeMap;
 
@@ -8,17 +9,18 @@ use super::*;
 use crate::PushSeries;
 use crate::shown::{own_costs, render};
 use crate::tests::{limits, source};
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 
-/// Functions are named `f0`, `f1` and so on.
+/// Estimates the stacks of a call graph whose functions are named `f0`, `f1` and so on.
 fn estimate(own: &[i64], calls: &[(usize, usize, f64)]) -> Vec<PushSeries> {
     let texts: Vec<String> = (0..own.len()).map(|at| format!("f{at}")).chain([String::new()]).collect();
     let functions: Vec<Function> = (0..own.len()).map(|name| Function { name, file: own.len(), line: 0 }).collect();
     let calls = calls.iter().map(|&(caller, callee, weight)| Call { caller, callee, weight }).collect();
     let graph = CallGraph { own: own.to_vec(), outside: vec![0.0; own.len()], calls };
     let stacks = graph.into_stacks(&functions, &texts, limits()).unwrap();
-    let tables = stacks.into_tables(&TextType::of("s").1.exact_head(&source("s")), 1).unwrap();
-    tables.map(|tables| source("s").series_of_app("s", "c", &[], tables)).into_iter().collect()
+    let tables =
+        stacks.into_tables(&SuffixProfileType::split_suffix_or_cpu("s").1.exact_head(&source("s")), 1).unwrap();
+    tables.map(|tables| source("s").series_from_tables("s", "c", &[], tables)).into_iter().collect()
 }
 
 fn check_own_costs(own: &[i64], calls: &[(usize, usize, f64)]) {

@@ -1,15 +1,15 @@
 //! Chooses the profile type of each event of a callgrind file. The format has no units, so they are taken from the names that writers use.
 
-use flamelake_pprof::ProfileHead;
+use flamelake_pprof::ProfileHeader;
 
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{FormatError, RequestParams};
 
-/// A kind of cost.
+/// A quantity that a callgrind file measures, such as instructions or time.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Event {
     pub(super) name: String,
-    /// The long name from a line `event:`. Empty if the file has none.
+    /// The long name from an `event:` line. Empty if the file has no such line.
     pub(super) description: String,
 }
 
@@ -17,11 +17,11 @@ pub(super) struct Event {
 #[derive(Debug)]
 pub(super) struct Measure {
     pub(super) name: &'static str,
-    pub(super) head: ProfileHead,
+    pub(super) head: ProfileHeader,
     pub(super) factor: i64,
 }
 
-/// Valgrind's abbreviations.
+/// Valgrind's abbreviated event names, each with the sample type that it is stored as.
 const COUNTERS: [(&str, &str); 17] = [
     ("Ir", "instructions"),
     ("Dr", "data_reads"),
@@ -51,6 +51,7 @@ const HEAP: [(&str, &str, &str); 6] = [
     ("totFdBk", "freed_objects", "count"),
 ];
 
+/// Chooses the profile type and the unit conversion for each event.
 pub(super) fn measures(events: &[Event], creator: &str, source: &RequestParams) -> Result<Vec<Measure>, FormatError> {
     let mut measures: Vec<Measure> = Vec::new();
     for event in events {
@@ -64,17 +65,18 @@ pub(super) fn measures(events: &[Event], creator: &str, source: &RequestParams) 
         let other = |name, kind: &str, unit: &str, factor| {
             let own = (kind.to_owned(), unit.to_owned());
             let period_type = if name == "memory" { ("space".to_owned(), "bytes".to_owned()) } else { own.clone() };
-            let head = ProfileHead { sample_types: vec![own], period_type, ..source.head() };
+            let head = ProfileHeader { sample_types: vec![own], period_type, ..source.head() };
             Measure { name, head, factor }
         };
         let measure = if let Some(factor) = ns.or(is_us.then_some(1000)) {
-            let kind = TextType::of_suffix(if stem_lower.contains("cpu") { "cpu" } else { "wall" })?;
+            let kind = SuffixProfileType::from_suffix(if stem_lower.contains("cpu") { "cpu" } else { "wall" })?;
             let names_clock = stem_lower.contains("cpu") || stem_lower.contains("wall");
-            let kind = TextType::split_suffix(&source.app.app)
+            let kind = SuffixProfileType::split_suffix(&source.app.app)
                 .1
                 .filter(|stated| stated.scaled.is_some() && !names_clock)
                 .unwrap_or(kind);
-            // Two events must not add up in one type, and the time in system calls is only a part of all time.
+            // Two events must not be summed into one profile type. Time in system calls also gets
+            // its own type, because it is only a part of the total time.
             if stem.starts_with("sys") || measures.iter().any(|earlier| earlier.name == kind.name) {
                 other("callgrind", readable, "nanoseconds", factor)
             } else {
@@ -104,13 +106,13 @@ fn split_unit(text: &str) -> (&str, &str) {
     }
 }
 
-/// The length of a unit such as `ms` or `10ns`.
+/// Returns the number of nanoseconds in a unit such as `ms` or `10ns`.
 fn nanoseconds(unit: &str) -> Option<i64> {
     let word = unit.trim_start_matches(|c: char| c.is_ascii_digit());
     let times: u32 = if word.len() == unit.len() { 1 } else { unit[..unit.len() - word.len()].parse().ok()? };
     let length = match &*word.to_lowercase() {
         "ns" | "nanoseconds" => 1,
-        // The last one is the micro sign of a file in Latin-1.
+        // U+FFFD is what the micro sign becomes if the file is encoded in Latin-1.
         "us" | "microseconds" | "\u{b5}s" | "\u{3bc}s" | "\u{fffd}s" => 1_000,
         "ms" | "milliseconds" => 1_000_000,
         "s" | "seconds" => 1_000_000_000,

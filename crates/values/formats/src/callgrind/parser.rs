@@ -9,30 +9,33 @@ use hashbrown::HashMap;
 use super::events::Event;
 use crate::call_graph::Function;
 use crate::skipped::SkippedParts;
-use crate::text::{lines, short};
+use crate::text::{lines, truncate_for_error};
 use crate::{DecodeLimits, FormatError};
 
 type Map<Key, Value> = HashMap<Key, Value, foldhash::fast::RandomState>;
 
 /// Maximum number of events. Valgrind writes 25 with all its options.
 const EVENTS_MAX: usize = 64;
-/// What a name, a function or a call is taken to need in the resulting profile. It bounds their number by the size limit.
+/// Estimated size of one name, function or call in the resulting profile. It turns the size limit
+/// into a limit on their number.
 const ENTRY_BYTES: usize = 16;
 
-/// The sums of a file. Each list of costs has one entry per event, and may be shorter.
+/// The summed costs of a file. Each list of costs has one entry per event; missing trailing entries
+/// are 0.
 #[derive(Debug, Default)]
 pub(super) struct Costs<'a> {
-    /// In lower case.
+    /// The program that wrote the file, from the `creator:` line, in lower case.
     pub(super) creator: String,
     pub(super) events: Vec<Event>,
     pub(super) texts: Vec<&'a str>,
     pub(super) functions: Vec<Function>,
     pub(super) own: Vec<Vec<i64>>,
-    /// Caller, callee and inclusive costs.
+    /// The calls, each as caller, callee and inclusive costs.
     pub(super) calls: Vec<(usize, usize, Vec<i64>)>,
 }
 
-/// Objects, files and functions each have their own numbers for compressed names.
+/// The namespace of a compressed name such as `(7)`. Objects, files and functions are numbered
+/// separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 enum Names {
     Objects,
@@ -40,7 +43,7 @@ enum Names {
     Functions,
 }
 
-/// What the next line of costs belongs to.
+/// Whether the next cost line applies to the current function or to one of its calls.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Owner {
     #[default]
@@ -53,20 +56,23 @@ struct Parser<'a> {
     costs: Costs<'a>,
     texts: Map<&'a str, usize>,
     compressed: Map<(Names, u64), usize>,
-    /// By object, file and name.
+    /// Function indexes, keyed by object, file and name.
     functions: Map<[usize; 3], usize>,
-    /// Whether each function has a record of its own, and is not only called.
+    /// For each function, whether it has its own `fn=` record, rather than appearing only as a
+    /// callee.
     is_defined: Vec<bool>,
     calls: Map<(usize, usize), usize>,
     descriptions: Map<&'a str, &'a str>,
     /// The position in `costs.events` of each event of the current part.
     columns: Vec<usize>,
-    /// The number of positions before the costs of a line, and which of them is the source line.
+    /// The number of position columns before the costs of a line. `line_position` is the column
+    /// that holds the source line.
     positions: usize,
     line_position: Option<usize>,
     line: i64,
     object: usize,
-    /// The file of `fl=`, and the file of the current line, which differs within inlined code.
+    /// The file from the last `fl=` line. `inlined_file` is the file of the current source line,
+    /// which differs within inlined code.
     file: usize,
     inlined_file: usize,
     function: Option<usize>,
@@ -82,6 +88,8 @@ pub(super) fn header(line: &str) -> Option<(&str, &str)> {
     (!key.is_empty() && key.bytes().all(|byte| byte.is_ascii_alphabetic())).then(|| (key, value.trim()))
 }
 
+/// Parses a callgrind file. An invalid last line is skipped and reported, because the file may be
+/// truncated.
 pub(super) fn parse(text: &str, limits: DecodeLimits) -> Result<(Costs<'_>, SkippedParts), FormatError> {
     let mut parser = Parser { positions: 1, line_position: Some(0), ..Parser::default() };
     parser.intern("");
@@ -101,7 +109,7 @@ pub(super) fn parse(text: &str, limits: DecodeLimits) -> Result<(Costs<'_>, Skip
         }
     }
     if parser.costs.events.is_empty() {
-        return Err(FormatError::malformed("not a callgrind file: it has no line `events:`"));
+        return Err(FormatError::malformed("not a callgrind file: it has no `events:` line"));
     }
     Ok((parser.finish(), skipped))
 }
@@ -111,15 +119,16 @@ impl<'a> Parser<'a> {
         if line.starts_with(|c: char| c.is_ascii_digit() || matches!(c, '+' | '-' | '*')) {
             return self.read_costs(line);
         }
-        // Xdebug separates appended files with a line of `=`. Backticks come along when a file is copied from a web page.
+        // Xdebug separates appended files with a line of `=`. Backticks appear when a file is
+        // copied from a Markdown code block.
         if line.starts_with(['#', '=', '`']) {
             return Ok(());
         }
         match line.split_once('=').filter(|(key, _)| key.bytes().all(|byte| byte.is_ascii_lowercase())) {
             Some((key, value)) => self.read_specification(key, value.trim_start()),
             None => {
-                let (key, value) =
-                    header(line).ok_or_else(|| format!("{:?} is not part of the format", short(line)))?;
+                let (key, value) = header(line)
+                    .ok_or_else(|| format!("{:?} is not a valid line in this format", truncate_for_error(line)))?;
                 self.read_header(key, value)
             }
         }
@@ -164,13 +173,15 @@ impl<'a> Parser<'a> {
                 let name = self.name(Names::Functions, value)?;
                 let function = self.function([self.object, self.file, name]);
                 self.is_defined[function] = true;
-                (self.function, self.inlined_file, self.owner) = (Some(function), self.file, Owner::Function);
+                self.function = Some(function);
+                self.inlined_file = self.file;
+                self.owner = Owner::Function;
             }
             "cob" => self.callee_object = Some(self.name(Names::Objects, value)?),
             "cfi" | "cfl" => self.callee_file = Some(self.name(Names::Files, value)?),
             "cfn" => self.callee_name = Some(self.name(Names::Functions, value)?),
             "calls" | "rcalls" => {
-                let name = self.callee_name.ok_or("a call has no line `cfn=` before it")?;
+                let name = self.callee_name.ok_or("a call has no `cfn=` line before it")?;
                 let object = self.callee_object.take().unwrap_or(self.object);
                 let file = self.callee_file.take().unwrap_or(self.inlined_file);
                 self.owner = Owner::Call(self.function([object, file, name]));
@@ -184,11 +195,12 @@ impl<'a> Parser<'a> {
     }
 
     fn read_costs(&mut self, line: &str) -> Result<(), String> {
-        let function = self.function.ok_or("costs come before the first line `fn=`")?;
+        let function = self.function.ok_or("costs appear before the first `fn=` line")?;
         let mut words = line.split_whitespace();
         for (at, word) in words.by_ref().take(self.positions).enumerate() {
             let position = number(word).or((word == "*").then_some(0));
-            let position = position.ok_or_else(|| format!("{:?} is not a position", short(word)))?;
+            let position = position
+                .ok_or_else(|| format!("{:?} is not a valid line number or address", truncate_for_error(word)))?;
             if Some(at) == self.line_position {
                 let is_relative = word.starts_with(['+', '-', '*']);
                 self.line = if is_relative { self.line.saturating_add(position) } else { position };
@@ -212,15 +224,15 @@ impl<'a> Parser<'a> {
             }
         };
         for (at, word) in words.enumerate() {
-            let cost = number(word).ok_or_else(|| format!("{:?} is not a whole number", short(word)))?;
-            let column = *self.columns.get(at).ok_or("it has more costs than the line `events:` names")?;
+            let cost = number(word).ok_or_else(|| format!("{:?} is not a whole number", truncate_for_error(word)))?;
+            let column = *self.columns.get(at).ok_or("the line has more costs than the `events:` line declares")?;
             sums.resize(sums.len().max(column + 1), 0);
             sums[column] = sums[column].saturating_add(cost);
         }
         Ok(())
     }
 
-    /// Reads `name`, `(7) name` or `(7)`.
+    /// Parses a name in the form `name`, `(7) name` or `(7)`, and returns its string index.
     fn name(&mut self, names: Names, value: &'a str) -> Result<usize, String> {
         // Valgrind writes `fib'2` for the deeper calls of a recursion, and `fib'main` with `--separate-callers`.
         let is_valgrind = names == Names::Functions && self.costs.creator.contains("callgrind");
@@ -244,7 +256,7 @@ impl<'a> Parser<'a> {
     }
 
     fn intern(&mut self, text: &'a str) -> usize {
-        // Valgrind writes `???` for a file or an object that it does not know.
+        // Valgrind writes `???` for an unknown file or object.
         let text = if text == "???" { "" } else { text };
         let texts = &mut self.costs.texts;
         *self.texts.entry(text).or_insert_with(|| {
@@ -265,7 +277,8 @@ impl<'a> Parser<'a> {
         function
     }
 
-    /// Some writers omit the file or object of a callee. Its calls then go to the first function that is defined with this name.
+    /// Returns the summed costs. Some writers omit the file or object of a callee, so calls to an
+    /// undefined function are redirected to the first defined function with the same name.
     fn finish(mut self) -> Costs<'a> {
         let functions = self.costs.functions.iter().enumerate().rev();
         let defined: Map<usize, usize> =
@@ -280,7 +293,8 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Reads a decimal or hexadecimal number with an optional sign. Numbers of 64 bits wrap, because Xdebug 2 prints negative costs unsigned.
+/// Reads a decimal or hexadecimal number with an optional sign. 64-bit values wrap around, because
+/// Xdebug 2 prints negative costs as unsigned.
 fn number(word: &str) -> Option<i64> {
     let digits = word.strip_prefix(['+', '-']).unwrap_or(word);
     let value = match digits.strip_prefix("0x").or_else(|| digits.strip_prefix("0X")) {

@@ -3,7 +3,7 @@
 //! Their nesting exceeds the JSON parser's recursion limit, so the tree is first rewritten as the `nodes` list of newer files. This takes
 //! one pass over the text, and leaves it to the parser to reject invalid JSON.
 
-/// What an open bracket belongs to.
+/// The JSON object or array that an open bracket started.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum Level {
     File,
@@ -35,14 +35,15 @@ pub(super) fn flatten(text: &str) -> Result<Option<String>, &'static str> {
     while let Some(at) = rest.find(['"', '{', '}', '[', ']', ',']) {
         let (before, token) = rest.split_at(at);
         flat.text(before);
-        let length = if token.starts_with('"') { string_len(token).ok_or("a text does not end")? } else { 1 };
+        let length =
+            if token.starts_with('"') { string_len(token).ok_or("a JSON string is not terminated")? } else { 1 };
         let (token, after) = token.split_at(length);
         rest = flat.token(token, after)?;
     }
     if flat.nodes.is_empty() {
         return Ok(None);
     }
-    let rest = flat.file.trim_start().strip_prefix('{').ok_or("it is not an object")?;
+    let rest = flat.file.trim_start().strip_prefix('{').ok_or("it is not a JSON object")?;
     Ok(Some(format!(r#"{{"nodes":[{}],{rest}"#, flat.nodes.join(","))))
 }
 
@@ -73,7 +74,7 @@ impl Flattener {
                 return Ok(after);
             }
             ("}" | "]", _) => {
-                self.levels.pop().ok_or("a bracket closes nothing")?;
+                self.levels.pop().ok_or("a closing bracket has no matching opening bracket")?;
             }
             (r#""head""#, Some(Level::File)) => {
                 if let Some(after) = value(after, '{') {

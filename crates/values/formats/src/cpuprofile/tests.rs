@@ -113,7 +113,7 @@ fn what_is_none_is_refused() {
         ("{}".to_owned(), "no nodes"),
         (format!(r#"{{"nodes":{NODES},"samples":[9],"timeDeltas":[1]}}"#), "node 9"),
         (format!(r#"{{"nodes":{NODES},"samples":[2,3],"timeDeltas":[1]}}"#), "only 1 time deltas"),
-        (format!(r#"{{"nodes":{}}}"#, NODES.replace(r#""hitCount":2"#, r#""children":[2]"#)), "below itself"),
+        (format!(r#"{{"nodes":{}}}"#, NODES.replace(r#""hitCount":2"#, r#""children":[2]"#)), "contains a cycle"),
         (format!(r#"{{"nodes":{}}}"#, NODES.replace("[3]", "[8]")), "node 8"),
     ] {
         let seen = read(&bad).unwrap_err();
@@ -138,6 +138,6 @@ fn own_time_is_on_the_lines_that_were_hit() {
     let file = r#"{"nodes":[{"id":1,"callFrame":{"functionName":"(root)"},"children":[2]},
         {"id":2,"callFrame":{"functionName":"price","url":"a.js","lineNumber":9,"columnNumber":14},"hitCount":4,
          "positionTicks":[{"line":14,"ticks":3},{"line":11,"ticks":1}]}],"startTime":0,"endTime":4000}"#;
-    let seen = crate::shown::shown(file);
+    let seen = crate::shown::render_file(file);
     assert!(seen.ends_with("\n  price a.js:11 1000000\n  price a.js:14 3000000\n"), "{seen}");
 }

@@ -1,12 +1,14 @@
 //! Computes the duration of each sample of a `.cpuprofile`, in microseconds.
 //!
-//! A sample accounts for the time since the previous one, and the first for the time since the start, so the durations add up to the
-//! recorded time. If the first sample was taken right at the start, that would give it no weight. In such files each sample accounts for
-//! the time until the next, and the last for the time until the end.
+//! A sample accounts for the time since the previous one, and the first for the time since the
+//! start, so the durations add up to the recorded time. A first sample that was taken right at the
+//! start would get no weight this way. In such files, each sample therefore accounts for the time
+//! until the next one, and the last for the time until the end.
 
 use super::{INTERVAL_US, Number};
 
-/// Durations from the deltas between samples. A delta may be negative, because V8 writes some samples late.
+/// Computes sample durations from the deltas between samples. A delta may be negative, because V8
+/// writes some samples late.
 pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     if deltas.len() < samples {
         return Err(format!("it has {samples} samples and only {} time deltas", deltas.len()));
@@ -24,7 +26,7 @@ pub(super) fn from_deltas(deltas: &[Number], samples: usize, span: Option<(f64, 
     Ok(lengths(&moments, end))
 }
 
-/// Durations from timestamps, on a clock that is unrelated to the profile's start time.
+/// Computes sample durations from timestamps, whose clock is unrelated to the profile's start time.
 pub(super) fn from_timestamps(moments: &[Number], samples: usize) -> Result<Vec<f64>, String> {
     if moments.len() < samples {
         return Err(format!("it has {samples} samples and only {} timestamps", moments.len()));
@@ -33,13 +35,13 @@ pub(super) fn from_timestamps(moments: &[Number], samples: usize) -> Result<Vec<
     Ok(lengths(&moments[..samples].iter().map(|at| at.0 - first).collect::<Vec<_>>(), None))
 }
 
-/// Equal durations, for samples without times.
+/// Gives all samples the same duration, for files that have no sample times.
 pub(super) fn even(samples: usize, span: Option<(f64, f64)>) -> Result<Vec<f64>, String> {
     let length = span.map(|(start, end)| (end - start) / samples as f64).filter(|length| *length > 0.0);
     Ok(vec![length.unwrap_or(INTERVAL_US); samples])
 }
 
-/// Durations from sample times that are relative to the start.
+/// Computes sample durations from sample times that are relative to the start of the profile.
 fn lengths(moments: &[f64], end: Option<f64>) -> Vec<f64> {
     let mut order: Vec<usize> = (0..moments.len()).collect();
     order.sort_by(|a, b| moments[*a].total_cmp(&moments[*b]));

@@ -14,13 +14,14 @@ use serde_json::value::RawValue;
 use super::{BODY_PER_PROFILE_MAX, File, Node, SampledNode};
 use crate::json::{self, Integer, Number, Text};
 use crate::series::SeriesList;
-use crate::text_type::TextType;
+use crate::text_type::SuffixProfileType;
 use crate::{DecodeLimits, DecodedBody, FormatError, RequestParams};
 
 /// Maximum number of profiles in a trace. Each becomes a series.
 const PROFILES_MAX: usize = 1000;
 
-/// An event. Its parts are parsed only if it is needed, because other events use the same keys for other types.
+/// A trace event. Its fields are parsed only for the event types that are needed, because other
+/// events use the same keys with other JSON types.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct Event<'a> {
@@ -55,18 +56,18 @@ struct Data<'a> {
     #[serde(borrow)]
     cpu_profile: Option<File<'a>>,
     time_deltas: Vec<Number>,
-    /// Who started the profiler.
+    /// The component that started the profiler, such as `Internal` or `Inspector`.
     #[serde(borrow)]
     source: Text<'a>,
 }
 
-/// A process and a thread, or a process and the id of a profile, as their JSON text.
+/// A process id paired with a thread id or a profile id, both as raw JSON text.
 type Key<'a> = (&'a str, &'a str);
 
 #[derive(Debug, Default)]
 struct Profile<'a> {
     thread: Key<'a>,
-    /// The data of its events, with their timestamps.
+    /// The timestamp and data of each event that belongs to this profile.
     parts: Vec<(f64, Data<'a>)>,
 }
 
@@ -76,7 +77,7 @@ struct Trace<'a> {
     thread_names: HashMap<Key<'a>, Text<'a>>,
 }
 
-/// Whether a trace has samples. Many programs write traces that have only durations of events.
+/// Whether a trace contains CPU samples. Many programs write traces that have only event durations.
 pub(crate) fn has_samples(text: &str) -> bool {
     memchr::memmem::find(text.as_bytes(), br#""cpuProfile""#).is_some()
 }
@@ -91,10 +92,11 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
     let mut skipped = Vec::new();
     match (&mut trace).deserialize(&mut serde_json::Deserializer::from_str(&text)) {
         Ok(()) => {}
-        // The format allows a plain list to end without its bracket, so that a program that crashes leaves a valid trace.
+        // The format allows the closing bracket of the event list to be missing, so that a program
+        // that crashes leaves a valid trace.
         Err(error) if error.is_eof() && !trace.profiles.is_empty() => {
             if !(text.trim_start().starts_with('[') && text.trim_end().ends_with(['}', ','])) {
-                skipped.push("the trace is cut short: its last events are missing".to_owned());
+                skipped.push("the trace is truncated: its last events are missing".to_owned());
             }
         }
         Err(error) => return Err(not_trace(error)),
@@ -103,7 +105,7 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
         return Err(not_trace("it has no CPU profile; record with JavaScript samples in the Performance panel"));
     }
     trace.drop_parallel_profiles();
-    let (service, _) = TextType::split_suffix(&source.app.app);
+    let (service, _) = SuffixProfileType::split_suffix(&source.app.app);
     let mut series = SeriesList::new(limits);
     let mut names = HashMap::new();
     let files = Vec::from_iter(trace.profiles.into_values().map(|profile| (profile.thread, profile.into_file())));
@@ -113,12 +115,14 @@ pub(crate) fn series(body: &[u8], source: &RequestParams, limits: DecodeLimits) 
         let number: &mut usize = names.entry(thread).or_default();
         *number += 1;
         let name = if *number == 1 { thread.to_owned() } else { format!("{thread} {number}") };
-        series.push(source.series_of_app(service, kind, &[("profile_name", &name)], tables))?;
+        series.push(source.series_from_tables(service, kind, &[("profile_name", &name)], tables))?;
     }
     Ok(DecodedBody { skipped, ..series.into() })
 }
 
-/// Whether most of a profile lies within a longer one of its thread. Older versions of V8 do not say who has started a profiler.
+/// Whether most of a profile overlaps a longer profile of the same thread, and would count its time
+/// twice. This check is needed because older versions of V8 do not record which component started a
+/// profiler.
 fn is_repeated(files: &[(Key<'_>, File<'_>)], own: usize) -> bool {
     let span = |at: usize| [files[at].1.start_time, files[at].1.end_time].map(|time| time.unwrap_or_default().0);
     (0..files.len()).filter(|other| files[*other].0 == files[own].0).any(|other| {
@@ -129,7 +133,7 @@ fn is_repeated(files: &[(Key<'_>, File<'_>)], own: usize) -> bool {
 }
 
 fn not_trace(error: impl fmt::Display) -> FormatError {
-    FormatError::malformed(format!("not a trace of Chrome DevTools: {error}"))
+    FormatError::malformed(format!("not a Chrome DevTools trace: {error}"))
 }
 
 impl<'a> Trace<'a> {
@@ -143,7 +147,8 @@ impl<'a> Trace<'a> {
         let arguments = match serde_json::from_str::<Arguments<'a>>(event.args.map_or("{}", RawValue::get)) {
             Ok(arguments) => arguments,
             Err(error) if name.ends_with("Chunk") || name == "CpuProfile" => return Err(format!("{name}: {error}")),
-            // Pages can give their own events any name.
+            // A web page can emit its own events under these names, so ignore events that do not
+            // parse.
             Err(_) => return Ok(()),
         };
         if name == "thread_name" {
@@ -159,7 +164,8 @@ impl<'a> Trace<'a> {
         let time = raw(event.ts).parse().unwrap_or_default();
         let mut data = arguments.data;
         if name == "Profile" {
-            // Chunks are written by the profiler's own thread.
+            // Take the thread from this event, because `ProfileChunk` events are written by the
+            // profiler's own thread.
             profile.thread = thread;
             data.start_time = data.start_time.or(Some(Number(time)));
         }
@@ -167,7 +173,8 @@ impl<'a> Trace<'a> {
         Ok(())
     }
 
-    /// A page can profile itself while it is traced. Only the profile of the trace is kept, so that the time does not count twice.
+    /// Keeps only the tracer's profile for each thread. A web page can also profile itself while it
+    /// is traced, which would count the time twice.
     fn drop_parallel_profiles(&mut self) {
         let rank = |profile: &Profile<'_>| {
             let source = profile.parts.iter().map(|(_, data)| &*data.source.0).find(|source| !source.is_empty());
@@ -185,6 +192,7 @@ impl<'a> Trace<'a> {
 
 impl<'a> Profile<'a> {
     fn into_file(mut self) -> File<'a> {
+        // The events of a trace are not necessarily in time order.
         self.parts.sort_by(|a, b| a.0.total_cmp(&b.0));
         let mut file = File::default();
         let mut samples = Vec::<SampledNode>::new();

@@ -1,26 +1,28 @@
-//! Recognises the files of profilers that have to be converted, so that the refusal can name them and say how.
+//! Recognises profiler files that must be converted before they are pushed, so that the error can
+//! name the format and the conversion command.
 
 use super::DetectError;
 use crate::text::lines;
 
 const MEMRAY: DetectError =
-    DetectError::Foreign { what: "a capture of memray", advice: "convert it with `memray transform speedscope FILE`" };
+    DetectError::Foreign { what: "a memray capture", advice: "convert it with `memray transform speedscope FILE`" };
 const HEAPTRACK: DetectError = DetectError::Foreign {
-    what: "a capture of heaptrack",
+    what: "a heaptrack capture",
     advice: "convert it with `heaptrack_print FILE --flamegraph-cost-type peak -F stacks.txt`, and send the stacks as inuse_space \
              (--kind inuse_space, or a name that ends in .inuse_space)",
 };
 const MASSIF: DetectError = DetectError::Foreign {
-    what: "a file of Valgrind's massif",
+    what: "a Valgrind massif file",
     advice: "run massif with --xtree-memory=full, and send the file xtmemory.kcg.PID that it then writes",
 };
 const CACHEGRIND: DetectError = DetectError::Foreign {
-    what: "a file of Valgrind's cachegrind, which records no calls",
+    what: "a Valgrind cachegrind file, which records no calls",
     advice: "record with `valgrind --tool=callgrind --cache-sim=yes`, and send that file",
 };
-/// The refusal of a trace of Apple's Instruments, which is a folder, and of what is exported from one.
-pub const INSTRUMENTS: DetectError = DetectError::Foreign {
-    what: "a trace of Instruments",
+/// The error for a trace of Apple's Instruments, which is a directory, and for files exported from
+/// such a trace.
+pub const INSTRUMENTS_TRACE_ERROR: DetectError = DetectError::Foreign {
+    what: "an Instruments trace",
     advice: "export its table time-profile with `xctrace export`, and fold that with inferno-collapse-xctrace; or open the trace or a \
              deep copy of its call tree in speedscope, and send what speedscope exports",
 };
@@ -29,9 +31,9 @@ const FIREFOX_BINARY: DetectError = DetectError::Foreign {
     advice: "save it as JSON, for example with `samply record -o profile.json.gz`",
 };
 
-/// How many bytes at the start of a file [`binary`] needs for memray and heaptrack.
+/// Number of leading bytes that [`binary`] needs to recognise memray and heaptrack files.
 pub(super) const MAGIC_BYTES: usize = 64;
-/// How many bytes at the start of a file are searched for the marks of Instruments.
+/// Number of leading bytes that are searched for strings that identify an Instruments file.
 const INSPECTED_BYTES: usize = 4096;
 
 fn mentions(body: &[u8], word: &str) -> bool {
@@ -43,14 +45,15 @@ pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
     match () {
         () if body.starts_with(b"memray\0") => Some(MEMRAY),
         () if is_heaptrack(body) => Some(HEAPTRACK),
-        () if is_archive && mentions(body, ".trace/") => Some(INSTRUMENTS),
-        () if body.starts_with(b"bplist00") && mentions(body, "com.apple.xray") => Some(INSTRUMENTS),
+        () if is_archive && mentions(body, ".trace/") => Some(INSTRUMENTS_TRACE_ERROR),
+        () if body.starts_with(b"bplist00") && mentions(body, "com.apple.xray") => Some(INSTRUMENTS_TRACE_ERROR),
         () if body.get(2..6) == Some(b"JSLB") && !body[0].is_ascii() => Some(FIREFOX_BINARY),
         () => None,
     }
 }
 
-/// A capture begins with `v` and two versions in hexadecimal. Each later line begins with one letter.
+/// Whether a file is a heaptrack capture. The first line is `v` and two hexadecimal versions, and
+/// each later line begins with one letter.
 fn is_heaptrack(body: &[u8]) -> bool {
     let mut lines = body[..body.len().min(MAGIC_BYTES)].split(|byte| *byte == b'\n');
     let versions = lines.next().and_then(|line| line.trim_ascii_end().strip_prefix(b"v "));
@@ -64,10 +67,10 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
     let first = head().next()?;
     if first.starts_with('<') && ["<trace-query-result", "<trace-toc"].iter().any(|tag| mentions(text.as_bytes(), tag))
     {
-        return Some(INSTRUMENTS);
+        return Some(INSTRUMENTS_TRACE_ERROR);
     }
     if first.contains("Symbol Name") && ["Weight", "Running Time", "Bytes Used"].iter().any(|own| first.contains(own)) {
-        return Some(INSTRUMENTS);
+        return Some(INSTRUMENTS_TRACE_ERROR);
     }
     if is_heaptrack(text.as_bytes()) {
         return Some(HEAPTRACK);

@@ -7,13 +7,13 @@ fn foreign(what: &'static str, advice: &'static str) -> DetectError {
 }
 
 const UNPACK: &str = "unpack it first";
-const ITS_PROFILE: &str = "send the profile that it was made of";
+const ITS_PROFILE: &str = "send the profile that it was generated from";
 const PERF_SCRIPT: &str = "send the output of `perf script`";
 
 /// Recognises binary files by their magic bytes.
 pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
     const KNOWN: [(&[u8], &str, &str); 14] = [
-        (b"PERFILE2", "a file of perf record", PERF_SCRIPT),
+        (b"PERFILE2", "a binary perf.data file from `perf record`", PERF_SCRIPT),
         (b"JAVA PROFILE ", "a heap dump of a JVM", "send a recording of the Java Flight Recorder"),
         (b"\x28\xb5\x2f\xfd", "a Zstandard file", UNPACK),
         (b"\x04\x22\x4d\x18", "an LZ4 file", UNPACK),
@@ -38,7 +38,8 @@ pub(super) fn binary(body: &[u8]) -> Option<DetectError> {
     if body.get(257..).is_some_and(|at| at.starts_with(b"ustar\0") || at.starts_with(b"ustar  \0")) {
         return Some(foreign("a tar archive", UNPACK));
     }
-    // The header consists of machine words: 0, 3, 0, the period in microseconds, 0.
+    // A legacy gperftools CPU profile starts with five machine words: 0, 3, 0, the period in
+    // microseconds, and 0.
     let is_old = |words: &[&[u8]]| words.iter().enumerate().all(|(at, word)| is_word(word, [0, 3, 0][at]));
     let of_size =
         |bytes: usize| body.len() > 5 * bytes && is_old(&body.chunks_exact(bytes).take(3).collect::<Vec<_>>());
@@ -75,15 +76,12 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
     }
     let words = start.trim_end().trim_start_matches(|c: char| c.is_ascii_digit() || c == ' ');
     if HTTP_ERRORS.iter().any(|answer| words.eq_ignore_ascii_case(answer)) {
-        return Some(foreign(
-            "the answer of a web server, not a profile",
-            "check the address that it was fetched from",
-        ));
+        return Some(foreign("an HTTP error response, not a profile", "check the address that it was fetched from"));
     }
     if begins(&["<svg", "<?xml", "<!doctype"]) {
         return Some(foreign("an XML file, perhaps a drawn flame graph", ITS_PROFILE));
     }
-    // Go's heap profiles begin in the same way, but they have been recognised before.
+    // Go's heap profiles have the same prefix, but the caller has already checked for those.
     if begins(&["heap profile:"]) {
         return Some(foreign("a heap profile of gperftools", "convert it with `pprof -proto`"));
     }
@@ -91,7 +89,7 @@ pub(super) fn text(text: &str) -> Option<DetectError> {
         return Some(foreign("a list of metrics, not a profile", "fetch /debug/pprof/profile"));
     }
     if begins(&["Sampling at "]) && !start.contains(';') {
-        return Some(foreign("output of bcc's profile, a frame a line", "run it with -f"));
+        return Some(foreign("the multi-line output of bcc's profile tool", "run it with -f"));
     }
     if is_log(start) {
         return Some(foreign("a log file", "send a profile"));
@@ -125,7 +123,7 @@ pub(super) fn report(text: &str) -> Option<DetectError> {
         ("Showing nodes accounting for ", "a report of `go tool pprof`", ITS_PROFILE),
         ("-----------+-----", "a report of `go tool pprof`", ITS_PROFILE),
         ("PeriodType: ", "a report of `go tool pprof`", ITS_PROFILE),
-        ("digraph ", "a drawing for Graphviz", ITS_PROFILE),
+        ("digraph ", "a Graphviz graph", ITS_PROFILE),
         ("# To display the perf.data header info", "a report of `perf report`", PERF_SCRIPT),
         (
             "Flat profile:",
@@ -140,7 +138,7 @@ pub(super) fn report(text: &str) -> Option<DetectError> {
         ("--- Execution profile ---", "a report of async-profiler", "write it with `-o collapsed`"),
         ("Python v", "a dump of py-spy", "record with `py-spy record --format raw`"),
         ("Full thread dump ", "a thread dump of a JVM", "send a recording of the Java Flight Recorder"),
-        ("Analysis of sampling ", "a report of sample", "fold it with stackcollapse-sample.awk"),
+        ("Analysis of sampling ", "a report of the macOS tool `sample`", "fold it with stackcollapse-sample.awk"),
     ];
     let head = || text.lines().filter(|line| !line.trim().is_empty()).take(HEAD_LINES);
     // bpftrace prints maps keyed by stack as `@[` or `@counts[`.

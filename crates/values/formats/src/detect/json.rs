@@ -1,4 +1,5 @@
-//! Detects JSON formats by the keys of the top-level object. Values are skipped, so a function called `dictionary` cannot mislead it.
+//! Detects JSON formats by the keys of the top-level object. Values are skipped, so a function
+//! named `dictionary` is not mistaken for a key.
 
 use std::fmt;
 
@@ -20,7 +21,7 @@ const GECKO: DetectError = DetectError::Foreign {
     advice: "open it in the Firefox Profiler, and send the file that it saves",
 };
 
-/// Returns `None` if the text is not JSON.
+/// Detects which JSON format a text has. Returns `None` if the text is not JSON.
 pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
     let start = skip_comments(text);
     // A bracket alone is not enough: `{main}` is a PHP frame, and `[unknown]` a native one.
@@ -38,7 +39,8 @@ pub(super) fn format(text: &str) -> Option<Result<Format, DetectError>> {
     Some(keys.format().and_then(|format| check_content(format, text)))
 }
 
-/// Refuses the files that have the keys of a format, but not its content.
+/// Rejects files that have the top-level keys of a supported format but are an unsupported variant
+/// of it.
 fn check_content(format: Format, text: &str) -> Result<Format, DetectError> {
     match format {
         Format::ChromeTrace if !cpuprofile::trace::has_samples(text) => {
@@ -49,8 +51,8 @@ fn check_content(format: Format, text: &str) -> Result<Format, DetectError> {
     }
 }
 
-/// Skips leading comments and code fences, which come along when JSON is copied from a web page. The JSON parser will reject them, but the
-/// file must not be mistaken for stacks.
+/// Skips leading comments and code fences, which appear when JSON is copied from a web page. The
+/// JSON parser will reject them, but the file must not be mistaken for stacks.
 fn skip_comments(text: &str) -> &str {
     let mut start = text.trim_start();
     while start.starts_with("//") || start.starts_with("```") {
@@ -91,7 +93,7 @@ impl Keys {
         self.0.contains(&key)
     }
 
-    /// The format, if the keys seen so far settle it.
+    /// Returns the format if the keys seen so far identify it with certainty.
     fn certain_format(&self) -> Option<Format> {
         let has = |key| self.has(key);
         match () {
@@ -115,7 +117,7 @@ impl Keys {
             None if self.has("head") || self.has("profile") => Ok(Format::CpuProfile),
             None if self.has("dictionary") => Ok(Format::OtlpJson),
             None if self.has("snapshot") => foreign("a heap snapshot of V8", "record a CPU profile (.cpuprofile)"),
-            None => foreign("JSON, but no profile of a known format", "see docs/ingest.md for the formats"),
+            None => foreign("JSON, but not a profile in a supported format", "see docs/ingest.md for the formats"),
         }
     }
 }
@@ -137,7 +139,7 @@ impl<'de> Visitor<'de> for &mut Keys {
                     self.0.retain(|known| *known != "$schema");
                 }
             } else if self.certain_format().is_some() {
-                return Err(A::Error::custom("this is enough"));
+                return Err(A::Error::custom("stopped reading because the format is already detected"));
             } else {
                 map.next_value::<IgnoredAny>()?;
             }

@@ -1,11 +1,12 @@
-//! Detects protobuf formats. Messages carry no type name, so the shape of their first field decides.
+//! Detects protobuf formats. Messages carry no type name, so the format is inferred from the
+//! structure of their first field.
 
 use flamelake_pprof::reader::{BYTES, FIXED32, FIXED64, Reader, VARINT};
 
 use crate::Format;
 
-/// Distinguishes pprof from OTLP by field 1. In pprof's `sample_type` it holds only numbers, and in OTLP's `resource_profiles` only
-/// messages.
+/// Distinguishes pprof from OTLP by field 1. In pprof, that field (`sample_type`) contains only
+/// numbers. In OTLP (`resource_profiles`), it contains only messages.
 pub(super) fn format(body: &[u8]) -> Option<Format> {
     // The whole body must be a valid message.
     if fields(body).any(|field| field.is_none()) {

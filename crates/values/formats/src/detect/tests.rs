@@ -7,12 +7,13 @@ use super::*;
 const TREE: &[u8] = b"\x00\x00\x01\x01a\x00\x02\x01b\x01\x00\x01c\x02\x00";
 
 fn otlp() -> Vec<u8> {
-    // resource_profiles { scope_profiles { profiles {} } } dictionary {}
+    // This encodes the OTLP message `resource_profiles { scope_profiles { profiles {} } }
+    // dictionary {}`.
     b"\x0a\x04\x12\x02\x12\x00\x12\x00".to_vec()
 }
 
 fn is(body: &[u8]) -> Option<&'static str> {
-    Format::of(body).ok().map(Format::word)
+    Format::detect(body).ok().map(Format::name)
 }
 
 #[test]
@@ -111,7 +112,7 @@ fn what_is_no_profile_is_called_by_its_name() {
         (b"main;work,3\nmain;idle,2\n", "a table of stacks and counts"),
         (b"\"main;work\";\"3\"\n", "a table of stacks and counts"),
         (b"stack,count\r\nmain;work,3\r\nmain;idle,2\r\n", "a table of stacks and counts"),
-        (b"      3 main;work\n     12 main;idle\n", "put each count behind its stack"),
+        (b"      3 main;work\n     12 main;idle\n", "put each count after its stack"),
         (b"\n  libc.so`write\n  shop`main\n  5\n", "output of DTrace"),
         (b"Attaching 1 probe...\n\n@[\n    main+4\n    work+4\n]: 12\n", "output of bpftrace"),
         (b"File: shop\nType: cpu\nShowing nodes accounting for 1s, 100% of 1s total\n", "a report of `go tool pprof`"),
@@ -124,8 +125,8 @@ fn what_is_no_profile_is_called_by_its_name() {
             b"Process 1: python a.py\nPython v3.11.2 (python3)\n\nThread 1 (active)\n    work (a.py:2)\n",
             "a dump of py-spy",
         ),
-        (b"404 page not found\n", "the answer of a web server"),
-        (b"Unauthorized", "the answer of a web server"),
+        (b"404 page not found\n", "an HTTP error response"),
+        (b"Unauthorized", "an HTTP error response"),
         (b"digraph \"shop\" {\nnode [style=filled]\n", "Graphviz"),
         (
             b"# To display the perf.data header info, please use --header\n#\n    12.5%  shop  shop  [.] main\n",
@@ -134,8 +135,8 @@ fn what_is_no_profile_is_called_by_its_name() {
         (b"Flat profile:\n\nEach sample counts as 0.01 seconds.\n", "a report of gprof"),
         (b"     4 function calls in 0.000 seconds\n\n   Ordered by: standard name\n", "a report of cProfile"),
         (b"Use `main` to start it.\n  See `work` too.\n", "unrecognised"),
-        (b"memray\0\x0d\0\0\0", "a capture of memray; convert it with `memray transform speedscope"),
-        (b"v 10400 3\nX ./shop\nI 1000 5e26b9\n", "a capture of heaptrack; convert it with `heaptrack_print"),
+        (b"memray\0\x0d\0\0\0", "a memray capture; convert it with `memray transform speedscope"),
+        (b"v 10400 3\nX ./shop\nI 1000 5e26b9\n", "a heaptrack capture; convert it with `heaptrack_print"),
         (&zstd::bulk::compress(b"v 10400 3\nX ./shop\n", 1).unwrap(), "send the stacks as inuse_space"),
         (
             b"desc: (none)\ncmd: ./shop\ntime_unit: i\n#-----------\nsnapshot=0\n",
@@ -152,22 +153,22 @@ fn what_is_no_profile_is_called_by_its_name() {
         (br#"{"snapshot":{"meta":{}}}"#, "a heap snapshot"),
         (b"a;b 1\na;c\na;d\na;e\n", "1 of 4 lines end in a count"),
     ] {
-        let told = Format::of(body).unwrap_err().to_string();
+        let told = Format::detect(body).unwrap_err().to_string();
         assert!(told.contains(says), "{told}");
     }
     for mark in [&b"ustar\x0000"[..], b"ustar  \0"] {
         let tar = [b"stacks.folded".as_slice(), &[0; 244], mark].concat();
-        assert!(Format::of(&tar).unwrap_err().to_string().contains("a tar archive"));
+        assert!(Format::detect(&tar).unwrap_err().to_string().contains("a tar archive"));
     }
     assert_eq!(is(format!("{}mustard 3\n", "m;".repeat(128)).as_bytes()), Some("folded"));
     let gperftools: Vec<u8> = [0_u64, 3, 0, 10_000, 0, 1, 1].iter().flat_map(|word| word.to_le_bytes()).collect();
-    assert!(Format::of(&gperftools).unwrap_err().to_string().contains("gperftools"));
+    assert!(Format::detect(&gperftools).unwrap_err().to_string().contains("gperftools"));
 }
 
 #[test]
 fn words_and_formats_are_the_same() {
     for format in Format::ALL {
-        assert_eq!(Format::from_name(format.word()), Some(format));
+        assert_eq!(Format::from_name(format.name()), Some(format));
     }
     assert_eq!((Format::from_name("groups"), Format::from_name("nope")), (Some(Format::Folded), None));
 }
@@ -184,7 +185,7 @@ fn fuzz_what_a_file_is() {
         b"a 1 [000] 1.5: 3 cycles:u: \n\t1f main+0x1 (a)\n  a.c:1\n".to_vec(),
     ];
     fuzz::run("format", &corpus, |body| {
-        let _ = Format::of(body);
+        let _ = Format::detect(body);
     });
 }
 
@@ -200,9 +201,9 @@ fn what_only_looks_like_stacks_is_refused_by_name() {
         ),
         ("heap profile: 23: 4567 [ 2000: 1234567] @ heapprofile\n", "a heap profile of gperftools"),
     ] {
-        let error = Format::of(text.as_bytes()).unwrap_err().to_string();
+        let error = Format::detect(text.as_bytes()).unwrap_err().to_string();
         assert!(error.contains(what), "{error}");
     }
-    assert_eq!(Format::of(b"2026-12-23 10:00;main;work 3\n"), Ok(Format::Folded));
-    assert_eq!(Format::of(b"requests==2.31\nnumpy==2.0\n"), Err(DetectError::Unknown));
+    assert_eq!(Format::detect(b"2026-12-23 10:00;main;work 3\n"), Ok(Format::Folded));
+    assert_eq!(Format::detect(b"requests==2.31\nnumpy==2.0\n"), Err(DetectError::Unknown));
 }

@@ -1,7 +1,9 @@
-//! The parts of a processed profile that are read. Its tables are objects with one list per column.
+//! The JSON structure of a processed Firefox profile, limited to the fields that are used. Its
+//! tables are objects with one list per column.
 //!
-//! The format changes often, so the reader follows the keys that are present and not the version. Older files have the tables in each
-//! thread. Newer ones have the texts (version 56) and then all tables (version 60) under `shared`.
+//! The format changes often, so the decoder relies on the keys that are present rather than on the
+//! version. Older files have the tables in each thread. Newer ones have the strings (version 56)
+//! and then all tables (version 60) under `shared`.
 
 use serde::{Deserialize, Deserializer};
 
@@ -26,7 +28,8 @@ impl<'de> Deserialize<'de> for Column {
     }
 }
 
-/// Converts a cell to a row of another table. Files write `null` or -1 for no row.
+/// Converts a cell to a row index into another table. Returns `None` for `null` and -1, which mean
+/// "no row".
 pub(super) fn row(cell: f64) -> Option<usize> {
     (cell >= 0.0).then_some(cell as usize)
 }
@@ -54,7 +57,8 @@ pub(super) struct File<'a> {
 struct Meta<'a> {
     /// Milliseconds between samples.
     interval: Option<Number>,
-    /// Milliseconds since the Unix epoch. The times of samples count from here.
+    /// Start of the recording in milliseconds since the Unix epoch. Sample times are relative to
+    /// it.
     start_time: Option<Number>,
     #[serde(borrow)]
     sample_units: Option<SampleUnits<'a>>,
@@ -73,7 +77,7 @@ pub(super) struct Library<'a> {
     pub(super) name: Text<'a>,
     #[serde(borrow)]
     pub(super) path: Text<'a>,
-    /// On Linux, the build id.
+    /// The library's build id, on Linux.
     #[serde(borrow)]
     pub(super) code_id: Text<'a>,
 }
@@ -121,9 +125,10 @@ pub(super) struct Samples<'a> {
 #[serde(rename_all = "camelCase", default)]
 pub(super) struct StackTable {
     pub(super) frame: Column,
-    /// The row of the caller.
+    /// The row index of the caller's stack.
     pub(super) prefix: Column,
-    /// From version 66, how many rows earlier the caller is; 0 = none.
+    /// The distance in rows back to the caller's stack; 0 = no caller. Files have this column since
+    /// version 66.
     pub(super) prefix_offset: Column,
 }
 
@@ -134,7 +139,8 @@ pub(super) struct FrameTable {
     pub(super) line: Column,
     pub(super) lib: Column,
     pub(super) native_symbol: Column,
-    /// If a table has flags, its optional columns have no value that means "none".
+    /// Per-row flags of newer files. If this column is present, the optional columns no longer mark
+    /// missing values, so `native_symbol` is ignored.
     pub(super) flags: Column,
 }
 
@@ -144,7 +150,7 @@ pub(super) struct FunctionTable {
     pub(super) name: Column,
     pub(super) resource: Column,
     pub(super) file_name: Column,
-    /// From version 58, a row of [`Sources`] instead of `file_name`.
+    /// A row index into [`Sources`]. It replaces `file_name` since version 58.
     pub(super) source: Column,
     pub(super) line_number: Column,
     pub(super) flags: Column,
@@ -177,15 +183,18 @@ impl Samples<'_> {
         self.time.0.iter().copied().chain(sums)
     }
 
-    /// A file states the interval that was asked for. The times of the samples decide if they clearly contradict it.
+    /// Returns the real sampling interval. The file states the requested interval, which is used
+    /// unless the sample times differ from it by more than 20%.
     pub(super) fn measure_interval_ms(&self, stated: f64) -> f64 {
         let times = Vec::from_iter(self.times());
         let weight = |at: usize| self.weight.0.get(at).copied().unwrap_or(1.0);
         let Some(last) = times.len().checked_sub(1).filter(|last| *last >= 3) else { return stated };
-        // The weight of a sample lies before or after its time, depending on the profiler.
+        // Depending on the profiler, a sample's weight covers the time before or after its
+        // timestamp.
         let mean = (times[last] - times[0]) / ((1..last).map(weight).sum::<f64>() + weight(0).min(weight(last)));
         let mut gaps = Vec::from_iter((0..last).map(|at| (times[at + 1] - times[at]) / weight(at).max(weight(at + 1))));
-        // The mean is too long if the profiler has left out idle time.
+        // The mean gap is too long if the profiler omitted idle time, so use the median in that
+        // case.
         let real = if mean < stated {
             mean
         } else {
@@ -200,24 +209,28 @@ impl File<'_> {
         self.meta.interval.map(|interval| interval.0).filter(|interval| *interval > 0.0).unwrap_or(1.0)
     }
 
-    /// The unit of CPU time. `None` if the file has none, or counts cycles of varying length as on Windows.
+    /// Nanoseconds per unit of CPU time. `None` if the file has no CPU times, or counts cycles of
+    /// varying length as on Windows.
     pub(super) fn cpu_unit_ns(&self) -> Option<f64> {
         match &*self.meta.sample_units.as_ref()?.cpu.0 {
             "ns" => Some(1.0),
             "ms" => Some(1e6),
-            // The micro sign does not survive every editor.
+            // Treat any other short unit as microseconds, because editors often corrupt the micro
+            // sign in `µs`.
             unit if unit.ends_with('s') && unit.chars().count() <= 3 => Some(1e3),
             _ => None,
         }
     }
 
-    /// From the first sample of any thread to the end of the last, in nanoseconds since the Unix epoch.
+    /// The time range from the first sample of any thread to the end of the last sample, in
+    /// nanoseconds since the Unix epoch.
     pub(super) fn span_ns(&self) -> (i64, i64) {
         let mut first = f64::INFINITY;
         let mut last = f64::NEG_INFINITY;
         for Thread { samples, .. } in &self.threads {
             for time in samples.times() {
-                (first, last) = (first.min(time), last.max(time));
+                first = first.min(time);
+                last = last.max(time);
             }
         }
         let start_ns = (self.meta.start_time.unwrap_or_default().0 * 1e6) as i64;

@@ -1,4 +1,5 @@
-//! Follows the tables of a processed profile from a stack to its frames, functions and texts. Each row is read once per profile.
+//! Resolves the stacks of a processed Firefox profile through its tables of frames, functions and
+//! strings. Each row is read once per profile.
 
 use std::collections::HashMap;
 
@@ -9,17 +10,18 @@ use crate::stacks::{NO_STACK, ROOT, Stacks};
 
 pub(super) struct StackReader<'a> {
     file: &'a File<'a>,
-    /// The thread, or the shared part of the file.
+    /// The tables in use: those of the current thread, or the file's shared tables.
     tables: &'a Thread<'a>,
     texts: &'a [Text<'a>],
     libraries: &'a [Library<'a>],
-    /// The results so far, by row.
+    /// Caches the stack node for each row of the stack table. `frames` does the same for the frame
+    /// table.
     nodes: HashMap<usize, u32>,
     frames: HashMap<usize, u32>,
 }
 
 fn missing(table: &str, at: usize) -> FormatError {
-    FormatError::malformed(format!("the profile of the Firefox Profiler has no valid row {at} in its {table}"))
+    FormatError::malformed(format!("invalid Firefox profile: row {at} of {table} is missing or invalid"))
 }
 
 impl<'a> StackReader<'a> {
@@ -28,13 +30,13 @@ impl<'a> StackReader<'a> {
         Self { file, tables: &file.shared, texts, libraries: &file.libs, nodes: HashMap::new(), frames: HashMap::new() }
     }
 
-    /// Uses the tables of a thread from now on, if it has its own.
+    /// Switches to a thread's own tables, or to the shared tables if the thread has none.
     pub(super) fn switch_to(&mut self, thread: &'a Thread<'a>, stacks: &mut Stacks) {
         if thread.stack_table.is_none() && std::ptr::eq(self.tables, &self.file.shared) {
             return;
         }
         *self = Self::new(self.file);
-        stacks.frames.forget_list();
+        stacks.frames.clear_indexed_strings();
         if thread.stack_table.is_some() {
             self.tables = thread;
             self.texts = thread.string_array.as_deref().unwrap_or(self.texts);
@@ -42,7 +44,7 @@ impl<'a> StackReader<'a> {
         }
     }
 
-    /// Returns the node for a cell of the column `stack`.
+    /// Returns the stack node for a value from the `stack` column of the samples.
     pub(super) fn node(&mut self, stack: f64, stacks: &mut Stacks) -> Result<u32, FormatError> {
         let Some(leaf) = row(stack) else { return Ok(stacks.child(ROOT, NO_STACK.as_bytes())?) };
         let table = self.tables.stack_table.as_ref().ok_or_else(|| missing("stackTable", leaf))?;
@@ -54,7 +56,7 @@ impl<'a> StackReader<'a> {
                 node = *known;
                 break;
             }
-            // A path that is longer than the table runs in a circle.
+            // A path that is longer than the table must contain a cycle.
             let frame = table.frame.row(at).filter(|_| path.len() < table.frame.0.len());
             path.push((at, frame.ok_or_else(|| missing("stackTable", at))?));
             next = match table.prefix_offset.row(at) {
@@ -69,7 +71,7 @@ impl<'a> StackReader<'a> {
                 None => self.frame(frame, stacks)?,
             };
             self.frames.insert(frame, id);
-            node = stacks.child_of(node, id)?;
+            node = stacks.child_by_frame_id(node, id)?;
             self.nodes.insert(at, node);
         }
         Ok(node)
@@ -89,20 +91,22 @@ impl<'a> StackReader<'a> {
                 name = symbol;
             } else if let Some((at, library)) = library.and_then(|at| Some((at, self.libraries.get(at)?))) {
                 let path = if library.path.0.is_empty() { &library.name.0 } else { &library.path.0 };
-                // The texts of libraries are numbered after the other texts.
-                let path = stacks.frames.listed_text(self.texts.len() + 2 * at, path)?;
-                let build_id = stacks.frames.listed_text(self.texts.len() + 2 * at + 1, &library.code_id.0)?;
-                return Ok(stacks.frames.in_binary(path, build_id, address)?);
+                // Give library paths and build ids cache keys beyond the file's string table, so
+                // that they do not collide with its indexes.
+                let path = stacks.frames.intern_indexed_string(self.texts.len() + 2 * at, path)?;
+                let build_id =
+                    stacks.frames.intern_indexed_string(self.texts.len() + 2 * at + 1, &library.code_id.0)?;
+                return Ok(stacks.frames.intern_address(path, build_id, address)?);
             }
         }
         let source = functions.source.row(function).filter(|_| functions.flags.0.is_empty());
         let file = functions.file_name.row(function).or_else(|| self.file.shared.sources.filename.row(source?));
-        let name = stacks.frames.listed_text(name, self.text(name)?)?;
-        let Some(file) = file else { return Ok(stacks.frames.of_texts(name, 0, 0, 0)?) };
-        let file = stacks.frames.listed_text(file, self.text(file)?)?;
+        let name = stacks.frames.intern_indexed_string(name, self.text(name)?)?;
+        let Some(file) = file else { return Ok(stacks.frames.intern_function_line(name, 0, 0, 0)?) };
+        let file = stacks.frames.intern_indexed_string(file, self.text(file)?)?;
         let start_line = functions.line_number.row(function).unwrap_or_default() as i64;
         let line = frames.line.row(at).filter(|line| *line > 0).map_or(start_line, |line| line as i64);
-        Ok(stacks.frames.of_texts(name, file, start_line, line)?)
+        Ok(stacks.frames.intern_function_line(name, file, start_line, line)?)
     }
 
     fn text(&self, at: usize) -> Result<&'a str, FormatError> {

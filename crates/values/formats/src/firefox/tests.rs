@@ -1,8 +1,8 @@
-//! Tests of the layouts that versions of the processed format have.
+//! Tests the table layouts of different versions of the Firefox Profiler's processed format.
 
 use proptest::prelude::*;
 
-use crate::shown::{decoded, own_costs, shown};
+use crate::shown::{decode_any_format, own_costs, render_file};
 use crate::{Content, Format};
 
 const META: &str = r#""meta":{"preprocessedProfileVersion":49,"interval":0.5,"startTime":1795359000000,"sampleUnits":{"threadCPUDelta":"µs"}}"#;
@@ -28,8 +28,10 @@ fn newest() -> String {
 fn all_layouts_give_the_same_profile() {
     let shared_texts = format!(r#"{{{META},"shared":{{{TEXTS}}},"threads":[{{{SAMPLES},{TABLES}}}]}}"#);
     for text in [file(SAMPLES), shared_texts, newest()] {
-        assert_eq!(shown(&text), EXPECTED, "{text}");
-        let Content::Tables(tables) = &decoded(text).unwrap().series[0].profiles[0].content else { panic!("tables") };
+        assert_eq!(render_file(&text), EXPECTED, "{text}");
+        let Content::Tables(tables) = &decode_any_format(text).unwrap().series[0].profiles[0].content else {
+            panic!("tables")
+        };
         assert_eq!(tables.duration_ns(), 2_500_000);
     }
 }
@@ -38,7 +40,7 @@ fn all_layouts_give_the_same_profile() {
 fn threads_of_one_name_are_merged_although_their_tables_differ() {
     let other = TEXTS.replace("main", "idle");
     let text = format!(r#"{{{META},"threads":[{{{SAMPLES},{TEXTS},{TABLES}}},{{{SAMPLES},{other},{TABLES}}}]}}"#);
-    assert_eq!(shown(text), EXPECTED.replacen("\n", "\n  idle 500000\n  idle;draw app.js:12 1000000\n", 1));
+    assert_eq!(render_file(text), EXPECTED.replacen("\n", "\n  idle 500000\n  idle;draw app.js:12 1000000\n", 1));
 }
 
 #[test]
@@ -56,7 +58,7 @@ fn weights_have_the_unit_that_the_file_states() {
         (r#""nativeAllocations":{"stack":[0,0],"weight":[64,-64]}"#, "s memory:alloc_space:bytes\n  main 64\n"),
         (r#""samples":{"stack":[0],"weight":[-1]}"#, "1 samples have negative weights and were left out"),
     ] {
-        assert_eq!(shown(file(thread)), expected);
+        assert_eq!(render_file(file(thread)), expected);
     }
 }
 
@@ -65,7 +67,8 @@ fn an_address_keeps_its_library_and_build_id() {
     let text = file(&format!(r#"{SAMPLES},"resourceTable":{{"lib":[0]}}"#))
         .replace("draw", "0x1a")
         .replace("[-1,-1]", "[-1,0]");
-    let series = decoded(text.replacen('{', r#"{"libs":[{"path":"/bin/shop","codeId":"ab12"}],"#, 1)).unwrap().series;
+    let series =
+        decode_any_format(text.replacen('{', r#"{"libs":[{"path":"/bin/shop","codeId":"ab12"}],"#, 1)).unwrap().series;
     assert_eq!(own_costs(&series)["wall:wall:nanoseconds"]["shop!0x1a"], 1_000_000);
     let frame = crate::tests::frames(&series[0]).remove(0);
     assert!(frame.mappings.iter().any(|mapping| frame.strings.get(mapping.build_id) == "ab12"));
@@ -80,7 +83,7 @@ fn broken_tables_are_refused() {
         (r#""name":[0,1]"#, r#""name":[0,7]"#, "row 7 in its stringArray"),
         (r#""weight":null"#, r#""weightType":"horses""#, "is not samples, tracing-ms or bytes"),
     ] {
-        assert!(shown(file(SAMPLES).replace(from, to)).ends_with(says), "{to}");
+        assert!(render_file(file(SAMPLES).replace(from, to)).ends_with(says), "{to}");
     }
 }
 
@@ -90,7 +93,7 @@ proptest! {
         let stacks: Vec<u8> = rows.iter().map(|row| row.0).collect();
         let (weights, cpu): (Vec<i64>, Vec<i64>) = rows.iter().map(|row| (row.1, row.2)).unzip();
         let text = file(&format!(r#""samples":{{"stack":{stacks:?},"weight":{weights:?},"threadCPUDelta":{cpu:?}}}"#));
-        let totals: Vec<i64> = own_costs(&decoded(text).unwrap().series).values().map(|own| own.values().sum()).collect();
+        let totals: Vec<i64> = own_costs(&decode_any_format(text).unwrap().series).values().map(|own| own.values().sum()).collect();
         prop_assert_eq!(totals, [cpu.iter().sum::<i64>() * 1000, weights.iter().sum::<i64>() * 500_000]);
     }
 }

@@ -1,6 +1,8 @@
-//! Reads a dump of goroutines, as `?debug=2`, a panic and SIGQUIT print it. Each goroutine counts 1.
+//! Parses a goroutine dump, as `?debug=2`, a panic and SIGQUIT print it. Each goroutine counts as
+//! 1.
 //!
-//! Dumps are copied out of logs, so other text may surround them, and each line may have a prefix such as a timestamp.
+//! Dumps are often copied out of logs, so other text may surround them, and each line may have a
+//! prefix such as a timestamp.
 
 use std::collections::HashSet;
 
@@ -13,13 +15,14 @@ use crate::text::lines;
 
 /// The first goroutine must begin within this many bytes for the text to be recognised.
 const INSPECTED_BYTES: usize = 1 << 20;
-/// The label for what a goroutine is doing, such as `running` or `chan receive`.
+/// The name of the label that holds a goroutine's state, such as `running` or `chan receive`.
 const STATE_LABEL: &str = "goroutine_state";
 
-/// Go prints this in the name of a generic function. Names in stored profiles have no type arguments.
+/// The placeholder that Go prints in the name of a generic function. It is removed, because stored
+/// names have no type arguments.
 pub(super) const TYPE_ARGUMENTS: &str = "[...]";
 
-/// A line such as `goroutine 7 [chan receive, 3 minutes]:`.
+/// The first line of a goroutine, such as `goroutine 7 [chan receive, 3 minutes]:`.
 struct Header<'a> {
     id: u64,
     state: &'a str,
@@ -37,12 +40,15 @@ impl<'a> Header<'a> {
     }
 }
 
-/// Counts the words before the function in the first frame of a goroutine. The header can have another prefix, if one call logged the dump.
+/// Counts the words of the log prefix before the function name in a frame line. The goroutine's
+/// header line cannot be used for this, because it has a different prefix if the whole dump was
+/// logged as one message.
 fn measure_prefix(line: &str) -> usize {
     function(line.trim_end()).map_or(0, |start| start.split_whitespace().count().saturating_sub(1))
 }
 
-/// Removes the prefix of a line. It is measured in words, because timestamps vary in length.
+/// Removes the log prefix from a line. The prefix is measured in words, because timestamps vary in
+/// length.
 fn without_prefix(line: &str, words: usize) -> &str {
     let rest = (0..words.min(line.len()))
         .fold(line, |rest, _| rest.trim_start().trim_start_matches(|c: char| !c.is_whitespace()));
@@ -56,16 +62,19 @@ fn position(line: &str) -> Option<(&str, i64)> {
     Some((file, number.trim_end().parse().ok()?))
 }
 
-/// Reads the name of `main.(*Cart).add(0x1, {0x2, 0x3})`. Arguments never contain round brackets.
+/// Extracts the function name from a line such as `main.(*Cart).add(0x1, {0x2, 0x3})`. Arguments
+/// never contain parentheses.
 fn function(line: &str) -> Option<&str> {
     let (name, _) = line.strip_suffix(')')?.rsplit_once('(')?;
-    // The runtime prints this one function under another name than it has in profiles.
+    // Dumps print `runtime.gopanic` as `panic`. Use the name that profiles have.
     Some(if name == "panic" { "runtime.gopanic" } else { name })
 }
 
+/// Whether the text contains a goroutine header that is followed by a stack frame.
 pub(super) fn is_recognised(text: &str) -> bool {
     let start = &text[..text.floor_char_boundary(INSPECTED_BYTES)];
-    // Every push of text passes here, so first try a search that is faster than splitting lines.
+    // This runs for every text push, so first rule out most of them with a search that is faster
+    // than splitting lines.
     if memchr::memmem::find(start.as_bytes(), b"goroutine ").is_none() {
         return false;
     }
@@ -78,6 +87,8 @@ pub(super) fn is_recognised(text: &str) -> bool {
     false
 }
 
+/// Adds one sample per goroutine to `rows`. A goroutine that appears more than once is counted
+/// once.
 pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> Result<(), FormatError> {
     let mut lines = lines(text).map(|(_, line)| line).filter(|line| !line.trim().is_empty()).peekable();
     let mut ids = HashSet::new();
@@ -96,17 +107,18 @@ pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> R
                 break;
             }
             if let Some((function, (file, line))) = name.zip(position(line)) {
-                // Profiles omit the frame that all goroutines return to.
+                // Skip `runtime.goexit`, the root of every goroutine, because Go's profiles omit it
+                // too.
                 if function != "runtime.goexit" {
                     let function = &function.replace(TYPE_ARGUMENTS, "");
-                    stack.push(rows.frames.at(SourcePosition { function, file, start_line: 0, line })?);
+                    stack.push(rows.frames.intern_position(SourcePosition { function, file, start_line: 0, line })?);
                 }
             } else if line.starts_with("...") && line.ends_with("elided...") {
-                stack.push(rows.frames.named(b"[truncated]")?);
+                stack.push(rows.frames.intern_name(b"[truncated]")?);
             }
             name = if line.is_empty() { name } else { function(line) };
         }
-        // Goroutine 0 is the scheduler's stack of a thread.
+        // Goroutine 0 is not a real goroutine, but a thread's scheduler stack.
         if header.id == 0 {
             continue;
         }
@@ -119,10 +131,12 @@ pub(super) fn read(text: &str, rows: &mut Rows, skipped: &mut SkippedParts) -> R
         rows.add(stack, own, &[1])?;
     }
     if ids.is_empty() {
-        return Err(FormatError::malformed("not a Go profile as text: it has neither a header nor a goroutine"));
+        return Err(FormatError::malformed("not a Go text profile: it has neither a profile header nor a goroutine"));
     }
     if repeated > 0 {
-        skipped.report(format!("{repeated} goroutines appear again and were counted once: send each dump by itself"));
+        skipped.report(format!(
+            "{repeated} goroutines appear more than once and were counted once: send each dump separately"
+        ));
     }
     Ok(())
 }

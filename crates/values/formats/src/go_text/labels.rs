@@ -4,7 +4,7 @@ use flamelake_pprof::DecodeError;
 
 use crate::rows::{Label, Rows};
 
-/// Reads labels until the list ends or cannot be understood.
+/// Parses labels up to the end of the list, or up to the first invalid entry.
 pub(super) fn read(list: &str, rows: &mut Rows) -> Result<Vec<Label>, DecodeError> {
     let mut labels = Vec::new();
     let mut rest = list.trim_start().strip_prefix('{');

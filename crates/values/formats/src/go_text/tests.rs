@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use proptest::prelude::*;
 
 use crate::Format;
-use crate::shown::{decoded, own_costs, shown};
+use crate::shown::{decode_any_format, own_costs, render_file};
 use crate::tests::frames;
 
 const DUMP: &str = "goroutine 7 gp=0xc0 m=nil [chan receive, 3 minutes]:\nmain.(*Cart).wait[...]({0x1?, 0x2}, 0x3)\n\
@@ -19,11 +19,11 @@ fn a_dump_may_be_part_of_a_log() {
     let prefixed: String = DUMP.lines().map(|line| format!("2026-12-23T10:00:01Z stderr F {line}\n")).collect();
     let scheduler = "SIGQUIT: quit\ngoroutine 0 [idle]:\nruntime.futex()\n\tsys.s:5 +0x1\n";
     for text in [DUMP.to_owned(), prefixed, format!("{{\"level\":\"info\"}}\n{scheduler}\n{DUMP}exit status 2\n")] {
-        assert_eq!(shown(&text), STACK, "{text}");
+        assert_eq!(render_file(&text), STACK, "{text}");
     }
     assert_eq!(
-        shown(DUMP.repeat(2)),
-        format!("{STACK}1 goroutines appear again and were counted once: send each dump by itself")
+        render_file(DUMP.repeat(2)),
+        format!("{STACK}1 goroutines appear more than once and were counted once: send each dump separately")
     );
 }
 
@@ -35,7 +35,7 @@ fn labels_and_states_become_labels() {
         ("goroutine 1 [select labels:{\"a\": \"x]\"}]:\nf()\n\ta.go:1\n", &["x]", "goroutine_state", "select"]),
         ("goroutine 1 [IO wait] {a: x}:\nf()\n\ta.go:1\n", &["a", "x", "IO wait"]),
     ] {
-        let frame = frames(&decoded(text).unwrap().series[0]).remove(0);
+        let frame = frames(&decode_any_format(text).unwrap().series[0]).remove(0);
         let texts: Vec<&str> = (0..frame.strings.len() as u32).map(|at| frame.strings.get(at)).collect();
         assert!(wanted.iter().all(|own| texts.contains(own)), "{texts:?}");
     }
@@ -44,19 +44,19 @@ fn labels_and_states_become_labels() {
 #[test]
 fn other_profiles_and_bare_addresses_are_read() {
     assert_eq!(
-        shown("threadcreate profile: total 4\n4 @ 0x0 0x0\n#\t0x0\n"),
+        render_file("threadcreate profile: total 4\n4 @ 0x0 0x0\n#\t0x0\n"),
         "s threadcreate:threadcreate:count\n  [no stack] 4\n"
     );
-    assert_eq!(shown("goroutine profile: total 2\n2 @ 0x1 0x2\n"), "s goroutines:goroutine:count\n  0x2;0x1 2\n");
-    let idle = decoded("--- mutex:\ncycles/second=1000\nsampling period=0\n").unwrap();
+    assert_eq!(render_file("goroutine profile: total 2\n2 @ 0x1 0x2\n"), "s goroutines:goroutine:count\n  0x2;0x1 2\n");
+    let idle = decode_any_format("--- mutex:\ncycles/second=1000\nsampling period=0\n").unwrap();
     assert_eq!((idle.series.len(), idle.idle.len()), (0, 1));
-    assert!(shown("--- mutex:\n5 1 @ 0x1\n").ends_with("it has no valid line cycles/second"));
-    assert!(shown("goroutine profile: total 2\n2 @ 0x1\n3").ends_with("line 3 has no count and was left out"));
+    assert!(render_file("--- mutex:\n5 1 @ 0x1\n").ends_with("it has no valid `cycles/second` line"));
+    assert!(render_file("goroutine profile: total 2\n2 @ 0x1\n3").ends_with("line 3 has no count and was left out"));
 }
 
 #[test]
 fn counters_declare_that_they_are_cumulative() {
-    let delta = |text: &str| decoded(text).unwrap().series[0].label("__delta__").to_owned();
+    let delta = |text: &str| decode_any_format(text).unwrap().series[0].label("__delta__").to_owned();
     assert_eq!(delta("heap profile: 1: 8 [2: 16] @ heap/2\n1: 8 [2: 16] @ 0x1\n"), "true");
     assert_eq!(delta(DUMP), "");
 }
@@ -78,8 +78,8 @@ proptest! {
                 stack.iter().for_each(|name| writeln!(dump, "{name}(0x1)\n\ta.go:3 +0x1f").unwrap());
             }
         }
-        let total: i64 = own_costs(&decoded(&dump).unwrap().series)["goroutines:goroutine:count"].values().sum();
-        prop_assert_eq!((shown(profile), total), (shown(dump), id));
+        let total: i64 = own_costs(&decode_any_format(&dump).unwrap().series)["goroutines:goroutine:count"].values().sum();
+        prop_assert_eq!((render_file(profile), total), (render_file(dump), id));
     }
 }
 

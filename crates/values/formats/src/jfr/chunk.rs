@@ -39,7 +39,7 @@ impl<'a> RawChunk<'a> {
             }
         }
         if header[HEADER_BYTES - 1] & FLAG_COMPRESSED == 0 {
-            return broken("its integers are not compressed, which no profiler does");
+            return broken("it uses uncompressed integers, which are not supported");
         }
         let size = usize::try_from(number(header, 8)).unwrap_or_default();
         let Some((bytes, after)) = rest.split_at_checked(size).filter(|_| size >= HEADER_BYTES) else {
@@ -60,7 +60,7 @@ impl<'a> RawChunk<'a> {
         self.header[STATE] != 0
     }
 
-    /// Start and end of the chunk, in nanoseconds since the epoch.
+    /// Returns the start and end of the chunk, in nanoseconds since the epoch.
     pub(crate) fn time_ns(&self) -> (i64, i64) {
         let start = number(self.header, 32);
         (start, start.saturating_add(number(self.header, 40).max(0)))
@@ -78,16 +78,17 @@ pub(crate) struct Chunk<'a> {
 }
 
 impl<'a> Chunk<'a> {
+    /// Parses the metadata and the constant pools of a chunk.
     pub(crate) fn read(raw: RawChunk<'a>) -> Result<Self, FormatError> {
         let RawChunk { bytes: chunk, header } = raw;
         let offset = |at| usize::try_from(number(header, at)).unwrap_or(usize::MAX);
         let pools = offset(16);
         let metadata = offset(24);
-        let Some(bytes) = chunk.get(metadata..) else { return broken("its metadata lies outside its chunk") };
+        let Some(bytes) = chunk.get(metadata..) else { return broken("the metadata offset points outside its chunk") };
         let mut reader = Reader::new(bytes);
         reader.varint()?;
         if reader.varint()? != 0 {
-            return broken("its metadata is not where it says");
+            return broken("the metadata offset does not point to a metadata event");
         }
         let classes = Classes::read(&mut reader)?;
         let pools = Pools::read(chunk, pools, &classes)?;

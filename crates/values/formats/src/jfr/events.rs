@@ -3,24 +3,25 @@
 use crate::FormatError;
 use crate::jfr::chunk::Chunk;
 use crate::jfr::labels_snapshot::Context;
-use crate::jfr::measures::Measure;
+use crate::jfr::measures::CostReader;
 use crate::jfr::metadata::{Class, Map};
 use crate::jfr::plan::ReadPlan;
 use crate::jfr::pools::ThreadState;
 use crate::jfr::profiles::Profiles;
 use crate::jfr::reader::{Reader, broken};
-use crate::jfr::tally::Tally;
+use crate::jfr::tally::EventCategory;
 
 /// The fields to read from a sample event.
 const SAMPLE: [&str; 7] = ["stackTrace", "contextId", "spanId", "spanName", "state", "samples", "sampledThread"];
 
 /// How to read the events of one class.
 enum Event<'a> {
-    /// A setting. The first plan reads its name and value, and the second the id of the event type that it applies to.
+    /// A `jdk.ActiveSetting` event. The first plan reads its name and value, and the second reads
+    /// the id of the event type that it applies to.
     Setting(ReadPlan<'a>, ReadPlan<'a>),
     /// A sample of a thread with its state. One wall-clock event may represent several samples.
     Sample(ReadPlan<'a>, IsWall),
-    Measured(Measure<'a>),
+    Measured(CostReader<'a>),
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,12 +37,12 @@ impl<'a> Event<'a> {
             "jdk.ActiveSetting" => Self::Setting(plan(&["name", "value"]), plan(&["id"])),
             "jdk.ExecutionSample" => Self::Sample(plan(&SAMPLE), IsWall::No),
             "profiler.WallClockSample" => Self::Sample(plan(&SAMPLE), IsWall::Yes),
-            _ => Self::Measured(Measure::new(class, &chunk.classes)?),
+            _ => Self::Measured(CostReader::new(class, &chunk.classes)?),
         })
     }
 }
 
-/// Adds the samples of a chunk.
+/// Reads all events of a chunk, and adds their samples and settings to `profiles`.
 pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(), FormatError> {
     let classes = chunk.classes.0.iter();
     let mut known: Map<Event<'_>> =
@@ -54,7 +55,7 @@ pub(crate) fn read(chunk: &Chunk<'_>, profiles: &mut Profiles<'_>) -> Result<(),
         let head = rest.len() - reader.left();
         let size = usize::try_from(size).unwrap_or(usize::MAX);
         let Some((event, after)) = rest.split_at_checked(size).filter(|_| size >= head) else {
-            return broken("an event runs past its chunk");
+            return broken("an event extends beyond the end of its chunk");
         };
         rest = after;
         if let Some(kind) = known.get_mut(&kind) {
@@ -77,11 +78,11 @@ fn add(chunk: &Chunk<'_>, kind: &mut Event<'_>, event: &[u8], profiles: &mut Pro
         Event::Sample(plan, is_wall) => {
             let [trace, id, span, span_name, state, samples, thread] = plan.numbers(&mut reader)?;
             let (tally, samples) = match (is_wall, chunk.pools.thread_state(state)) {
-                (IsWall::No, ThreadState::Unknown) => (Tally::Unknown, 1),
-                (IsWall::No, ThreadState::Sleeping) => (Tally::Asleep, 1),
-                (IsWall::No, _) => (Tally::Running, 1),
-                (IsWall::Yes, ThreadState::Runnable) => (Tally::WallRunning, samples),
-                (IsWall::Yes, _) => (Tally::WallOther, samples),
+                (IsWall::No, ThreadState::Unknown) => (EventCategory::Unknown, 1),
+                (IsWall::No, ThreadState::Sleeping) => (EventCategory::Asleep, 1),
+                (IsWall::No, _) => (EventCategory::Running, 1),
+                (IsWall::Yes, ThreadState::Runnable) => (EventCategory::WallRunning, samples),
+                (IsWall::Yes, _) => (EventCategory::WallOther, samples),
             };
             profiles.add(tally, trace, Context { id, span, span_name, thread, ..Context::default() }, [samples, 0])
         }

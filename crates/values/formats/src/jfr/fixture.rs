@@ -13,7 +13,7 @@ pub(crate) const LABELS: &[u8] = &[
     8, 8, 2, 0x12, 4, b'm', b'a', b'i', b'n',
 ];
 
-/// Nanoseconds since the epoch.
+/// Start time of the test recordings, in nanoseconds since the epoch.
 pub(crate) const START_NS: i64 = 1_795_000_000_000_000_000;
 pub(crate) const DURATION_NS: i64 = 10_000_000_000;
 
@@ -62,13 +62,13 @@ const TIMESPAN: i64 = 26;
 const THREAD: i64 = 27;
 const FIRST_EVENT: i64 = 300;
 
-/// Builds one chunk.
+/// A builder for one chunk of a test recording.
 #[derive(Clone, Debug)]
 pub(crate) struct Chunk {
     /// The name and fields of each event type.
     types: Vec<(String, Vec<Field>)>,
     events: Vec<u8>,
-    /// In these pools, an entry's id is its index plus 1.
+    /// The constant pools. In this and the following lists, an entry's id is its index plus 1.
     symbols: Vec<String>,
     traces: Vec<Vec<(String, String)>>,
     states: Vec<String>,
@@ -95,7 +95,8 @@ impl Default for Chunk {
     }
 }
 
-/// Unlike that of protobuf, it has at most nine bytes, because the ninth holds eight bits.
+/// Encodes a JFR varint. Unlike a protobuf varint, it has at most nine bytes, because the ninth
+/// holds eight bits.
 fn varint(number: u64) -> Vec<u8> {
     wire::varint(number).into_iter().take(9).collect()
 }
@@ -358,7 +359,7 @@ pub(crate) fn recording() -> Vec<u8> {
         .bytes()
 }
 
-/// The decoded content of a series.
+/// A summary of a decoded series, for assertions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Summary {
     /// Sum of the values by `name:type:unit`.

@@ -5,7 +5,7 @@
 pub(crate) enum Kind {
     Cpu,
     Wall,
-    /// Events of a CPU or kernel counter, such as cycles, page faults, or calls of a function.
+    /// Events of a CPU or kernel counter, such as cycles, page faults, or function calls.
     Counter,
     InTlab,
     OutsideTlab,
@@ -14,10 +14,10 @@ pub(crate) enum Kind {
     Malloc,
     Lock,
     Park,
-    /// `Object.wait`.
+    /// Time spent in `Object.wait`.
     Wait,
     Sleep,
-    /// A virtual thread that is pinned to its carrier thread.
+    /// Time that a virtual thread was pinned to its carrier thread.
     Pinned,
     FileRead,
     FileWrite,
@@ -30,10 +30,10 @@ pub(crate) enum Kind {
 
 type Pair<'a> = (&'a str, &'static str);
 
-/// The names of a series and its values.
+/// The profile name, sample types and period type of one kind of profile.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Naming<'a> {
-    /// `__name__`.
+pub(crate) struct ProfileNames<'a> {
+    /// The value of the label `__name__`.
     pub(crate) name: &'static str,
     /// Type and unit of each value.
     pub(crate) types: [Pair<'a>; 2],
@@ -52,12 +52,13 @@ impl Kind {
         }
     }
 
-    /// The names for this kind. `event` is the counted event, and is used only for [`Self::Counter`].
-    pub(crate) fn naming(self, event: &str) -> Naming<'_> {
+    /// Returns the profile name and types for this kind. `event` names the counted event, and is
+    /// used only for [`Self::Counter`].
+    pub(crate) fn naming(self, event: &str) -> ProfileNames<'_> {
         const NONE: Pair<'_> = ("", "");
         const SPACE: Pair<'_> = ("space", "bytes");
-        let two = |name, count, amount, period| Naming { name, types: [count, amount], period };
-        let one = |name, value, period| Naming { name, types: [value, NONE], period };
+        let two = |name, count, amount, period| ProfileNames { name, types: [count, amount], period };
+        let one = |name, value, period| ProfileNames { name, types: [value, NONE], period };
         let memory = |objects, bytes, period| two("memory", (objects, "count"), (bytes, "bytes"), period);
         let waits = |name| two(name, ("contentions", "count"), ("delay", "nanoseconds"), (name, "count"));
         let io = |time, bytes| two("io", (time, "nanoseconds"), (bytes, "bytes"), NONE);

@@ -6,20 +6,22 @@ use flamelake_pprof::reader::{BYTES, Fault, Reader, VARINT};
 
 use crate::FormatError;
 
-/// Longer strings are truncated. No label limit is expected to be higher.
+/// Maximum length of a label name or value. Longer strings are truncated, because no tenant's label
+/// limit is expected to be higher.
 const TEXT_BYTES_MAX: usize = 4096;
 
-/// What tells samples with the same stack trace apart: the sources of their labels, and the allocated class.
+/// The attributes that distinguish samples with the same stack trace: the ids that their labels
+/// come from, and the allocated class.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct Context {
     pub(crate) id: i64,
     pub(crate) span: i64,
     pub(crate) span_name: i64,
-    /// The span of Datadog's tracer, and the first span of its request in this service.
+    /// The span id and the local root span id from Datadog's tracer.
     pub(crate) datadog_spans: [i64; 2],
-    /// An id in the pool of threads.
+    /// The thread's id in the constant pool.
     pub(crate) thread: i64,
-    /// An id in the pool of classes. `None` if the event is not an allocation.
+    /// The constant pool id of the allocated class. `None` if the event is not an allocation.
     pub(crate) class: Option<i64>,
 }
 
@@ -33,12 +35,13 @@ pub(crate) struct LabelsSnapshot {
 
 impl LabelsSnapshot {
     pub(crate) fn parse(message: &[u8]) -> Result<Self, FormatError> {
-        Self::read(message)
-            .map_err(|what| FormatError::malformed(format!("the part labels is not a labels snapshot: {what}")))
+        Self::read(message).map_err(|what| {
+            FormatError::malformed(format!("the form part `labels` is not a valid labels snapshot: {what}"))
+        })
     }
 
     /// The labels of a sample with this context.
-    pub(crate) fn of(&self, context: Context) -> Vec<(String, String)> {
+    pub(crate) fn labels_for(&self, context: Context) -> Vec<(String, String)> {
         let text = |at: &i64| self.strings.get(at).cloned().unwrap_or_default();
         let pairs = self.contexts.get(&context.id).map_or(&[][..], Vec::as_slice);
         let mut labels: Vec<_> = pairs.iter().map(|(key, value)| (text(key), text(value))).collect();

@@ -6,13 +6,13 @@ use crate::jfr::labels_snapshot::Context;
 use crate::jfr::metadata::{self, Class, Classes, TimeUnit};
 use crate::jfr::plan::ReadPlan;
 use crate::jfr::reader::Reader;
-use crate::jfr::tally::Tally;
+use crate::jfr::tally::EventCategory;
 
 /// Whether the event carries a label context and a span.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum HasContext {
     Yes,
-    /// It has the spans of Datadog's tracer instead.
+    /// The event carries the span ids of Datadog's tracer.
     Datadog,
     No,
 }
@@ -42,38 +42,41 @@ impl Column {
     }
 }
 
-/// The events that carry a cost, with their fields in OpenJDK 8u262 to 25, async-profiler 2 to 4, and Datadog's profiler.
-fn columns(class: &str) -> Option<(Tally, [Column; 2], HasContext)> {
+/// Maps each event class that carries a cost to the fields to read. Covers OpenJDK 8u262 to 25,
+/// async-profiler 2 to 4, and Datadog's profiler.
+fn columns(class: &str) -> Option<(EventCategory, [Column; 2], HasContext)> {
     use Column::{Each, Nothing, One, Plain, Time, Weight};
     use HasContext::{Datadog, No, Yes};
     let time = Time("duration");
     let (tally, columns, has_context) = match class {
-        "jdk.CPUTimeSample" => (Tally::CpuTime, [Time("samplingPeriod"), Nothing], No),
-        "datadog.ExecutionSample" => (Tally::DatadogCpu, [Weight("weight"), Nothing], Datadog),
-        "datadog.MethodSample" => (Tally::DatadogWall, [Weight("weight"), Nothing], Datadog),
-        "datadog.ObjectSample" => (Tally::DatadogAlloc, [Weight("weight"), Each("size")], Datadog),
-        "datadog.HeapLiveObject" => (Tally::Plain(Kind::Live), [Weight("weight"), Each("size")], Datadog),
-        "profiler.LiveObject" => (Tally::Plain(Kind::Live), [One, Plain("allocationSize")], No),
-        "jdk.OldObjectSample" => (Tally::Plain(Kind::Live), [One, Plain("objectSize")], No),
-        "profiler.Malloc" => (Tally::Plain(Kind::Malloc), [Weight("weight"), Each("size")], No),
-        "jdk.ObjectAllocationInNewTLAB" => (Tally::Plain(Kind::InTlab), [One, Plain("tlabSize")], Yes),
-        "jdk.ObjectAllocationOutsideTLAB" => (Tally::Plain(Kind::OutsideTlab), [One, Plain("allocationSize")], Yes),
-        "jdk.ObjectAllocationSample" => (Tally::Plain(Kind::AllocSample), [One, Plain("weight")], No),
-        "jdk.JavaMonitorEnter" => (Tally::Plain(Kind::Lock), [One, time], Yes),
-        "profiler.NativeLock" => (Tally::Plain(Kind::Lock), [One, time], No),
-        "jdk.ThreadPark" => (Tally::Plain(Kind::Park), [One, time], No),
-        "jdk.JavaMonitorWait" => (Tally::Plain(Kind::Wait), [One, time], No),
-        "jdk.ThreadSleep" => (Tally::Plain(Kind::Sleep), [One, time], No),
-        "jdk.VirtualThreadPinned" => (Tally::Plain(Kind::Pinned), [One, time], No),
-        "jdk.FileRead" => (Tally::Plain(Kind::FileRead), [time, Plain("bytesRead")], No),
-        "jdk.FileWrite" => (Tally::Plain(Kind::FileWrite), [time, Plain("bytesWritten")], No),
-        "jdk.FileForce" => (Tally::Plain(Kind::FileForce), [time, One], No),
-        "jdk.SocketRead" => (Tally::Plain(Kind::SocketRead), [time, Plain("bytesRead")], No),
-        "jdk.SocketWrite" => (Tally::Plain(Kind::SocketWrite), [time, Plain("bytesWritten")], No),
-        "jdk.MethodTrace" => (Tally::Plain(Kind::Method), [One, time], No),
-        "datadog.ExceptionSample" => (Tally::Plain(Kind::Exception), [One, Nothing], Datadog),
-        "jdk.JavaExceptionThrow" => (Tally::Plain(Kind::Exception), [One, Nothing], No),
-        "jdk.JavaErrorThrow" => (Tally::Error, [One, Nothing], No),
+        "jdk.CPUTimeSample" => (EventCategory::CpuTime, [Time("samplingPeriod"), Nothing], No),
+        "datadog.ExecutionSample" => (EventCategory::DatadogCpu, [Weight("weight"), Nothing], Datadog),
+        "datadog.MethodSample" => (EventCategory::DatadogWall, [Weight("weight"), Nothing], Datadog),
+        "datadog.ObjectSample" => (EventCategory::DatadogAlloc, [Weight("weight"), Each("size")], Datadog),
+        "datadog.HeapLiveObject" => (EventCategory::Plain(Kind::Live), [Weight("weight"), Each("size")], Datadog),
+        "profiler.LiveObject" => (EventCategory::Plain(Kind::Live), [One, Plain("allocationSize")], No),
+        "jdk.OldObjectSample" => (EventCategory::Plain(Kind::Live), [One, Plain("objectSize")], No),
+        "profiler.Malloc" => (EventCategory::Plain(Kind::Malloc), [Weight("weight"), Each("size")], No),
+        "jdk.ObjectAllocationInNewTLAB" => (EventCategory::Plain(Kind::InTlab), [One, Plain("tlabSize")], Yes),
+        "jdk.ObjectAllocationOutsideTLAB" => {
+            (EventCategory::Plain(Kind::OutsideTlab), [One, Plain("allocationSize")], Yes)
+        }
+        "jdk.ObjectAllocationSample" => (EventCategory::Plain(Kind::AllocSample), [One, Plain("weight")], No),
+        "jdk.JavaMonitorEnter" => (EventCategory::Plain(Kind::Lock), [One, time], Yes),
+        "profiler.NativeLock" => (EventCategory::Plain(Kind::Lock), [One, time], No),
+        "jdk.ThreadPark" => (EventCategory::Plain(Kind::Park), [One, time], No),
+        "jdk.JavaMonitorWait" => (EventCategory::Plain(Kind::Wait), [One, time], No),
+        "jdk.ThreadSleep" => (EventCategory::Plain(Kind::Sleep), [One, time], No),
+        "jdk.VirtualThreadPinned" => (EventCategory::Plain(Kind::Pinned), [One, time], No),
+        "jdk.FileRead" => (EventCategory::Plain(Kind::FileRead), [time, Plain("bytesRead")], No),
+        "jdk.FileWrite" => (EventCategory::Plain(Kind::FileWrite), [time, Plain("bytesWritten")], No),
+        "jdk.FileForce" => (EventCategory::Plain(Kind::FileForce), [time, One], No),
+        "jdk.SocketRead" => (EventCategory::Plain(Kind::SocketRead), [time, Plain("bytesRead")], No),
+        "jdk.SocketWrite" => (EventCategory::Plain(Kind::SocketWrite), [time, Plain("bytesWritten")], No),
+        "jdk.MethodTrace" => (EventCategory::Plain(Kind::Method), [One, time], No),
+        "datadog.ExceptionSample" => (EventCategory::Plain(Kind::Exception), [One, Nothing], Datadog),
+        "jdk.JavaExceptionThrow" => (EventCategory::Plain(Kind::Exception), [One, Nothing], No),
+        "jdk.JavaErrorThrow" => (EventCategory::Error, [One, Nothing], No),
         _ => return None,
     };
     Some((tally, columns, has_context))
@@ -134,8 +137,8 @@ pub(crate) fn ticks_ns(ticks: i64, ticks_per_s: i64) -> i64 {
 
 /// Reads the values from the events of one class in one chunk.
 #[derive(Debug)]
-pub(crate) struct Measure<'a> {
-    pub(crate) tally: Tally,
+pub(crate) struct CostReader<'a> {
+    pub(crate) tally: EventCategory,
     has_context: HasContext,
     has_class: bool,
     plan: ReadPlan<'a>,
@@ -146,9 +149,9 @@ pub(crate) struct Measure<'a> {
 }
 
 /// A decoded event: its stack trace id, its context, and its two values.
-pub(crate) type Measured = (i64, Context, [i64; 2]);
+pub(crate) type DecodedEvent = (i64, Context, [i64; 2]);
 
-impl<'a> Measure<'a> {
+impl<'a> CostReader<'a> {
     /// Returns `None` if events of this class carry no known cost.
     pub(crate) fn new(class: &'a Class, classes: &'a Classes) -> Option<Self> {
         let (tally, columns, has_context) = columns(&class.name)?;
@@ -178,7 +181,8 @@ impl<'a> Measure<'a> {
         })
     }
 
-    pub(crate) fn read(&mut self, reader: &mut Reader<'_>, ticks_per_s: i64) -> Result<Measured, FormatError> {
+    /// Reads one event, and converts its values to the units of its profile.
+    pub(crate) fn read(&mut self, reader: &mut Reader<'_>, ticks_per_s: i64) -> Result<DecodedEvent, FormatError> {
         let [trace, first, second, id, span, span_name, root, thread, class] = self.plan.numbers(reader)?;
         let context = match self.has_context {
             HasContext::Yes => Context { id, span, span_name, thread, ..Context::default() },

@@ -7,7 +7,8 @@ use crate::jfr::reader::{Reader, Text, broken};
 
 /// Maximum nesting depth of elements. Real files nest root, metadata, class, field and annotation.
 const DEPTH_MAX: usize = 16;
-/// Longer names are discarded. The parser needs none of them, and a small file could exhaust memory by referring to one many times.
+/// Maximum length of a class or field name. Longer names are discarded: the parser needs none of
+/// them, and a small file could exhaust memory by referring to one many times.
 const NAME_BYTES_MAX: usize = 256;
 
 /// The encoding of a field.
@@ -20,7 +21,7 @@ pub(crate) enum Kind {
     Text,
     /// An id in the constant pool of this class.
     Pooled(i64),
-    /// The fields of this class, one after another.
+    /// An instance of the class with this id, whose fields are stored inline one after another.
     Inline(i64),
 }
 
@@ -47,6 +48,7 @@ impl TimeUnit {
     }
 }
 
+/// A field of a JFR class, as the chunk's metadata describes it.
 #[derive(Clone, Debug)]
 pub(crate) struct Field {
     pub(crate) name: String,
@@ -56,6 +58,7 @@ pub(crate) struct Field {
     pub(crate) unit: Option<TimeUnit>,
 }
 
+/// The layout of one type of JFR event or constant.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Class {
     pub(crate) name: String,
@@ -79,12 +82,12 @@ struct UnresolvedField {
     unit: Option<(i64, TimeUnit)>,
 }
 
-/// The element that encloses the current one.
+/// The metadata element that encloses the element being parsed.
 #[derive(Clone, Copy)]
 enum Parent {
     Other,
     Class(i64),
-    /// The last field of this class.
+    /// The most recently added field of the class with this id.
     Field(i64),
 }
 
@@ -96,7 +99,7 @@ struct Builder {
 impl Classes {
     /// Reads a metadata event whose size and type have already been read.
     pub(crate) fn read(reader: &mut Reader<'_>) -> Result<Self, FormatError> {
-        // Skip start, duration and id.
+        // Skip the event's start time, duration and metadata id.
         for _ in 0..3 {
             reader.varint()?;
         }
@@ -105,7 +108,7 @@ impl Classes {
         for _ in 0..count {
             match reader.text()? {
                 Text::Inline(text) => texts.push(text),
-                Text::Pooled(_) => return broken("its metadata refers to a pool"),
+                Text::Pooled(_) => return broken("a metadata string refers to a constant pool, which is not allowed"),
             }
         }
         let mut builder = Builder::default();
@@ -123,7 +126,7 @@ impl Builder {
         depth: usize,
     ) -> Result<(), FormatError> {
         if depth > DEPTH_MAX {
-            return broken("its metadata nests too deep");
+            return broken("its metadata is nested too deeply");
         }
         reader.begin();
         reader.step()?;
@@ -223,6 +226,6 @@ fn text<'a>(reader: &mut Reader<'_>, texts: &'a [Cow<'_, str>]) -> Result<&'a st
     let at = usize::try_from(reader.varint()?).unwrap_or(usize::MAX);
     match texts.get(at) {
         Some(text) => Ok(text),
-        None => broken("its metadata refers to a text that is not there"),
+        None => broken("its metadata refers to a string that does not exist"),
     }
 }

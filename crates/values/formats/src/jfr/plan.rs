@@ -13,17 +13,18 @@ const DEPTH_MAX: usize = 8;
 #[derive(Debug)]
 pub(crate) struct ReadPlan<'a> {
     classes: &'a Classes,
-    /// All fields in order, each with its slot if it is wanted.
+    /// All fields of the class in order. Wanted fields have a slot, which is their index in the
+    /// result.
     steps: Vec<(&'a Field, Option<usize>)>,
     /// A fast path, set if every field is a single integer. That is true of stack frames, which make up most of a recording.
     numbers: Option<Vec<Number>>,
 }
 
-/// One step of the fast path.
+/// An integer field that the fast path reads.
 #[derive(Clone, Copy, Debug)]
 struct Number {
     is_byte: bool,
-    /// [`NO_SLOT`] if the field is not wanted.
+    /// The field's index in the result, or [`NO_SLOT`] if the field is not wanted.
     slot: u8,
 }
 
@@ -142,7 +143,7 @@ fn skip_field(reader: &mut Reader<'_>, field: &Field, classes: &Classes, depth: 
             Kind::Float => drop(reader.take(4)?),
             Kind::Double => drop(reader.take(8)?),
             Kind::Text => reader.skip_text()?,
-            Kind::Inline(_) if depth >= DEPTH_MAX => return broken("its classes nest too deep"),
+            Kind::Inline(_) if depth >= DEPTH_MAX => return broken("its classes are nested too deeply"),
             Kind::Inline(id) => {
                 let Some(class) = classes.0.get(&id) else { return broken("a field has an unknown class") };
                 class.fields.iter().try_for_each(|field| skip_field(reader, field, classes, depth + 1))?;

@@ -14,12 +14,14 @@ const CHECKPOINTS_MAX: usize = 100_000;
 /// Maximum number of constants to reserve at once, because a file may announce more than it holds.
 const RESERVED_MAX: usize = 4096;
 
-/// An allocated class with a longer name is left out, because a small recording can use one name very often.
+/// Maximum length of an allocated class's name. Longer names are omitted, because a small recording
+/// can refer to one name many times.
 const CLASS_NAME_BYTES_MAX: usize = 512;
 
 /// A frame of a stack trace: method id and line number.
 pub(crate) type Frame = (i64, i64);
 
+/// A Java method: the id of its class, and the symbol id of its name.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Method {
     pub(crate) class: i64,
@@ -60,7 +62,7 @@ pub(crate) struct Pools<'a> {
     /// The frames of all stack traces, each leaf first.
     frames: Vec<Frame>,
     thread_states: Map<ThreadState>,
-    /// The name of each thread in Java and in the operating system.
+    /// The Java name and the operating system name of each thread.
     threads: Map<[Text<'a>; 2]>,
 }
 
@@ -71,13 +73,13 @@ impl<'a> Pools<'a> {
         let mut at = offset;
         let mut end = chunk.len();
         for _ in 0..CHECKPOINTS_MAX {
-            let Some(bytes) = chunk.get(at..end) else { return broken("a checkpoint lies outside its chunk") };
+            let Some(bytes) = chunk.get(at..end) else { return broken("a checkpoint offset points outside its chunk") };
             let mut reader = Reader::new(bytes);
             let size = reader.varint()?;
             let kind = reader.varint()?;
             let size = usize::try_from(size).unwrap_or(usize::MAX);
             if kind != 1 || size > bytes.len() {
-                return broken("its constants are not where it says");
+                return broken("the constant pool offset does not point to a valid checkpoint event");
             }
             let mut reader = Reader::new(&bytes[..size]);
             for _ in 0..4 {
@@ -91,8 +93,11 @@ impl<'a> Pools<'a> {
             match usize::try_from(delta.unsigned_abs()).ok().and_then(|delta| at.checked_sub(delta)) {
                 Some(_) if delta == 0 => return Ok(pools),
                 // A checkpoint must end before its successor starts. Overlapping ones would have the same bytes parsed many times.
-                Some(before) if delta < 0 => (at, end) = (before, at),
-                _ => return broken("its checkpoints do not lead backwards"),
+                Some(before) if delta < 0 => {
+                    end = at;
+                    at = before;
+                }
+                _ => return broken("a checkpoint does not link to an earlier one"),
             }
         }
         broken("it has too many checkpoints")
@@ -222,7 +227,7 @@ enum Constants<'a> {
     Threads(ReadPlan<'a>),
     Classes(ReadPlan<'a>),
     Methods(ReadPlan<'a>),
-    /// The second plan reads a frame.
+    /// Stack traces. The first plan reads a trace, and the second reads one of its frames.
     Traces(ReadPlan<'a>, Option<ReadPlan<'a>>),
     Others(ReadPlan<'a>),
 }

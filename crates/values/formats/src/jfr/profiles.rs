@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_pprof::{DecodeError, ProfileHead, TablesBuilder};
+use flamelake_pprof::{DecodeError, ProfileHeader, TablesBuilder};
 use hashbrown::HashMap;
 use hashbrown::hash_map::Entry;
 use xxhash_rust::xxh3::xxh3_128;
@@ -13,13 +13,14 @@ use crate::jfr::labels_snapshot::{Context, LabelsSnapshot};
 use crate::jfr::metadata::Map;
 use crate::jfr::pools::{Frame, Pools};
 use crate::jfr::settings::Settings;
-use crate::jfr::tally::{Tally, TallyPresence, Weights};
+use crate::jfr::tally::{EventCategory, PresentCategories, Weights};
 use crate::jfr::threads::pool_name;
 use crate::{DecodeLimits, FormatError, PushSeries, RequestParams};
 
 /// Maximum number of frame names to reserve at once for one kind.
 const NAMES_RESERVED_MAX: usize = 1 << 14;
-/// Maximum number of empty profiles of a recording. A tiny chunk can cause one for each kind.
+/// Maximum number of empty profiles per recording. A tiny chunk can produce one for each kind of
+/// profile.
 const IDLE_MAX: usize = 4096;
 
 /// The profiles under construction, and the pending samples of the current chunk.
@@ -30,8 +31,8 @@ pub(crate) struct Profiles<'a> {
     limits: DecodeLimits,
     pub(crate) settings: Settings,
     /// Sums for the current chunk, by tally, stack trace and context.
-    chunk: HashMap<(Tally, i64, Context), [i64; 2], foldhash::fast::RandomState>,
-    present: TallyPresence,
+    chunk: HashMap<(EventCategory, i64, Context), [i64; 2], foldhash::fast::RandomState>,
+    present: PresentCategories,
     writers: BTreeMap<Kind, Writer>,
     /// Empty profiles for the kinds that were recorded but had no events.
     pub(crate) idle: Vec<PushSeries>,
@@ -56,16 +57,17 @@ impl<'a> Profiles<'a> {
             limits,
             settings: Settings::default(),
             chunk,
-            present: TallyPresence::default(),
+            present: PresentCategories::default(),
             writers,
             idle: Vec::new(),
         }
     }
 
+    /// Adds the values of one event to the sums of the current chunk.
     #[inline]
     pub(crate) fn add(
         &mut self,
-        tally: Tally,
+        tally: EventCategory,
         trace: i64,
         mut context: Context,
         values: [i64; 2],
@@ -73,7 +75,7 @@ impl<'a> Profiles<'a> {
         if !self.limits.names_threads {
             context.thread = 0;
         }
-        if context.class.is_some() && !self.limits.names_classes && self.source.is_of_agent() {
+        if context.class.is_some() && !self.limits.names_classes && self.source.is_from_agent() {
             context.class = None;
         }
         let count = self.chunk.len();
@@ -93,10 +95,11 @@ impl<'a> Profiles<'a> {
     /// Discards the samples of a chunk that could not be read to its end.
     pub(crate) fn drop_chunk(&mut self) {
         self.chunk.clear();
-        self.present = TallyPresence::default();
+        self.present = PresentCategories::default();
     }
 
-    /// Moves the chunk's samples into the profiles. This cannot wait, because constant ids are valid only within their chunk.
+    /// Moves the chunk's samples into the profiles. It must run before the next chunk is read,
+    /// because constant ids are valid only within their chunk.
     pub(crate) fn end_chunk(&mut self, pools: &Pools<'_>) -> Result<(), FormatError> {
         let present = std::mem::take(&mut self.present);
         let weights = Weights::new(&self.settings, present, pools.has_unknown_state(), self.source.period_ns());
@@ -146,7 +149,7 @@ impl<'a> Profiles<'a> {
                 let text = writer.text(name.as_bytes())?;
                 locations.push(writer.location_of(text, 0)?);
             }
-            // An event without a stack still counts.
+            // An event without a stack trace is still added, with an empty stack.
             for frame @ (method, line) in pools.trace(trace).unwrap_or_default() {
                 let location = match known.get(frame) {
                     Some(location) => *location,
@@ -171,7 +174,7 @@ impl<'a> Profiles<'a> {
             let mut labels = Vec::new();
             let thread = limits.names_threads.then(|| pools.thread_name(context.thread)).flatten().map(pool_name);
             for (key, value) in
-                self.labels.of(context).into_iter().chain(thread.map(|name| ("thread_name".to_owned(), name)))
+                self.labels.labels_for(context).into_iter().chain(thread.map(|name| ("thread_name".to_owned(), name)))
             {
                 labels.push((writer.text(key.as_bytes())?, writer.text(value.as_bytes())?));
             }
@@ -206,7 +209,7 @@ impl<'a> Profiles<'a> {
         let finish = |kind: Kind, tables: TablesBuilder, period| -> Result<PushSeries, FormatError> {
             let naming = kind.naming(event);
             let owned = |(kind, unit): (&str, &str)| (kind.to_owned(), unit.to_owned());
-            let tables = tables.finish(&ProfileHead {
+            let tables = tables.finish(&ProfileHeader {
                 sample_types: naming.types[..kind.columns()].iter().map(|pair| owned(*pair)).collect(),
                 period_type: owned(naming.period),
                 period,
@@ -214,7 +217,7 @@ impl<'a> Profiles<'a> {
                 duration_nanos,
                 has_mapping: true,
             })?;
-            Ok(source.series_of_app(&source.app.app, naming.name, more, tables))
+            Ok(source.series_from_tables(&source.app.app, naming.name, more, tables))
         };
         let idle = self.settings.enabled().filter(|kind| !writers.contains_key(kind));
         for kind in idle.take(IDLE_MAX - self.idle.len()) {

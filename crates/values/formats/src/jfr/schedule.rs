@@ -1,25 +1,30 @@
-//! Decides which chunks of a recording become one profile, and at which time it is stored.
+//! Decides which chunks of a JFR recording are combined into one profile, and which timestamp that
+//! profile gets.
 
 use crate::jfr::chunk::RawChunk;
 use crate::{RequestParams, YEAR_2001_NS};
 
-/// Maximum number of profiles per kind. A recording with more chunks has several in each profile.
+/// Maximum number of profiles per kind. If a recording has more chunks, several chunks are combined
+/// into each profile.
 const PROFILES_MAX: usize = 1000;
-/// A recording of at most this length is one profile if the request states its time, as agents do.
+/// A recording up to this length is stored as one profile if the request has a time range, as
+/// requests from agents do.
 const SHORT_NS: i64 = 60_000_000_000;
 
-/// Collects the times of consecutive chunks until they make a profile.
+/// Groups consecutive chunks into profiles, and computes the start and duration of each profile.
 #[derive(Debug)]
 pub(crate) struct Schedule<'a> {
     source: &'a RequestParams,
     chunks_per_profile: usize,
-    /// What to add to the times of chunks. `None` if the whole recording is one profile.
+    /// The offset to add to the start time of each chunk. `None` if the whole recording becomes one
+    /// profile.
     offset_ns: Option<i64>,
     pending: Vec<(i64, i64)>,
 }
 
 impl<'a> Schedule<'a> {
-    /// Plans from the headers of the chunks. A broken header ends the list, and is reported when the chunks are read.
+    /// Creates the schedule from the chunk headers. It stops at a damaged header, which is reported
+    /// later when the chunks are read.
     pub(crate) fn new(mut recording: &[u8], source: &'a RequestParams) -> Self {
         let chunks = std::iter::from_fn(|| RawChunk::split(&mut recording).ok().flatten());
         let (count, first, end) = chunks
@@ -32,7 +37,8 @@ impl<'a> Schedule<'a> {
         let offset_ns = if count < 2 || first < YEAR_2001_NS {
             None
         } else if source.has_time {
-            // The chunks are laid out within the stated range if they fit into it.
+            // If the recording fits into the request's time range, shift its chunks to the start of
+            // that range.
             let fits = span > SHORT_NS && span <= stated.saturating_add(stated / 20);
             fits.then(|| source.from_ns.saturating_sub(first))
         } else {
@@ -58,7 +64,7 @@ impl<'a> Schedule<'a> {
         let duration = recorded.min(end.saturating_sub(start));
         Some(match self.offset_ns {
             Some(offset) => (start.saturating_add(offset), duration),
-            None => self.source.time_of((start, start.saturating_add(duration))),
+            None => self.source.start_and_duration(start, start.saturating_add(duration)),
         })
     }
 }

@@ -20,7 +20,7 @@ pub(crate) struct Settings {
     interval: Option<i64>,
     /// Interval of the wall-clock samples that are taken in addition to `event`, in nanoseconds. 0 = the profiler's default.
     wall: Option<i64>,
-    /// The kinds whose events are switched on.
+    /// The kinds of profile whose events are enabled.
     enabled: BTreeSet<Kind>,
 }
 
@@ -47,9 +47,10 @@ impl Settings {
         }
     }
 
-    /// The kinds that are recorded. If one of them has no events, the program was idle in that respect.
+    /// The kinds of profile that are being recorded. An enabled kind without events means that the
+    /// program had no such activity.
     pub(crate) fn enabled(&self) -> impl Iterator<Item = Kind> {
-        let main = if self.counted().is_some() { Kind::Counter } else { Kind::Cpu };
+        let main = if self.events_per_sample().is_some() { Kind::Counter } else { Kind::Cpu };
         self.enabled.iter().map(move |kind| if *kind == Kind::Cpu { main } else { *kind })
     }
 
@@ -81,8 +82,8 @@ impl Settings {
         self.wall.map(|interval| if interval == 0 { WALL_INTERVAL_NS } else { interval })
     }
 
-    /// Events per sample, if `event` is a counter rather than a clock.
-    pub(crate) fn counted(&self) -> Option<i64> {
+    /// The number of events per sample, if `event` is a counter. `None` if it is a clock.
+    pub(crate) fn events_per_sample(&self) -> Option<i64> {
         let default = match self.event.as_str() {
             "" | "cpu" | "itimer" | "ctimer" | "wall" | "noop" | "cpu-clock" | "task-clock" => return None,
             "cycles"
@@ -93,14 +94,16 @@ impl Settings {
             | "bus-cycles"
             | "L1-dcache-load-misses" => 1_000_000,
             "cache-misses" | "branch-misses" | "LLC-load-misses" | "dTLB-load-misses" => 1000,
-            // Page faults, context switches, tracepoints, breakpoints and methods.
+            // By default, every page fault, context switch, tracepoint, breakpoint and method call
+            // is sampled.
             _ => 1,
         };
         Some(self.interval.filter(|interval| *interval > 0).unwrap_or(default))
     }
 }
 
-/// The kind that an event type measures all the time. Live objects are not among them, because they are reported only now and then.
+/// The kind of profile that an event type records continuously. Live objects are excluded, because
+/// they are reported only occasionally.
 fn kind_of(class: &str) -> Option<Kind> {
     Some(match class {
         "jdk.ExecutionSample" => Kind::Cpu,
@@ -123,7 +126,8 @@ fn kind_of(class: &str) -> Option<Kind> {
     })
 }
 
-/// The period that the JDK really samples at. Datadog's agent requests 9 ms, but the sampler's rounds are at least 10 ms apart.
+/// Returns the JDK's real sampling period. Datadog's agent requests 9 ms, but the sampler runs at
+/// most once every 10 ms.
 fn effective_period(period_ns: i64) -> i64 {
     if (9_000_000..10_000_000).contains(&period_ns) { 10_000_000 } else { period_ns }
 }
@@ -208,7 +212,7 @@ mod tests {
             let mut settings = Settings::default();
             told.iter().for_each(|(class, name, value)| settings.set(class, name, value));
             assert_eq!(
-                (settings.cpu_ns(), settings.wall_ns(), settings.counted()),
+                (settings.cpu_ns(), settings.wall_ns(), settings.events_per_sample()),
                 (*cpu, *wall, *counted),
                 "{told:?}"
             );

@@ -67,10 +67,10 @@ fn equal_samples_of_two_recordings_are_no_retry() {
 #[test]
 fn the_recording_states_its_interval() {
     let samples = |chunk: Chunk| chunk.samples(100, "STATE_RUNNABLE");
-    // OpenJDK. The periods of other events must be ignored.
+    // These are OpenJDK's settings. The periods of other events must be ignored.
     let jdk = samples(Chunk::default()).setting(EXECUTION, "period", "20 ms").setting("jdk.CPULoad", "period", "1 s");
     check(&jdk.bytes(), &[(CPU, 2000 * MS)]);
-    // async-profiler, where 0 selects the default.
+    // These are async-profiler's settings, where the interval 0 selects the default.
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "1000000")).bytes(), &[(CPU, 100 * MS)]);
     check(&samples(Chunk::default().setting(EXECUTION, "interval", "0")).bytes(), &[(CPU, 1000 * MS)]);
     // The request's sample rate applies only if the recording has no setting.
@@ -96,7 +96,7 @@ fn cpu_and_wall_clock_are_two_profiles() {
         Chunk::default().setting("jdk.ActiveRecording", "event", event).setting(EXECUTION, "interval", interval)
     };
     let states = |chunk: Chunk| chunk.samples(5, "STATE_RUNNABLE").samples(100, "STATE_SLEEPING");
-    // asprof -e cpu --wall 200ms, version 2.
+    // async-profiler 2 writes these settings for `asprof -e cpu --wall 200ms`.
     let both = states(settings("cpu", "0").setting(EXECUTION, "wall", "200000000"));
     check(&both.bytes(), &[(CPU, 50 * MS), (WALL, 20_000 * MS)]);
     // Since version 3, CPU samples have no thread state.
@@ -348,7 +348,8 @@ fn each_chunk_of_a_long_recording_has_its_own_time() {
         bytes
     };
     let recording = [chunk(0), chunk(1), chunk(2)].concat();
-    // Each profile as its minute after `origin`, its duration in seconds, and its samples.
+    // Summarises each profile as its start in minutes after `origin`, its duration in seconds, and
+    // its number of samples.
     let stored = |source: &RequestParams, origin: i64| -> Vec<[i64; 3]> {
         let all = series(&recording, None, source, limits()).unwrap();
         let row =
@@ -359,7 +360,8 @@ fn each_chunk_of_a_long_recording_has_its_own_time() {
     let apart = [[0, 1, 1], [2, 2, 2], [4, 3, 3]];
     assert_eq!(stored(&RequestParams { has_time: false, ..source("a") }, START_NS), apart);
     assert_eq!(stored(&RequestParams { until_ns: from_ns + 5 * MINUTE, ..source("a") }, from_ns), apart);
-    // The chunks do not fit into the stated range, or the request states only a moment.
+    // The recording becomes one profile if its chunks do not fit into the request's range, or if
+    // the request gives only a point in time.
     assert_eq!(stored(&RequestParams { until_ns: from_ns + MINUTE, ..source("a") }, from_ns), [[0, 60, 6]]);
     assert_eq!(stored(&RequestParams { is_now: true, ..source("a") }, from_ns), [[0, 6, 6]]);
 }
@@ -369,8 +371,7 @@ fn complete_chunks_count_where_the_last_is_not() {
     let whole = Chunk::default().samples(3, "STATE_RUNNABLE").bytes();
     let expected = [(CPU, 30 * MS)];
     let told = |recording: &[u8]| super::series(recording, None, &source("a"), limits()).unwrap().skipped;
-    let left_out =
-        |bytes: usize| vec![format!("the recording is unfinished: what its last {bytes} bytes hold was left out")];
+    let left_out = |bytes: usize| vec![format!("the recording is unfinished: its last {bytes} bytes were left out")];
     assert!(told(&whole).is_empty());
     for cut in 1..whole.len() {
         let recording = [&whole[..], &whole[..cut]].concat();
@@ -406,7 +407,7 @@ fn what_is_refused_says_why() {
     old[4..8].copy_from_slice(&[0, 3, 0, 1]);
     assert_eq!(refused(&old), "JFR version 3.1 is unknown: versions 1 and 2 can be read");
     let more = refused(&[&good[..], b"more"].concat());
-    assert_eq!(more, "the recording is broken: behind a chunk stands something else");
+    assert_eq!(more, "the recording is broken: a chunk is followed by data that is not a JFR chunk");
 }
 
 #[test]

@@ -1,10 +1,13 @@
-//! Names the pool of a thread, so that its threads are one series.
+//! Derives the name of a thread pool from a thread name, so that all threads of a pool become one
+//! series.
 
-/// Longer names are cut.
+/// Maximum length of a thread name. Longer names are truncated.
 const NAME_BYTES_MAX: usize = 128;
-/// Stands for a number until the end of the name is known.
+/// Temporary placeholder for a number in a thread name. It is removed at the end of the name, and
+/// becomes `N` elsewhere.
 const NUMBER: &str = "\0";
-/// Tomcat's pools have their port in the name, which tells them apart: `http-nio-8080-exec-1`.
+/// Prefixes of Tomcat's thread names, such as `http-nio-8080-exec-1`. The port number is kept,
+/// because it distinguishes the pools.
 const CONNECTORS: [&str; 3] = ["http-", "https-", "ajp-"];
 const UUID_BYTES: usize = 36;
 
@@ -32,7 +35,8 @@ fn mask_numbers(mut rest: &str) -> String {
         let letters = word.trim_end_matches(|it: char| it.is_ascii_digit());
         match word.len() - letters.len() {
             _ if letters.is_empty() || is_hash(word) => masked.push_str(NUMBER),
-            // A few digits belong to their word, as in `log4j2` or `C1`.
+            // Keep up to two trailing digits, which are usually part of the word, as in `log4j2` or
+            // `C1`.
             0..=2 => masked.push_str(word),
             _ => masked.extend([letters, NUMBER]),
         }

@@ -36,7 +36,7 @@ impl<'a> Attributes<'a> {
                 written += text.len();
             }
             match written > WRITTEN_BYTES_MAX {
-                true => Err("the attributes are too many at once: send fewer".to_owned()),
+                true => Err("the attributes of the request are too large in total: send smaller requests".to_owned()),
                 false => Ok(label),
             }
         };
@@ -45,7 +45,7 @@ impl<'a> Attributes<'a> {
     }
 
     /// The labels for the attribute indexes of a sample or a mapping.
-    pub(super) fn of<'b>(&'b self, indexes: &'b [i32]) -> impl Iterator<Item = &'b Label<'a>> {
+    pub(super) fn labels_at<'b>(&'b self, indexes: &'b [i32]) -> impl Iterator<Item = &'b Label<'a>> {
         indexes.iter().filter_map(|index| at(&self.0, *index)?.as_ref())
     }
 }
@@ -172,6 +172,6 @@ pub(super) fn check_value(tables: &Dictionary, value: Option<&AnyValue>) -> Resu
 }
 
 /// The total size of the names and values, in bytes.
-pub(super) fn bytes_of(labels: &[Label<'_>]) -> usize {
+pub(super) fn label_bytes(labels: &[Label<'_>]) -> usize {
     labels.iter().map(|(key, value)| key.len() + value.len()).sum()
 }

@@ -1,4 +1,4 @@
-//! How the decoder of OTLP reports its memory to the caller.
+//! The memory budget that the OTLP decoder charges its allocations to.
 
 use bytes::Bytes;
 
@@ -7,12 +7,12 @@ pub trait MemoryBudget {
     /// Decodes a part of the request and charges the size of the result.
     ///
     /// # Errors
-    /// The message is malformed or does not fit.
+    /// If the message is malformed or exceeds the remaining budget.
     fn decode<M: prost::Message + Default>(&self, bytes: Bytes) -> Result<M, String>;
 
     /// Charges bytes that are about to be allocated.
     ///
     /// # Errors
-    /// They do not fit.
+    /// If the bytes exceed the remaining budget.
     fn take(&self, bytes: usize) -> Result<(), String>;
 }

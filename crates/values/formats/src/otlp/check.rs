@@ -9,7 +9,7 @@ use super::wire::{Attribute, Dictionary, Export, Sample, Stack};
 pub(super) const LOCATIONS_MAX: usize = 16 << 20;
 /// Estimated memory of one location, line or attribute in a converted profile.
 const LOCATION_BYTES: usize = 8;
-/// Bytes of an attribute that count as one location.
+/// When the expanded size is estimated, this many bytes of an attribute count as one location.
 const ATTRIBUTE_BYTES_UNIT: usize = 16;
 
 /// Checks all indexes and that every sample has a value or a timestamp. Charges the expanded size of the samples to the budget.
@@ -38,7 +38,9 @@ pub(super) fn check(export: &Export, budget: &impl MemoryBudget) -> Result<(), S
             }
             locations = locations.saturating_add(weights.sample(sample));
             if locations > LOCATIONS_MAX {
-                return Err(format!("the samples have more than {LOCATIONS_MAX} locations: send fewer at once"));
+                return Err(format!(
+                    "the samples have more than {LOCATIONS_MAX} locations in total: send smaller requests"
+                ));
             }
         }
     }

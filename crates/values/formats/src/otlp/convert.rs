@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use flamelake_model::{is_state, label_name};
-use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHead, SymbolFlags, Tables, TablesBuilder};
+use flamelake_pprof::{DecodeError, FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, TablesBuilder};
 
 use super::attributes::{self, Attributes, Label};
 use super::index::at;
@@ -39,7 +39,9 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String
     let mut take = |more: usize| {
         bytes = bytes.saturating_add(more);
         match bytes > BYTES_MAX {
-            true => Err(format!("the profiles hold more than {BYTES_MAX} bytes apart: send fewer at once")),
+            true => {
+                Err(format!("the profiles exceed {BYTES_MAX} bytes in total after conversion: send smaller requests"))
+            }
             false => Ok(()),
         }
     };
@@ -53,14 +55,14 @@ pub(super) fn series(export: &Export, now_ns: i64) -> Result<DecodedBody, String
             let of_resource = attributes::labels(tables, attributes);
             let default = service_name(&of_resource);
             let more = [of_resource, attributes::labels(tables, of_scope)].concat();
-            let cpu_times = CpuProfileTimes::of(tables, &scope.profiles);
+            let cpu_times = CpuProfileTimes::from_profiles(tables, &scope.profiles);
             for profile in &scope.profiles {
-                let kind = ProfileKind::of(tables, profile, &cpu_times)?;
+                let kind = ProfileKind::from_profile(tables, profile, &cpu_times)?;
                 let temporality = profile.sample_type.as_ref().map(|of| of.aggregation_temporality);
                 let is_cumulative =
                     temporality == Some(CUMULATIVE) && !is_state(&format!("{}:{}", kind.name, kind.sample.0));
                 for (service, samples) in by_service(&known, profile, &default) {
-                    take(attributes::bytes_of(&more) + service.len())?;
+                    take(attributes::label_bytes(&more) + service.len())?;
                     let profile = ProfileConverter::new(tables, &known, &kind).build(profile, &samples, now_ns)?;
                     take(profile.bytes())?;
                     let content = Content::Tables(Box::new(profile));
@@ -81,7 +83,7 @@ fn by_service<'a>(
 ) -> BTreeMap<&'a str, Vec<&'a Sample>> {
     let mut groups: BTreeMap<&str, Vec<&Sample>> = BTreeMap::new();
     for sample in &profile.samples {
-        let own = known.of(&sample.attribute_indices).find(|(key, _)| *key == SERVICE);
+        let own = known.labels_at(&sample.attribute_indices).find(|(key, _)| *key == SERVICE);
         groups.entry(own.map_or(default, |(_, value)| &**value)).or_default().push(sample);
     }
     if groups.is_empty() {
@@ -159,7 +161,7 @@ impl<'a> ProfileConverter<'a> {
         }
         let positive = |number: u64| i64::try_from(number).ok().filter(|number| *number > 0);
         let (kind, unit, period) = self.kind.period.clone();
-        let head = ProfileHead {
+        let head = ProfileHeader {
             sample_types: vec![self.kind.sample.clone()],
             period_type: (kind, unit),
             period,
@@ -188,7 +190,7 @@ impl<'a> ProfileConverter<'a> {
             Ok(())
         };
         let is_size = |key: &str, value: &str| key == ALLOCATION && value.bytes().all(|byte| byte.is_ascii_digit());
-        let own = attributes.of(&sample.attribute_indices);
+        let own = attributes.labels_at(&sample.attribute_indices);
         for (key, value) in own.filter(|(key, value)| *key != SERVICE && !is_size(key, value)) {
             add(key, value)?;
         }
@@ -248,7 +250,8 @@ impl<'a> ProfileConverter<'a> {
         Ok(Some(self.functions[index as usize]))
     }
 
-    /// The placeholder function for unknown stack frames. They are kept, so that the stack has its shape and the sample still counts.
+    /// Returns the placeholder function for unknown stack frames. Such frames are kept, so that the
+    /// stack keeps its depth and the sample still counts.
     fn unknown(&mut self) -> Result<u64, DecodeError> {
         if self.unknown == 0 {
             let name = self.out.text(UNKNOWN.as_bytes())?;
@@ -275,7 +278,7 @@ impl<'a> ProfileConverter<'a> {
             self.out.update_mapping_flags(self.mappings[at], known);
             return Ok(self.mappings[at]);
         }
-        let of_mapping = |id: &str| self.attributes.of(&source.attribute_indices).find(|label| label.0 == id);
+        let of_mapping = |id: &str| self.attributes.labels_at(&source.attribute_indices).find(|label| label.0 == id);
         let build_id = BUILD_IDS.into_iter().find_map(of_mapping);
         let row = MappingRow {
             memory_start: source.memory_start,

@@ -52,7 +52,7 @@ impl Numeric for f64 {
     }
 }
 
-/// A JSON number, or a string that contains one.
+/// A JSON number, or a string that contains a number.
 struct Number<T>(T);
 
 impl<'de, T: Numeric> Deserialize<'de> for Number<T> {
@@ -67,7 +67,7 @@ impl<T: Numeric> Visitor<'_> for NumberVisitor<T> {
     type Value = Number<T>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("a number, or a text that holds one")
+        f.write_str("a number, or a string that contains a number")
     }
 
     fn visit_i64<E: Error>(self, number: i64) -> Result<Self::Value, E> {

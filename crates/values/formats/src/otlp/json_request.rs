@@ -11,7 +11,7 @@ use super::wire::{
     Resource, Scope, Stack, ValueType,
 };
 
-/// A request of any layout.
+/// A JSON export request in the layout of any supported OTLP version.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Request {
@@ -59,7 +59,7 @@ struct Profile {
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum Types {
-    /// Only 1.7 has a list of sample types.
+    /// A list of sample types, which only OTLP 1.7 has.
     Several(Vec<ValueType>),
     One(ValueType),
 }

@@ -25,7 +25,7 @@ pub(super) struct ProfileKind {
 pub(super) struct CpuProfileTimes(HashSet<u64>);
 
 impl CpuProfileTimes {
-    pub(super) fn of(tables: &Dictionary, profiles: &[Profile]) -> Self {
+    pub(super) fn from_profiles(tables: &Dictionary, profiles: &[Profile]) -> Self {
         let is_time = |profile: &&Profile| {
             let (kind, unit) = profile.sample_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
             kind == "cpu" && nanoseconds_of(&unit).is_some()
@@ -40,7 +40,11 @@ fn texts(tables: &Dictionary, of: &ValueType) -> (String, String) {
 }
 
 impl ProfileKind {
-    pub(super) fn of(tables: &Dictionary, profile: &Profile, cpu_times: &CpuProfileTimes) -> Result<Self, String> {
+    pub(super) fn from_profile(
+        tables: &Dictionary,
+        profile: &Profile,
+        cpu_times: &CpuProfileTimes,
+    ) -> Result<Self, String> {
         let sample = profile.sample_type.as_ref().map(|of| texts(tables, of)).ok_or("sample type is missing")?;
         let period = profile.period_type.as_ref().map(|of| texts(tables, of)).unwrap_or_default();
         let period = (period.0, period.1, profile.period.max(0));
@@ -62,7 +66,7 @@ impl ProfileKind {
             ("samples", None, Some(_)) if sample.1 == "count" => {
                 Self { name: "process_cpu".to_owned(), sample, period, factor: 1 }
             }
-            // The last three are async-profiler's names for its CPU timers.
+            // `itimer`, `ctimer` and `perf_events` are async-profiler's names for its CPU timers.
             ("cpu" | "itimer" | "ctimer" | "perf_events", Some(unit), _) => {
                 let between = period_time.map_or(0, |period_unit| period.2.saturating_mul(period_unit));
                 Self::time("process_cpu", "cpu", between, unit)

@@ -16,15 +16,17 @@ use super::wire::RawExport;
 /// The field numbering of `profiles/v1development` in a release of opentelemetry-proto.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Layout {
-    /// 1.7 has no stack table, and allows several sample types per profile.
+    /// The layout of 1.7, which has no stack table and allows several sample types per profile.
     V1_7,
-    /// 1.8 and 1.9: `values = 2, attribute_indices = 3, link_index = 4`.
+    /// The layout of 1.8 and 1.9. The fields of a sample are `values = 2, attribute_indices = 3,
+    /// link_index = 4`.
     V1_9,
-    /// 1.10: `attribute_indices = 2, link_index = 3, values = 4`.
+    /// The layout of 1.10 and later. The fields of a sample are `attribute_indices = 2, link_index
+    /// = 3, values = 4`.
     V1_10,
 }
 
-/// What the wire types reveal about the layout of a request.
+/// The result of detecting a request's layout from its wire types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Evidence {
     /// The wire types are inconclusive. 1.7 is ruled out if the request has any sample.
@@ -32,7 +34,7 @@ pub(super) enum Evidence {
     Certain(Layout),
 }
 
-/// Returns the layout of the first profile that is conclusive.
+/// Detects the layout from the first profile whose wire types are conclusive.
 pub(super) fn evidence(raw: &RawExport) -> Evidence {
     let scopes = raw.resource_profiles.iter().flat_map(|resource| &resource.scope_profiles);
     let layout = scopes.flat_map(|scope| &scope.profiles).find_map(|profile| profile_layout(profile.clone()));
@@ -45,8 +47,9 @@ fn profile_layout(mut bytes: Bytes) -> Option<Layout> {
     while bytes.has_remaining() {
         let (tag, wire_type) = decode_key(&mut bytes).ok()?;
         match (tag, wire_type) {
-            // In 1.7, these are the location indexes, the duration and the period type. Later, 3 is a fixed64 time, 5 the period type and 6
-            // the period.
+            // In 1.7, fields 3, 5 and 6 are the location indexes, the duration and the period type.
+            // In later versions they are a fixed64 time, the period type and the period, which have
+            // other wire types.
             (3, WireType::LengthDelimited | WireType::Varint)
             | (5, WireType::Varint)
             | (6, WireType::LengthDelimited) => {

@@ -212,7 +212,7 @@ fn profiles7(
         return Err("sample type is missing".to_owned());
     }
     if types > TYPES_MAX {
-        return Err(format!("a profile has {types} types of values, at most {TYPES_MAX} are taken"));
+        return Err(format!("a profile has {types} sample types, the limit is {TYPES_MAX}"));
     }
     Ok(profile.sample_types.iter().enumerate().map(one).collect())
 }
@@ -228,7 +228,7 @@ fn sample7(
     let range = range.ok_or("a sample's locations are out of range")?;
     *locations += range.len();
     if *locations > LOCATIONS_MAX {
-        return Err(format!("the samples have more than {LOCATIONS_MAX} locations: send fewer at once"));
+        return Err(format!("the samples have more than {LOCATIONS_MAX} locations in total: send smaller requests"));
     }
     tables.stack_table.push(Stack { location_indices: range.to_vec() });
     Ok(Sample {

@@ -257,7 +257,8 @@ fn older_layouts_are_told_apart() {
     );
 }
 
-/// The expected results are the values of stack 1, multiplied by the period of 10.
+/// Small values in the 1.9 layout must not be read as attribute indexes. The expected results are
+/// the values times the period of 10.
 #[test]
 fn small_values_of_1_9_are_no_attributes() {
     let stored = |raw: &RawExport| converted(raw)[0].rsplit(" | ").next().unwrap().to_owned();
@@ -408,7 +409,7 @@ fn a_small_request_cannot_name_endless_locations() {
     tables.stack_table[1].location_indices = vec![1; 1 << 20];
     let samples = vec![Sample { stack_index: 1, values: vec![1], ..Sample::default() }; 17];
     let error = batch(&raw(tables.encode_to_vec(), vec![cpu(samples).encode_to_vec()]), false, NOW).unwrap_err();
-    assert!(error.message.contains("locations: send fewer at once"), "{}", error.message);
+    assert!(error.message.contains("locations in total: send smaller requests"), "{}", error.message);
 }
 
 #[test]
@@ -418,7 +419,7 @@ fn shared_tables_cannot_be_written_out_endlessly() {
     let sample = Sample { stack_index: 1, values: vec![1], ..Sample::default() };
     let profiles = vec![cpu(vec![sample]).encode_to_vec(); 65];
     let error = batch(&raw(tables.encode_to_vec(), profiles), false, NOW).unwrap_err();
-    assert!(error.message.contains("send fewer at once"), "{}", error.message);
+    assert!(error.message.contains("send smaller requests"), "{}", error.message);
 }
 
 #[test]

@@ -46,7 +46,7 @@ messages! {
         #[prost(message, repeated, tag = "3")]
         attributes: Vec<KeyValue>,
     }
-    /// Since 1.10, keys and string values may be references into the string table.
+    /// An attribute. Since 1.10, its key and string value may be references into the string table.
     KeyValue {
         #[prost(string, tag = "1")]
         key: String,
@@ -56,7 +56,7 @@ messages! {
         #[serde(deserialize_with = "json::number")]
         key_strindex: i32,
     }
-    /// A protobuf `oneof`, so only one field should be set.
+    /// The value of an attribute. It is a protobuf `oneof`, so only one field should be set.
     AnyValue {
         #[prost(string, optional, tag = "1")]
         string_value: Option<String>,
@@ -205,7 +205,7 @@ messages! {
         #[prost(int32, tag = "2")]
         #[serde(deserialize_with = "json::number")]
         unit_strindex: i32,
-        /// Only the layouts before 1.9 have this field.
+        /// Whether values are deltas or cumulative. Only the layouts before 1.9 have this field.
         #[prost(int32, tag = "3")]
         #[serde(deserialize_with = "temporality")]
         aggregation_temporality: i32,
@@ -278,7 +278,7 @@ pub(crate) struct RawScopeProfiles {
 #[derive(Clone, PartialEq, Message, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct ExportResponse {
-    /// Absent if every profile was accepted.
+    /// The rejected part of the request. Absent if every profile was accepted.
     #[prost(message, optional, tag = "1")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub partial_success: Option<PartialSuccess>,
@@ -292,7 +292,7 @@ pub struct PartialSuccess {
     #[prost(int64, tag = "1")]
     #[serde(serialize_with = "json::text")]
     pub rejected_profiles: i64,
-    /// Why they were refused.
+    /// Why the profiles were rejected.
     #[prost(string, tag = "2")]
     pub error_message: String,
 }

@@ -18,7 +18,7 @@ pub(super) struct Event<'a> {
     /// The number of nanoseconds, cycles or other units that the event represents.
     pub(super) period: Option<i64>,
     pub(super) has_time: bool,
-    /// If no stacks were recorded, the only frame is on the header line.
+    /// The frame on the header line itself. perf prints it there if no stacks were recorded.
     pub(super) frame: Option<Frame<'a>>,
 }
 

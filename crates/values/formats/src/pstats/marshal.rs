@@ -1,30 +1,32 @@
-//! Reads the plain data of Python's marshal format, in all its versions: numbers, texts, tuples, lists and dictionaries.
+//! Parses the plain data of all versions of Python's marshal format: numbers, strings, tuples,
+//! lists and dictionaries.
 //!
-//! Nothing is ever run, and code objects are refused. A reference is kept as a reference, so a file cannot grow by repeating itself.
+//! Nothing is executed, and code objects are rejected. References are not expanded, so a small file
+//! cannot grow through repeated references.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
 
-/// The position of the empty text in [`Document::texts`].
+/// The index of the empty string in [`Document::texts`].
 pub(super) const EMPTY_TEXT: usize = 0;
-/// Maximum number of values. A function takes 10, and each of its callers 6 to 9.
+/// Maximum number of values in a file. A function needs 10 values, and each of its callers 6 to 9.
 const VALUES_MAX: usize = 8_000_000;
-/// A profile nests four levels deep.
+/// Maximum nesting depth. A real profile is nested four levels deep.
 const DEPTH_MAX: usize = 8;
 /// The bit of a type code that lets later references point to the value.
 const REFERABLE: u8 = 0x80;
 const CUT_SHORT: &str = "it is cut short";
 
-/// A value. Containers are ranges of the document's values.
+/// A marshalled Python value. A container holds an index range into the document's list of values.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) enum Value {
     /// `None`, `True` or `False`.
     Constant,
     Number(f64),
-    /// A position in [`Document::texts`].
+    /// A string, as an index into [`Document::texts`].
     Text(usize),
     Sequence(u32, u32),
-    /// Keys and values alternate.
+    /// A dictionary, as a range in which keys and values alternate.
     Dictionary(u32, u32),
 }
 
@@ -37,10 +39,11 @@ impl Value {
     }
 }
 
+/// A parsed marshal file.
 #[derive(Debug)]
 pub(super) struct Document<'a> {
     pub(super) root: Value,
-    /// Each text occurs once.
+    /// The distinct strings of the file.
     pub(super) texts: Vec<Cow<'a, str>>,
     values: Vec<Value>,
 }
@@ -74,9 +77,10 @@ struct Reader<'a> {
     rest: &'a [u8],
     document: Document<'a>,
     known: HashMap<&'a [u8], usize>,
-    /// The targets of references. A container is `None` until its end, so it cannot contain itself.
+    /// The values that later references can point to. A container is `None` until it is complete,
+    /// so it cannot contain itself.
     referable: Vec<Option<Value>>,
-    /// The targets of Python 2's references to texts.
+    /// The interned strings, which the string references of Python 2 point to.
     interned: Vec<Value>,
     count: usize,
 }
@@ -103,7 +107,7 @@ impl<'a> Reader<'a> {
     }
 
     fn value_of(&mut self, code: u8, depth: usize) -> Result<Value, String> {
-        let dangling = "a reference points to nothing";
+        let dangling = "a reference points to a value that does not exist";
         Ok(match code {
             b'N' | b'T' | b'F' => Value::Constant,
             b'i' => Value::Number(i32::from_le_bytes(self.array()?).into()),
@@ -143,7 +147,8 @@ impl<'a> Reader<'a> {
         })
     }
 
-    /// Reads an integer of any size: a signed count, then digits of 15 bits with the lowest first.
+    /// Reads an integer of any size: a signed digit count, then 15-bit digits, least significant
+    /// first.
     fn long(&mut self) -> Result<Value, &'static str> {
         let count = i32::from_le_bytes(self.array()?);
         let digits = self.take((count.unsigned_abs() as usize).saturating_mul(2))?.as_chunks().0;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use proptest::prelude::*;
 
 use crate::Format;
-use crate::shown::{decoded, own_costs, shown};
+use crate::shown::{decode_any_format, own_costs, render_file};
 
 fn tuple(items: &[Vec<u8>]) -> Vec<u8> {
     [&b"("[..], &(items.len() as u32).to_le_bytes(), &items.concat()].concat()
@@ -41,22 +41,22 @@ fn callers_have_times_or_only_counts() {
     let expected = "s wall:wall:nanoseconds\n  a;c 30\n  b;c 10\n";
     for callers in [vec![caller("a", 30), caller("b", 10)], vec![[key("a"), integer(3)], [key("b"), integer(1)]]] {
         let calls = if callers[0][1] == integer(3) { 4 } else { 2 };
-        assert_eq!(shown(dictionary([entry("c", calls, [40, 40], callers)])), expected);
+        assert_eq!(render_file(dictionary([entry("c", calls, [40, 40], callers)])), expected);
     }
 }
 
 #[test]
 fn calls_without_a_caller_are_at_the_root() {
     let file = dictionary([entry("c", 2, [40, 40], vec![caller("a", 30)])]);
-    assert_eq!(shown(file), "s wall:wall:nanoseconds\n  a;c 30\n  c 10\n");
-    assert_eq!(shown(b"{0"), "the profile holds no samples");
+    assert_eq!(render_file(file), "s wall:wall:nanoseconds\n  a;c 30\n  c 10\n");
+    assert_eq!(render_file(b"{0"), "the profile holds no samples");
 }
 
 #[test]
 fn only_data_is_read() {
-    let with = |value: &[u8]| shown(dictionary([[key("f"), value.to_vec()]]));
-    assert_eq!(with(b"c\0\0\0\0"), "not a file of cProfile: it contains Python code, and only data is read");
-    assert!(with(b"\xa9\x01r\0\0\0\0").ends_with("a reference points to nothing"));
+    let with = |value: &[u8]| render_file(dictionary([[key("f"), value.to_vec()]]));
+    assert_eq!(with(b"c\0\0\0\0"), "not a cProfile (pstats) file: it contains Python code, and only data is read");
+    assert!(with(b"\xa9\x01r\0\0\0\0").ends_with("a reference points to a value that does not exist"));
     assert!(with(&b")\x01".repeat(100_000)).ends_with("it is nested too deeply"));
     assert!(with(b"(\xff\xff\xff\x7fN").ends_with("unknown type 0x30"));
     assert!(with(b"s\xff\xff\xff\x7f").ends_with("it is cut short"));
@@ -73,7 +73,7 @@ proptest! {
             entry(&format!("f{at}"), 2, [*own, *own * 2], callers)
         });
         let expected: BTreeMap<_, _> = functions.iter().enumerate().map(|(at, (own, _))| (format!("f{at}"), *own)).collect();
-        prop_assert_eq!(&own_costs(&decoded(dictionary(entries)).unwrap().series)["wall:wall:nanoseconds"], &expected);
+        prop_assert_eq!(&own_costs(&decode_any_format(dictionary(entries)).unwrap().series)["wall:wall:nanoseconds"], &expected);
     }
 }
 

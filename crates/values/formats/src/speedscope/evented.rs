@@ -54,14 +54,16 @@ impl OpenFrames {
 
     fn step(&mut self, steps: usize) -> Result<(), FormatError> {
         self.steps += steps;
-        let text = "too many frames are closed in another order than they were opened";
+        let text = "the speedscope profile closes too many frames out of order";
         if self.steps > STEPS_MAX { Err(FormatError::malformed(text)) } else { Ok(()) }
     }
 
     /// The node of the current stack. Call it only when time advances, because the stack may be inconsistent between simultaneous events.
     fn node(&mut self, frames: &mut Frames<'_>, stacks: &mut Stacks) -> Result<u32, FormatError> {
         if let Some(frame) = self.early.first() {
-            return Err(FormatError::malformed(format!("frame {frame} is closed and was not open")));
+            return Err(FormatError::malformed(format!(
+                "the speedscope profile closes frame {frame}, which is not open"
+            )));
         }
         let mut node = self.known.checked_sub(1).map_or(ROOT, |last| self.frames[last].1);
         for (frame, own) in &mut self.frames[self.known..] {
@@ -87,7 +89,7 @@ pub(super) fn read(
     for event in &profile.events {
         let now = moment(event.at.0);
         if now < last {
-            return Err(FormatError::malformed("the events of a profile go back in time"));
+            return Err(FormatError::malformed("the events of a speedscope profile are not sorted by time"));
         }
         if now > last {
             let node = open.node(frames, stacks)?;
@@ -97,7 +99,7 @@ pub(super) fn read(
         match &*event.kind {
             "O" => open.open(event.frame.0)?,
             "C" => open.close(event.frame.0)?,
-            _ => return Err(FormatError::malformed("an event is neither O nor C")),
+            _ => return Err(FormatError::malformed("a speedscope event has a type other than O (open) or C (close)")),
         }
     }
     // Frames that never close stay open until the profile ends.

@@ -49,7 +49,7 @@ impl<'de> Visitor<'de> for SamplesVisitor {
     }
 }
 
-/// Adds one sample.
+/// Deserialises one sample and appends its frames.
 impl<'de> DeserializeSeed<'de> for &mut Samples {
     type Value = ();
 
@@ -62,7 +62,7 @@ impl<'de> Visitor<'de> for &mut Samples {
     type Value = ();
 
     fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a list of numbers of frames")
+        formatter.write_str("a list of frame indexes")
     }
 
     fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<(), A::Error> {

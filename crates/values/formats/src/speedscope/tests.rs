@@ -130,7 +130,10 @@ fn frames_close_in_any_order() {
     let odd = [('O', 0.0, 0), ('C', 1.0, 1), ('O', 1.0, 1), ('O', 8.0, 1)];
     check("s", &evented_of(&odd), &stacks("  a 8000000\n  a;b 1000000\n"));
     let unopened = [('O', 0.0, 0), ('C', 1.0, 1), ('C', 2.0, 0)];
-    assert_eq!(read("s", &evented_of(&unopened)).unwrap_err(), "frame 1 is closed and was not open");
+    assert_eq!(
+        read("s", &evented_of(&unopened)).unwrap_err(),
+        "the speedscope profile closes frame 1, which is not open"
+    );
 }
 
 #[test]
@@ -201,5 +204,5 @@ fn the_pseudo_frames_of_dotnet_trace_have_no_cost() {
     let events = [('O', 0.0, 0), ('O', 0.0, 1), ('C', 2.0, 1), ('O', 2.0, 2), ('C', 3.0, 2), ('C', 3.0, 0)];
     let text = file(&evented_of(&events)).replacen(r#""b""#, r#""CPU_TIME""#, 1);
     let text = text.replacen(r#""run""#, r#""UNMANAGED_CODE_TIME""#, 1);
-    assert_eq!(crate::shown::shown(text), "s wall:wall:nanoseconds t\n  a 3000000\n");
+    assert_eq!(crate::shown::render_file(text), "s wall:wall:nanoseconds t\n  a 3000000\n");
 }

@@ -61,8 +61,8 @@ fn what_is_none_is_refused() {
     for (bad, why) in [
         ("{}".to_owned(), "frames"),
         (format!(r#"{{"mode":"guess",{FRAMES}}}"#), "must be cpu, wall, object or custom"),
-        (format!(r#"{{{FRAMES},"raw":[2,1]}}"#), "cut short"),
-        (format!(r#"{{{FRAMES},"raw":[18446744073709551615,1]}}"#), "cut short"),
+        (format!(r#"{{{FRAMES},"raw":[2,1]}}"#), "is truncated"),
+        (format!(r#"{{{FRAMES},"raw":[18446744073709551615,1]}}"#), "is truncated"),
         (format!(r#"{{{FRAMES},"raw":[1,7,1]}}"#), "unknown frame 7"),
     ] {
         let seen = read(&bad).unwrap_err();

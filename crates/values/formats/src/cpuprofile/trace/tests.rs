@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 
 use crate::Format;
-use crate::shown::{decoded, own_costs, shown};
+use crate::shown::{decode_any_format, own_costs, render_file};
 
 const NODES: &str =
     r#"[{"id":1,"callFrame":{"functionName":"(root)"}},{"id":2,"parent":1,"callFrame":{"functionName":"work"}}]"#;
@@ -35,11 +35,11 @@ fn each_worker_is_a_series() {
     for text in
         [format!(r#"{{"metadata":{{}},"traceEvents":[{events}]}}"#), format!("[{events}]"), format!("[{events},\n")]
     {
-        assert_eq!(shown(text), expected);
+        assert_eq!(render_file(text), expected);
     }
     assert_eq!(
-        shown(format!(r#"[{events},{{"na"#)),
-        format!("{expected}the trace is cut short: its last events are missing")
+        render_file(format!(r#"[{events},{{"na"#)),
+        format!("{expected}the trace is truncated: its last events are missing")
     );
 }
 
@@ -47,7 +47,7 @@ fn each_worker_is_a_series() {
 fn a_thread_that_is_profiled_twice_counts_once() {
     let events =
         [start(1, 7, "SelfProfiling"), chunk(1, 9, NODES, &[3]), start(2, 7, "Internal"), chunk(2, 9, NODES, &[5])];
-    assert_eq!(shown(format!("[{}]", events.join(","))), "s wall:wall:nanoseconds Worker\n  work 5000\n");
+    assert_eq!(render_file(format!("[{}]", events.join(","))), "s wall:wall:nanoseconds Worker\n  work 5000\n");
 }
 
 #[test]
@@ -55,11 +55,14 @@ fn old_traces_and_lost_nodes_are_read() {
     let profile = format!(r#"{{"nodes":{NODES},"samples":[2],"timeDeltas":[6],"startTime":1,"endTime":7}}"#);
     let old =
         format!(r#"[{{"name":"CpuProfile","pid":1,"tid":1,"ts":3,"args":{{"data":{{"cpuProfile":{profile}}}}}}}]"#);
-    assert_eq!(shown(old), "s wall:wall:nanoseconds thread\n  work 6000\n");
-    assert_eq!(shown(format!("[{}]", chunk(1, 9, "[]", &[3]))), "s wall:wall:nanoseconds thread\n  (unknown) 3000\n");
+    assert_eq!(render_file(old), "s wall:wall:nanoseconds thread\n  work 6000\n");
+    assert_eq!(
+        render_file(format!("[{}]", chunk(1, 9, "[]", &[3]))),
+        "s wall:wall:nanoseconds thread\n  (unknown) 3000\n"
+    );
     assert!(
-        shown(format!("[{}]", chunk(1, 9, "7", &[3])))
-            .starts_with("not a trace of Chrome DevTools: ProfileChunk: invalid type")
+        render_file(format!("[{}]", chunk(1, 9, "7", &[3])))
+            .starts_with("not a Chrome DevTools trace: ProfileChunk: invalid type")
     );
 }
 
@@ -73,7 +76,7 @@ proptest! {
         let mut events: Vec<String> = chunks.iter().enumerate().map(|(at, own)| chunk(1, 10 + at, nodes(at), own)).collect();
         events.push(start(1, 7, ""));
         events.rotate_left(turn % chunks.len());
-        let costs = own_costs(&decoded(format!("[{}]", events.join(","))).unwrap().series);
+        let costs = own_costs(&decode_any_format(format!("[{}]", events.join(","))).unwrap().series);
         prop_assert_eq!(costs["wall:wall:nanoseconds"]["work"], chunks.concat().iter().sum::<i64>() * 1000);
     }
 }

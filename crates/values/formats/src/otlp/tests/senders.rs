@@ -77,7 +77,7 @@ fn all_values_of_a_sample_count() {
         timestamps_unix_nano: moments.to_vec(),
         ..Sample::default()
     };
-    // The three ways that the specification shows for a total of 10.
+    // The specification shows these three ways to encode a total of 10.
     let ways =
         [sample(&[], &[1, 2, 3, 4, 5, 6, 7, 8, 9, 10]), sample(&[10], &[]), sample(&[2, 2, 3, 3], &[1, 2, 3, 4])];
     for way in ways {
@@ -116,7 +116,8 @@ fn keys_and_texts_may_be_references() {
     let by_reference = json!([{ "keyStrindex": 7, "value": { "stringValueStrindex": 8 } }]);
     assert_eq!(converted(&in_json(&by_reference, |_| ())), [expected]);
 
-    // 5 = "main", 9 = "service.name" in the other table.
+    // The indexes refer to the string table of `dictionary()`, where 5 is "main" and 9 is
+    // "service.name".
     let referring = |key_strindex, text| KeyValue {
         key_strindex,
         value: Some(AnyValue { string_value_strindex: Some(text), ..AnyValue::default() }),
