@@ -19,7 +19,7 @@ type Key = Vec<TenantId>;
 #[derive(Debug)]
 pub(crate) struct Admission {
     running: FairTurns<Key>,
-    /// Each permit holds a clone, so the count of references shows whether any query runs.
+    /// Each [`QueryPermit`] holds a clone of this `Arc`, so its reference count shows whether any query is running.
     permits: Arc<()>,
     waiting: Mutex<WaitCounts>,
     waiting_max: usize,
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn who_leaves_the_line_makes_room() {
+    async fn a_cancelled_query_frees_its_place_in_the_queue() {
         let queue = Admission::new(1, 1);
         let a = tenant("a");
         let _running = queue.enter(&a, 0).await.unwrap();
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_tenant_runs_no_more_than_his_own_limit() {
+    async fn a_tenant_runs_no_more_than_its_own_limit() {
         let queue = Admission::new(10, 10);
         let a = tenant("a");
         let b = tenant("b");
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_flood_leaves_room_in_the_line_and_every_other_turn() {
+    async fn a_flood_of_one_tenant_leaves_room_and_turns_for_others() {
         let queue = Admission::new(1, 10);
         let flood = tenant("flood");
         let other = tenant("other");

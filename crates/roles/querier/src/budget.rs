@@ -6,15 +6,17 @@ use flamelake_model::tree::Tree;
 use flamelake_rpc::RequestMemory;
 use flamelake_runtime::query_memory::{Charge, within_budget};
 
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 
-/// The cost of truncation per tree node: its total, a copy of the total to find the threshold, and its index among the drawn nodes.
+/// The bytes that truncation needs per tree node: the node's total, a copy of the total to find the threshold, and its index among the
+/// drawn nodes.
 const CUT_NODE_BYTES: usize = 20;
-/// The cost per drawn node: its view, its bar, its name, and their JSON.
+/// The bytes per drawn node of a flame graph: its view, its bar, its name, and their JSON.
 const DRAWN_NODE_BYTES: usize = 320;
-/// In a smaller tree, all nodes up to `max_nodes` are assumed to be drawn. The error is too small to justify counting them.
+/// The drawn nodes are counted exactly only in trees with at least this many nodes. For smaller trees, the estimate `max_nodes` is close
+/// enough.
 const COUNTED_NODES_MIN: usize = 50_000;
-/// The cost of a response per byte of the encoded profile: the decoded message with its 64-bit ids, and that message as JSON.
+/// The bytes that a response needs per byte of the encoded profile: the decoded message with its 64-bit ids, and that message as JSON.
 const PROFILE_SENT_FACTOR: usize = 10;
 
 /// Runs a query within the memory budget. `attempt` is called again if the query had to release its memory for other queries.
@@ -47,7 +49,7 @@ impl ChargedTree {
         let charge = Charge::of((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
         let (drawn, tree, charge) = match tree.len() {
             nodes @ ..COUNTED_NODES_MIN => (nodes.min(max_nodes.unwrap_or(nodes)), tree, charge),
-            _ => off_reactor(move || (tree.count_drawn(max_nodes), tree, charge)).await?,
+            _ => run_blocking(move || (tree.count_drawn(max_nodes), tree, charge)).await?,
         };
         charge_drawing(drawn).await;
         Ok(Self { tree, _charge: charge })
@@ -74,7 +76,7 @@ pub(crate) async fn charge_profile_response(encoded: &[u8]) {
     hold_until_sent(Charge::of(encoded.len() * PROFILE_SENT_FACTOR).await);
 }
 
-/// Ties the charge to the request, because the response is encoded after the query has ended.
+/// Keeps memory charged until the response has been sent, because the response is encoded after the query has ended.
 pub(crate) fn hold_until_sent(charge: Charge) {
     RequestMemory::current().hold(charge);
 }

@@ -58,7 +58,7 @@ pub(crate) struct SeriesInput {
     pub(crate) average: bool,
     pub(crate) filter: SampleFilterInput,
     pub(crate) limit: i64,
-    /// As numbered in `types.v1.ExemplarType`.
+    /// The requested exemplars, as a value of the protobuf enum `types.v1.ExemplarType`.
     pub(crate) exemplar_type: i32,
 }
 
@@ -87,7 +87,7 @@ pub(crate) struct CheckedSeries {
     pub(crate) average: bool,
     /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,
-    /// To be added to the time of each point, see [`HourlySums::align`].
+    /// The milliseconds to add to the time of each point. See [`HourlySums::align`].
     pub(crate) shift_ms: i64,
 }
 
@@ -104,7 +104,7 @@ impl Checker<'_> {
         before_matchers()?;
         if matchers.len() > MATCHERS_MAX {
             return Err(StatusError::invalid_argument(format!(
-                "{} matchers are given, at most {MATCHERS_MAX} are taken: join them by regular expressions",
+                "the request has {} matchers, but at most {MATCHERS_MAX} are allowed: combine them with regular expressions",
                 matchers.len()
             )));
         }

@@ -1,12 +1,13 @@
-//! Reads what a comparison needs. The rules that judge it are in `flamelake_analysis::compare`. Each side is read in up to five stages:
+//! Reads the data for a comparison of a baseline with a candidate. The statistics are in `flamelake_analysis::compare`. Each side is read
+//! in up to five stages:
 //!
-//! 1. A coverage query gives its rate or average, its processes, and the weight of each profile.
-//! 2. Its whole tree gives the exact cost of every function.
-//! 3. A tree for each slice of time shows the kinds of work, and the noise.
-//! 4. A tree for each of a few processes shows how much these differ.
-//! 5. The candidate's own functions decide which one the summary names, and the lines of that one give its place.
+//! 1. A coverage query gives the side's rate or average, its processes, and the weight of each profile.
+//! 2. The side's complete call tree gives the exact cost of every function.
+//! 3. One tree per slice of time shows how the mix of work varies, and how noisy the costs are.
+//! 4. One tree for each of a few processes shows how much the processes differ.
+//! 5. The candidate's own code determines which function the summary names. A last query finds the source line in that function.
 //!
-//! No query has both times and processes, so its size does not grow with the number of pods.
+//! No query is split by both time and process, so the size of the answers does not grow with the number of pods.
 
 mod side;
 mod slices;
@@ -22,17 +23,19 @@ use self::side::SideReader;
 use crate::Querier;
 use crate::budget::{hold_until_sent, in_budget};
 use crate::check::FunctionSeriesInput;
-use crate::merge::off_reactor;
-use crate::selection::missing_data;
+use crate::merge::run_blocking;
+use crate::selection::missing_data_notes;
 use crate::service::Caller;
 
-/// The memory of one row of the result, with its JSON.
+/// The estimated memory, in bytes, of one row of the result, including its JSON.
 const ROW_BYTES: usize = 1024;
-/// A shorter label value, such as `2`, is written with its label, because it would not be recognised as a name.
+/// A label value names a side by itself only if it has at least this many characters. A shorter value is shown with its label, as in
+/// `version=2`.
 const NAME_CHARS_MIN: usize = 3;
 
 impl Querier {
-    /// Compares the sides before and after. The ranges of a side must not overlap, and its profile type can be a name for people.
+    /// Compares a baseline with a candidate, each given as one input per time range. The ranges of a side must not overlap. The profile
+    /// type can be a short name such as `cpu`.
     pub(crate) async fn compare(
         &self,
         caller: &Caller,
@@ -82,14 +85,14 @@ impl Querier {
             read_both(inputs.map(|ranges| Box::pin(SideReader::read_coverage(self, caller, ranges)))).await?;
         let unit = common_unit(&before, &after)?;
         let ((mut baseline, old), (mut candidate, new)) = read_both([before.read_whole(), after.read_whole()]).await?;
-        (baseline.name, candidate.name) =
-            (name(&before.selector, &after.selector), name(&after.selector, &before.selector));
+        baseline.name = name(&before.selector, &after.selector);
+        candidate.name = name(&after.selector, &before.selector);
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
         let cost = after.profile_types.first().and_then(|id| Subject::of(id)).filter(|it| Subject::COSTS.contains(it));
         let mut setup = ComparisonSetup { unit, has_two_selections, cost, ..ComparisonSetup::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.usual_sample();
-        let mut table = off_reactor(move || Table::new(&[old, new], usual_sample)).await?;
+        let mut table = run_blocking(move || Table::new(&[old, new], usual_sample)).await?;
         let _table_memory = Charge::of(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, Row::Slice(side)).await?;
@@ -97,13 +100,14 @@ impl Querier {
                 .read_processes(table, Row::Process(side), sides[side].sample_processes(&sides[1 - side]))
                 .await?;
         }
-        // This query only refines the verdict. If it fails, for example for lack of memory, names decide what is own code.
+        // This query only refines the verdict. If it fails, for example for lack of memory, own code is recognised by function names alone.
         if cost.is_some()
             && let Ok(own_code) = Box::pin(after.read_own_code()).await
         {
             table.set_own_code(own_code);
         }
-        // Under the same load, no growth is to be explained away.
+        // For a release, the earlier history of the baseline shows how much growth a change in load can explain. It is not needed if the
+        // caller states that both sides had the same load.
         let is_release =
             cost.is_some() && !options.same_load && self.are_versions(caller, &before.selector, &after.selector);
         if let Some(first) = inputs[0].first().filter(|_| is_release) {
@@ -123,8 +127,8 @@ impl Querier {
                 }
             }
         }
-        let mut found = off_reactor(move || compare(sides.each_ref(), &table, &setup, &options)).await?;
-        // The verdict stands without the line, so a failure to read it is not an error.
+        let mut found = run_blocking(move || compare(sides.each_ref(), &table, &setup, &options)).await?;
+        // The source line is only an extra detail of the verdict, so a failure to read it is ignored.
         if let Some((function, explanation)) = found.find_lead_mut()
             && let Ok(lines) = Box::pin(after.read_lines(function, &explanation.write_line_filter())).await
         {
@@ -132,7 +136,7 @@ impl Querier {
             found.summary = found.summarise(str::to_owned);
         }
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
-        found.notes.splice(0..0, missing_data(None, &caller.list_excluded()));
+        found.notes.splice(0..0, missing_data_notes(None, &caller.list_excluded()));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
         hold_until_sent(Charge::of(rows * ROW_BYTES).await);
         Ok(found)
@@ -145,11 +149,11 @@ impl Querier {
         let ([before], [after], [tenant]) = (&before[..], &after[..], &caller.tenants[..]) else { return false };
         [before.op(), after.op()] == [MatchOp::Equal; 2]
             && before.name() == after.name()
-            && self.limits_of(tenant).findings_version_labels.iter().any(|name| name == after.name())
+            && self.tenant_limits(tenant).findings_version_labels.iter().any(|name| name == after.name())
     }
 }
 
-/// In frugal mode the sides take turns, so that a comparison needs no more working memory than its largest query.
+/// Reads both sides concurrently. If the query was restarted for lack of memory, it reads them one after the other instead.
 async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) -> Result<(T, T), StatusError> {
     let [before, after] = sides.map(Box::pin);
     if QueryMemory::current().is_frugal() {
@@ -159,7 +163,8 @@ async fn read_both<T>(sides: [impl Future<Output = Result<T, StatusError>>; 2]) 
     }
 }
 
-/// Returns the unit of both sides. A side without profiles has no say, because its type is only presumed.
+/// Returns the unit that both sides share, or fails if they differ. A side without profiles is ignored, because its profile type is only a
+/// guess.
 fn common_unit(before: &SideReader<'_>, after: &SideReader<'_>) -> Result<String, StatusError> {
     let describe = |side: &SideReader<'_>| {
         let reading = side.reading.as_ref()?;
@@ -174,7 +179,7 @@ fn common_unit(before: &SideReader<'_>, after: &SideReader<'_>) -> Result<String
     }
 }
 
-/// The matchers that only the first selector has.
+/// Returns the matchers of `own` that `other` does not have.
 fn differences<'a>(own: &'a Selector, other: &'a Selector) -> impl Iterator<Item = &'a Matcher> {
     own.matchers().iter().filter(|matcher| !other.matchers().contains(matcher))
 }
@@ -188,7 +193,7 @@ fn name(own: &Selector, other: &Selector) -> String {
     differences(own, other).map(describe).collect::<Vec<_>>().join(" ")
 }
 
-/// Says which side each note is about, unless both have it.
+/// Joins the notes of both sides. A note that only one side has gets the prefix "Baseline" or "Candidate".
 fn notes_of_sides(before: &[Note], after: &[Note]) -> Vec<Note> {
     let of_side = |side: &str, note: &Note| Note::new(&note.kind, format!("{side}: {}", note.text));
     let first = before.iter().map(|note| if after.contains(note) { note.clone() } else { of_side("Baseline", note) });

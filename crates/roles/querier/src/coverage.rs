@@ -8,32 +8,32 @@ use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::{ErrorCode, ProfileId, StatusError, label_name};
 
 use crate::Querier;
-use crate::hourly_sums::reads_sums;
-use crate::merge::off_reactor;
+use crate::hourly_sums::reads_hourly_sums;
+use crate::merge::run_blocking;
 use crate::service::Caller;
 
-/// A sample label is one that differs between the samples of one push. Knowing some can reveal more in the next round, but two or three
-/// rounds usually find all.
+/// The maximum number of rounds of coverage queries. Each round can discover more sample labels, which are labels that differ between the
+/// samples of one push. Two or three rounds usually find all of them.
 const ROUNDS_MAX: usize = 8;
-/// If an answer has too many points, the query is repeated with cells that are this many times as long.
+/// If an answer has too many points, the query is repeated with a step that is longer by this factor.
 const COARSER: i64 = 8;
 
-/// A validated request for readings.
+/// The parameters of a coverage query, which reads when each process pushed profiles, and their durations and totals.
 #[derive(Clone, Debug)]
 pub(crate) struct CoverageInput {
-    /// One for each stored type, all with the same range. Not empty.
+    /// One selection per stored profile type, all with the same range. Never empty.
     pub(crate) selections: Vec<Selection>,
     pub(crate) profile_ids: Vec<ProfileId>,
     pub(crate) group_by: Vec<String>,
-    /// `None` lets the range decide.
+    /// The step of the series. With `None`, it is chosen from the length of the range.
     pub(crate) step_ms: Option<i64>,
     /// If true, the caller does not need each process, so similar processes may be returned as one pool.
     pub(crate) may_pool: bool,
 }
 
 impl CoverageInput {
-    /// Asks for each process of one selection.
-    pub(crate) fn of(selection: Selection, step_ms: Option<i64>) -> Self {
+    /// Builds the input for one selection, without groups or pools, so that the answer lists each process separately.
+    pub(crate) fn per_process(selection: Selection, step_ms: Option<i64>) -> Self {
         Self { selections: vec![selection], profile_ids: Vec::new(), group_by: Vec::new(), step_ms, may_pool: false }
     }
 }
@@ -45,8 +45,8 @@ impl Querier {
         let (range, profile_type) =
             first.ok_or_else(|| StatusError::invalid_argument("the query has no profile type"))?;
         let mut steps = Steps::new(range, input.step_ms);
-        let step_ms = self.known_sums(caller).step_ms(range.start().0, range.end().0, steps.step_ms());
-        if step_ms != steps.step_ms() && reads_sums(&input.selections[0].selector) {
+        let step_ms = self.cached_hourly_sums(caller).step_ms(range.start().0, range.end().0, steps.step_ms());
+        if step_ms != steps.step_ms() && reads_hourly_sums(&input.selections[0].selector) {
             steps = Steps::new(range, Some(step_ms));
         }
         let mut cell_ms = steps.cell_ms();
@@ -66,7 +66,7 @@ impl Querier {
             }
         };
         let scope = Scope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
-        off_reactor(move || Readings::new(parts, scope)).await
+        run_blocking(move || Readings::new(parts, scope)).await
     }
 
     /// Queries the pushes of each profile type. If an answer reports new sample labels, they are added to `sample_labels` and all queries

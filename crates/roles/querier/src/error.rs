@@ -9,8 +9,8 @@ use flamelake_model::{Coded, ErrorCode};
 pub enum QuerierError {
     /// The queue is full, or the tenant has used up its half of it.
     #[error(
-        "{waiting} queries of this tenant wait already, and at most {waiting_max} of all may (one tenant half of them): try again \
-         later, or raise querier.max-concurrent or querier.max-queued"
+        "the query queue is full: it holds at most {waiting_max} queries, each tenant may use half of it, and this tenant has \
+         {waiting} waiting; try again later, or raise querier.max-concurrent or querier.max-queued"
     )]
     TooManyQueries {
         /// The number of waiting queries of the same tenant.
@@ -25,7 +25,9 @@ pub enum QuerierError {
         timeout: Duration,
     },
     /// The tenant's blocks or the ring changed during every attempt of the query.
-    #[error("tenant {tenant} changed under the query {attempts} times: try again; the last cause was: {last}")]
+    #[error(
+        "the blocks or ingesters of tenant {tenant} changed {attempts} times while the query was running: try again (last cause: {last})"
+    )]
     TooManyReplans {
         /// The tenant that was queried.
         tenant: String,
@@ -38,7 +40,7 @@ pub enum QuerierError {
     #[error("internal error: a partial result does not match the query; please report this")]
     Mismatch,
     /// A task that merges or renders ended without a result. This is a bug in Flamelake.
-    #[error("a worker of the query ended early")]
+    #[error("internal error: a background task of the query panicked or was cancelled; please report this")]
     Worker(#[source] tokio::task::JoinError),
 }
 

@@ -28,6 +28,7 @@ const FAILOVER_TIMEOUT_DEFAULT: Duration = Duration::from_secs(120);
 /// Queries an ingester with retries and stand-ins, until a deadline passes or the ingester leaves the ring.
 #[derive(Clone)]
 pub(crate) struct FailoverDeadline {
+    /// The source of the current ingesters and their stand-ins.
     pub(crate) ring: Arc<dyn QueryTargets>,
     /// The epoch of the ring with which the query was planned.
     pub(crate) epoch: u64,
@@ -61,7 +62,7 @@ impl FailoverDeadline {
             () = self.until_removed(&member.name) => {
                 // With partial results, `unavailable` would omit the ingester's rows, which are now in blocks. Force a new plan instead.
                 let code = if self.until.is_zero() { ErrorCode::FailedPrecondition } else { ErrorCode::Unavailable };
-                Err(StatusError::new(code, format!("ingester {} is no longer a member", member.name)))
+                Err(StatusError::new(code, format!("ingester {} left the ring while the query was running", member.name)))
             }
         }
     }
@@ -147,7 +148,7 @@ impl FailoverDeadline {
             match stand_in.api.query_for(&member.name, request.clone()).await {
                 // The stand-in is unreachable too, is too old to have this method, or has no memory for the log.
                 Err(error) if cannot_stand_in(error.code) => {
-                    debug!(member = member.name, stand_in = stand_in.name, %error, "no answer from the log of a missing ingester");
+                    debug!(member = member.name, stand_in = stand_in.name, %error, "a stand-in could not answer from the log of an unreachable ingester");
                 }
                 answer => return Some(answer),
             }

@@ -18,11 +18,11 @@ use tracing::Instrument as _;
 use crate::error::QuerierError;
 use crate::failover::FailoverDeadline;
 use crate::members::AllIngesters;
-use crate::merge::{charged, gather, merge};
+use crate::merge::{await_and_charge, gather, merge};
 use crate::metering::count_rows;
 use crate::metrics::Metrics;
 use crate::plan::{Catalog, Plan};
-use crate::tenant_label::{Corrections, TenantQuery};
+use crate::tenant_label::{CorrectionsByTenant, TenantQuery};
 
 /// The maximum number of times that a query is planned again.
 const REPLANS_MAX: usize = 3;
@@ -78,7 +78,7 @@ impl FanOut {
         &self,
         tenants: &[TenantId],
         query: &PartialQuery,
-        corrections: &Corrections,
+        corrections: &CorrectionsByTenant,
         samples_max: u64,
     ) -> Result<PartialAnswer, StatusError> {
         let mut parts = Vec::with_capacity(tenants.len());
@@ -99,13 +99,15 @@ impl FanOut {
         Ok(answer)
     }
 
+    /// Runs the query of one tenant, adds the label `__tenant_id__` to the answer, and meters the rows that were read.
     async fn query_labelled(&self, own: &TenantQuery<'_>, samples_max: u64) -> Result<PartialAnswer, StatusError> {
         let mut answer = self.query_tenant(own.tenant, &own.query, samples_max).await?;
-        own.add_label(&mut answer.result);
+        own.add_tenant_label(&mut answer.result);
         count_rows(own.tenant, &own.query, &answer.stats);
         Ok(answer)
     }
 
+    /// Runs the query of one tenant, and plans it again if data has moved or the ring has changed in the meantime.
     async fn query_tenant(
         &self,
         tenant: &TenantId,
@@ -133,9 +135,12 @@ impl FanOut {
             let (state, answer) = self.query_newest_version(tenant, &ingesters, plan).await?;
             let (cause, message) = match answer {
                 Ok(answer) if answer.stats.ring_epoch > epoch => {
-                    // An ingester may have joined that this process has not heard of, and so has not queried.
+                    // The answer reports a newer ring, so an ingester may have joined that was not queried. Update the ring and plan again.
                     self.ingesters.catch_up(answer.stats.ring_epoch).await?;
-                    (ReplanCause::RingChanged, format!("the ring changed from {epoch} to {}", answer.stats.ring_epoch))
+                    (
+                        ReplanCause::RingChanged,
+                        format!("the set of ingesters changed (ring epoch {epoch} to {})", answer.stats.ring_epoch),
+                    )
                 }
                 Ok(answer) => return Ok(with_lost_rows(answer, &state)),
                 Err(error) => match self.replan_cause(&error, epoch) {
@@ -146,8 +151,8 @@ impl FanOut {
             self.metrics.replans.with_label_values(&[cause.label()]).inc();
             match cause {
                 ReplanCause::BlockMissing => missed = Some(state.version),
-                // Each such retry needs another change of the ring, which is rare. So until the deadline, these retries do not count
-                // towards `REPLANS_MAX`.
+                // Each retry of this kind requires another change of the ring, which is rare. So until the deadline, these retries do not
+                // count towards `REPLANS_MAX`.
                 ReplanCause::RingChanged if self.clock.monotonic() < until => continue,
                 ReplanCause::RingChanged | ReplanCause::RowsFlushed => {}
             }
@@ -182,7 +187,7 @@ impl FanOut {
         plan: impl Fn(&CatalogState) -> BoxFuture<'a, Result<Plan, StatusError>>,
     ) -> Result<(Arc<CatalogState>, Result<PartialAnswer, StatusError>), StatusError> {
         let newest = self.catalog.load(tenant).instrument(span!("plan", %tenant));
-        let newest = if let Some(known) = self.catalog.known(tenant) {
+        let newest = if let Some(known) = self.catalog.cached_state(tenant) {
             let early = pin!(self.run_plan(ingesters, plan(&known)));
             let (newest, early) = match select(newest, early).await {
                 Either::Left((newest, early)) => (newest?, Either::Left(early)),
@@ -214,20 +219,25 @@ impl FanOut {
         let query = plan.ingesters.query.clone();
         let recent = ingesters.query(&plan.ingesters, &plan.marked).instrument(span!("ask ingesters"));
         if plan.gateways.is_none() && plan.narrowed.is_none() {
-            return merge(&query, [recent.await?].into_iter().chain(plan.known).collect()).await;
+            return merge(&query, [recent.await?].into_iter().chain(plan.catalog_answer).collect()).await;
         }
         let committed = Vec::from_iter(plan.gateways.into_iter().chain(plan.narrowed).map(|gateways| {
             self.metrics.blocks.inc_by(gateways.blocks.len() as u64);
             let span = span!("ask store-gateways", blocks = gateways.blocks.len());
-            charged(self.gateways.query(gateways).instrument(span))
+            await_and_charge(self.gateways.query(gateways).instrument(span))
         }));
-        let ((recent, _), committed) = futures::try_join!(charged(recent), futures::future::try_join_all(committed))?;
-        let parts = [recent].into_iter().chain(committed.into_iter().map(|(part, _)| part)).chain(plan.known).collect();
+        let ((recent, _), committed) =
+            futures::try_join!(await_and_charge(recent), futures::future::try_join_all(committed))?;
+        let parts = [recent]
+            .into_iter()
+            .chain(committed.into_iter().map(|(part, _)| part))
+            .chain(plan.catalog_answer)
+            .collect();
         merge(&query, parts).await
     }
 }
 
-/// Reports the rows that the catalog records as lost, in the same way as damaged blocks.
+/// Adds the log segments that the catalog records as lost to the answer's list of excluded data, like damaged blocks.
 fn with_lost_rows(mut answer: PartialAnswer, state: &CatalogState) -> PartialAnswer {
     let note = |LogRange { log, from, to, .. }: &LogRange| format!("segments {} to {to} of log {log}: lost", from + 1);
     answer.stats.excluded.extend(state.lost.iter().map(note));

@@ -21,8 +21,8 @@ use parking_lot::Mutex;
 use tracing::{debug, warn};
 
 use self::traffic::Traffic;
-use crate::members::excluded_part;
-use crate::merge::{charged, merge};
+use crate::members::excluded_answer;
+use crate::merge::{await_and_charge, merge};
 
 /// The maximum number of store-gateways that are tried for one block.
 const GATEWAYS_MAX: usize = 3;
@@ -37,7 +37,7 @@ pub struct ShardedGateways {
     traffic: Mutex<Traffic>,
 }
 
-/// What all calls of one query share.
+/// The parts of a query that are the same in the calls to all store-gateways.
 struct Request {
     tenant: TenantId,
     query: PartialQuery,
@@ -48,9 +48,9 @@ struct Request {
 struct Group {
     member: Member<dyn StoreGatewayApi>,
     blocks: Vec<String>,
-    /// The work that the traffic has counted for these blocks in advance.
+    /// The estimated work, in rows, that [`Traffic`] has already recorded for these blocks.
     expected_work: u64,
-    /// The number of calls that are made together with this one.
+    /// The number of store-gateways that are queried concurrently, including this one.
     calls: usize,
 }
 
@@ -58,9 +58,9 @@ struct Group {
 #[derive(Clone, Default)]
 struct Attempts {
     names: Vec<String>,
-    /// Why the last one was passed over.
+    /// Why the most recently tried store-gateway did not provide the answer.
     why: Option<String>,
-    /// Whether one of them is only slow and still works on the blocks.
+    /// Whether a store-gateway that was already tried is merely slow, and is still working on the blocks.
     is_repeating: bool,
 }
 
@@ -71,7 +71,7 @@ impl Attempts {
     }
 }
 
-/// The outcome for some blocks. Each block is in exactly one part, or is unanswered.
+/// The answers for a set of blocks. Each block is either in exactly one part, or is listed as unanswered.
 #[derive(Default)]
 struct Answers {
     parts: Vec<(PartialAnswer, Charge)>,
@@ -84,7 +84,7 @@ struct Answers {
 enum Delay {
     /// The store-gateway does not even answer a ping.
     Silent,
-    /// It answers pings. Either the query is heavy, or the store-gateway has trouble of its own, for example with the bucket.
+    /// The store-gateway answers pings. Either the query is expensive, or the store-gateway has a problem, for example with the bucket.
     Slow,
 }
 
@@ -133,7 +133,7 @@ impl ShardedGateways {
             let (groups, left) = self.groups(blocks, &attempts);
             let mut all = Answers::default();
             if !left.is_empty() {
-                let why = attempts.why.as_deref().unwrap_or("none is a member");
+                let why = attempts.why.as_deref().unwrap_or("no store-gateway is registered in the ring");
                 all.unanswered.push(format!("no store-gateway answers for block {}: {why}", left.join(", ")));
             }
             for answers in try_join_all(groups.iter().map(|group| self.query_group(request, group, &attempts))).await? {
@@ -144,7 +144,8 @@ impl ShardedGateways {
         })
     }
 
-    /// Returns either the answer of the group's store-gateway, or the answers of the next ones. The calls that lose are cancelled.
+    /// Returns the answer of the group's store-gateway, or else the answers of its fallbacks, whichever succeeds first. The remaining calls
+    /// are cancelled.
     async fn query_group(&self, request: &Request, group: &Group, attempts: &Attempts) -> Result<Answers, StatusError> {
         let name = &group.member.name;
         let mut own = pin!(self.call(request, group));
@@ -158,7 +159,11 @@ impl ShardedGateways {
             },
             delay = self.until_delayed(group, attempts) => delay,
         };
-        debug!(gateway = name, ?delay, "the next store-gateway is queried too");
+        debug!(
+            gateway = name,
+            ?delay,
+            "a store-gateway has not answered yet, so its blocks are also requested from the next one"
+        );
         let mut attempts = attempts.after(name, format!("store-gateway {name} does not answer"));
         attempts.is_repeating |= delay == Delay::Slow;
         let mut next = self.query_blocks(request, &group.blocks, attempts);
@@ -175,7 +180,7 @@ impl ShardedGateways {
                     }
                     return Ok(answers);
                 }
-                // Every store-gateway would miss the block, so the querier must plan again.
+                // A block's file is missing, which no other store-gateway can fix. The querier must plan again.
                 Err(error) if error.code == ErrorCode::NotFound => return Err(error),
                 failed => failed,
             },
@@ -186,7 +191,7 @@ impl ShardedGateways {
         }
     }
 
-    /// Makes one call. If it fails, it contributes no rows.
+    /// Queries one store-gateway for the blocks of a group. A failed call contributes no rows.
     async fn call(&self, request: &Request, group: &Group) -> Result<Answers, StatusError> {
         let Group { member, blocks, expected_work, calls } = group;
         let mut query = StoreGatewayQuery {
@@ -196,9 +201,9 @@ impl ShardedGateways {
             exclude_missing: request.exclude_missing,
         };
         query.query.limit_whole_trees(|bytes| bytes / calls);
-        let part = charged(member.api.query(query)).await.inspect_err(|error| {
+        let part = await_and_charge(member.api.query(query)).await.inspect_err(|error| {
             if is_unavailable(error) {
-                warn!(gateway = member.name, %error, "a store-gateway is passed over");
+                warn!(gateway = member.name, %error, "a store-gateway is unavailable, so its blocks are requested from the next one");
             }
         })?;
         self.traffic.lock().record_answer(&member.name, blocks, *expected_work, &part.0.stats);
@@ -220,7 +225,7 @@ impl ShardedGateways {
                 () = self.members.ping(name) => {}
                 () = deadline.as_mut() => {
                     if self.traffic.lock().record_silence(name, self.clock.monotonic()) {
-                        warn!(gateway = name, "a store-gateway does not answer, so the next ones read its blocks");
+                        warn!(gateway = name, "a store-gateway does not answer pings, so other store-gateways read its blocks");
                     }
                     return Delay::Silent;
                 }
@@ -247,7 +252,7 @@ impl std::fmt::Debug for ShardedGateways {
 impl StoreGatewayApi for ShardedGateways {
     async fn query(&self, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
         let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing } = request;
-        // With partial results, a query waits for no member.
+        // With partial results, the query does not wait for store-gateways to join the ring.
         if !self.partial {
             self.members.until_readable().await;
         }
@@ -261,7 +266,7 @@ impl StoreGatewayApi for ShardedGateways {
             if !self.partial {
                 return Err(StatusError::unavailable(note));
             }
-            parts.push(excluded_part(&request.query, note));
+            parts.push(excluded_answer(&request.query, note));
         }
         merge(&request.query, parts).await
     }

@@ -1,4 +1,5 @@
-//! Counts dots into the cells of a heatmap, and builds the public response (docs/compatibility/query.md#heatmaps).
+//! Builds the public response of a heatmap by counting dots into cells. A dot is one profile or one span, with its time and value
+//! (docs/compatibility/query.md#heatmaps).
 //!
 //! Time is divided into slots `(t - step, t]`, counted from the start. Values are divided into 20 rows between the smallest and the largest
 //! dot of all series. The work is CPU-bound, so do not run it on the async threads.

@@ -1,8 +1,8 @@
 //! Finds the hours for which old profiles have been replaced by hourly sums, and adapts ranges and steps of queries to them
 //! (docs/design/hourly-sums.md#queries).
 //!
-//! This is read from the blocks and not from the configuration, because the retention and `hourly_labels` may have changed since the sums
-//! were made.
+//! These hours are read from the blocks and not from the configuration, because the retention and `hourly_labels` may have changed since
+//! the sums were made.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -12,9 +12,10 @@ use flamelake_model::query::Selection;
 use flamelake_model::selector::Selector;
 use flamelake_model::{HOUR_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
 
-use crate::range_cut::show_time;
+use crate::range_cut::format_time;
 
-/// A note names at most this many labels, each with at most this many characters, because it is also a header.
+/// The maximum number of labels that a notice lists, and the maximum length of each name. The notice must stay short, because it is also
+/// sent as a header.
 const NAMES_MAX: usize = 4;
 const NAME_CHARS_MAX: usize = 64;
 
@@ -26,14 +27,14 @@ fn hour_of(ms: i64) -> i64 {
     ms.saturating_sub(ms.rem_euclid(HOUR_MS))
 }
 
-/// The first and the last millisecond of the hours of a block.
-pub(crate) fn hours_of(block: &BlockMeta) -> (i64, i64) {
+/// Returns the first and the last millisecond of the whole hours that a block covers.
+pub(crate) fn block_hours(block: &BlockMeta) -> (i64, i64) {
     let [first, last] = [block.min_time_ns, block.max_time_ns].map(|ns| hour_of(TimestampNs(ns).to_ms().0));
     (first, last + HOUR_MS - 1)
 }
 
 impl HourlySums {
-    pub(crate) fn of(states: impl IntoIterator<Item = Arc<CatalogState>>) -> Self {
+    pub(crate) fn from_catalogs(states: impl IntoIterator<Item = Arc<CatalogState>>) -> Self {
         let mut blocks = Vec::new();
         for state in states {
             blocks.extend(state.blocks.values().filter(|block| block.is_hourly && block.profiles() > 0).cloned());
@@ -43,7 +44,7 @@ impl HourlySums {
 
     fn during(&self, start: i64, end: i64) -> impl Iterator<Item = &BlockMeta> {
         let overlaps = move |(first, last): (i64, i64)| first <= end && start <= last;
-        self.0.iter().map(Arc::as_ref).filter(move |block| overlaps(hours_of(block)))
+        self.0.iter().map(Arc::as_ref).filter(move |block| overlaps(block_hours(block)))
     }
 
     /// Whether any part of an inclusive range is stored as sums.
@@ -54,7 +55,7 @@ impl HourlySums {
     /// Moves each end of a range that is within a summed hour to the edge of that hour.
     pub(crate) fn widen(&self, start: i64, end: i64) -> (i64, i64) {
         let start = if self.overlap(start, start) { hour_of(start) } else { start };
-        // People who end a range at a whole hour do not mean the hour that begins there.
+        // A range that ends exactly on the hour is not meant to include the hour that begins there.
         let last = end.saturating_sub(1).max(start);
         (start, if self.overlap(last, end) { hour_of(last) + HOUR_MS - 1 } else { end })
     }
@@ -64,8 +65,9 @@ impl HourlySums {
         if self.overlap(start, end) { hour_of(step_ms.saturating_add(HOUR_MS - 1)) } else { step_ms }
     }
 
-    /// Moves the points of a time series to whole hours if its range has sums. A point includes the end of its step, but a sum can begin
-    /// exactly there. So the points are read 1 ms early, and the caller must add the returned number to their times.
+    /// Aligns the range and step of a time series to whole hours if the range has hourly sums. A point includes the end of its step, but
+    /// the next hour's sum can be stamped with exactly that time. So the points are read 1 ms early. Returns the milliseconds that the
+    /// caller must add to their times.
     pub(crate) fn align(&self, range: &mut TimeRange, step_ms: &mut i64) -> i64 {
         let start = range.start().0;
         let end = range.end().0;
@@ -77,10 +79,10 @@ impl HourlySums {
         1
     }
 
-    /// Keeps the sums out of a selection, for queries that need single profiles.
+    /// Changes a selection so that it skips hourly sums. This is for queries that need single profiles.
     pub(crate) fn exclude(&self, selection: &mut Selection) {
         if self.overlap(selection.range.start().0, selection.range.end().0) {
-            selection.selector = without_sums(&selection.selector);
+            selection.selector = without_hourly_sums(&selection.selector);
         }
     }
 
@@ -96,27 +98,23 @@ impl HourlySums {
         if (*first_start, *first_end) != (*second_start, *second_end) && (first == second || shares_hour && !is_left) {
             return Err(StatusError::invalid_argument(format!(
                 "the ranges cannot be told apart, because the hour from {} is stored as one sum: compare different whole hours",
-                show_time(second.0)
+                format_time(second.0)
             )));
         }
         if shares_hour && is_left {
-            (*first_end, *second_start) = (second.0 - 1, first.1 + 1);
+            *first_end = second.0 - 1;
+            *second_start = first.1 + 1;
         }
         Ok(())
     }
 
-    /// Returns sentences that say what the sums in a range mean for a query, or `None` if it has no sums.
-    pub(crate) fn describe(
-        &self,
-        (start, end): (i64, i64),
-        selector: &Selector,
-        group_by: &[String],
-    ) -> Option<String> {
+    /// Returns a notice for the user on how hourly sums affect a query of the given range, or `None` if the range has no such sums.
+    pub(crate) fn describe(&self, start: i64, end: i64, selector: &Selector, group_by: &[String]) -> Option<String> {
         // As in `widen`, the hour that begins at the end does not count.
         let blocks = Vec::from_iter(self.during(start, end.saturating_sub(1).max(start)));
-        let border = self.0.iter().map(|block| hours_of(block).1 + 1).max().filter(|_| !blocks.is_empty())?;
-        let mut text = format!("Before {}, profiles are stored as sums of whole hours", show_time(border));
-        if !reads_sums(selector) {
+        let border = self.0.iter().map(|block| block_hours(block).1 + 1).max().filter(|_| !blocks.is_empty())?;
+        let mut text = format!("Before {}, profiles are stored as sums of whole hours", format_time(border));
+        if !reads_hourly_sums(selector) {
             return Some(text + ". This query needs single profiles, so it leaves the sums out.");
         }
         text += ", without span ids. Ranges and steps are widened to whole hours.";
@@ -137,16 +135,16 @@ impl HourlySums {
 }
 
 /// Returns a selector that matches only single profiles.
-pub(crate) fn without_sums(selector: &Selector) -> Selector {
+pub(crate) fn without_hourly_sums(selector: &Selector) -> Selector {
     selector.clone().with_equal(label_name::HOURLY, "")
 }
 
-/// False for the result of [`without_sums`].
-pub(crate) fn reads_sums(selector: &Selector) -> bool {
+/// Whether a selector can match hourly sums. It is false for the result of [`without_hourly_sums`].
+pub(crate) fn reads_hourly_sums(selector: &Selector) -> bool {
     selector.admits(label_name::HOURLY, "100")
 }
 
-/// Quotes some label names in ASCII. Returns `None` for an empty list.
+/// Quotes the first few label names, escapes them to ASCII, and joins them with "or". Returns `None` for an empty list.
 fn list<'a>(names: impl Iterator<Item = &'a str>) -> Option<String> {
     let quote = |name: &str| format!("\"{}\"", String::from_iter(name.chars().take(NAME_CHARS_MAX)).escape_default());
     let names = Vec::from_iter(BTreeSet::from_iter(names).into_iter().take(NAMES_MAX).map(quote));

@@ -37,7 +37,7 @@ use self::selector::TypedSelector;
 use self::timeline::{Axis, BARS, step_seconds};
 use crate::check::{SampleFilterInput, SeriesInput, StacktracesInput};
 use crate::error::QuerierError;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::{Answer, Caller};
 use crate::{Querier, about};
@@ -108,7 +108,7 @@ impl Params {
         self.0.iter().filter(move |(given, _)| given == name).map(|(_, value)| value.as_str())
     }
 
-    /// Reads the filters on samples. The terms of `stacks` may also be parameters of their own.
+    /// Reads the filters on samples. Each term of the parameter `stacks`, such as `focus=…`, may also be given as a separate parameter.
     fn sample_filter(&self) -> SampleFilterInput {
         let SampleParameters { profile_id, span_id, trace_id, call_site, stacks } = self.read();
         let terms =
@@ -128,7 +128,7 @@ impl Params {
         SampleFilterInput { stacks: self.sample_filter().stacks, ..SampleFilterInput::default() }
     }
 
-    /// Returns the one of `formats` that the request names, by default the first.
+    /// Returns the entry of `formats` that the parameter `format` names. The default is the first entry.
     fn format(&self, formats: &[&'static str]) -> Result<&'static str, StatusError> {
         let given = self.get("format").trim();
         let found = formats.iter().find(|format| given.is_empty() || format.eq_ignore_ascii_case(given));
@@ -137,7 +137,7 @@ impl Params {
             .ok_or_else(|| StatusError::invalid_argument(format!("format must be one of: {}", formats.join(", "))))
     }
 
-    /// Returns 0, which selects the default, if the parameter is missing or invalid.
+    /// Reads the node limit of a flame graph. Returns 0, which selects the default, if the parameter is missing or invalid.
     fn max_nodes(&self) -> i64 {
         let given = ["maxNodes", "max-nodes"].map(|name| self.get(name)).into_iter().find(|text| !text.is_empty());
         given.and_then(|text| text.parse().ok()).unwrap_or(0)
@@ -150,7 +150,7 @@ impl Params {
 
 type TimeRange = (TimestampMs, TimestampMs);
 
-/// Parses the names and texts of both ends of a range. The end defaults to now, and the start to `length_ms` before the end.
+/// Parses a time range from two pairs of parameter name and value. The end defaults to now, and the start to `length_ms` before the end.
 fn parse_range([from, until]: [(&str, &str); 2], length_ms: i64, now: TimestampMs) -> Result<TimeRange, StatusError> {
     let parse = |(name, text): (&str, &str), default: TimestampMs| match text.trim() {
         "" => Ok(default),
@@ -174,7 +174,7 @@ fn stacktraces(query: &TypedSelector, (from, until): (TimestampMs, TimestampMs),
 
 async fn tenant_limits(State(routes): State<Arc<Routes>>, headers: HeaderMap) -> Result<Response, HttpError> {
     let tenants = routes.tenancy.tenants(&headers)?;
-    let limits = routes.querier.limits_of(tenants.exactly_one("limits")?);
+    let limits = routes.querier.tenant_limits(tenants.exactly_one("limits")?);
     Ok(Json(about::limits(&limits)).into_response())
 }
 
@@ -216,7 +216,7 @@ async fn render(
         average: params.get("aggregation") == "avg",
         ..SeriesInput::default()
     };
-    // The sums of groups add up to the timeline, but their averages do not.
+    // The timeline is the sum of its groups. Averages do not add up, so they need a separate query without groups.
     let ungrouped = async {
         if !series.average || series.group_by.is_empty() {
             return Ok(None);
@@ -308,7 +308,7 @@ where
     F: FnOnce() -> Result<T, StatusError> + Send + 'static,
 {
     let Answer { value: build, excluded } = document;
-    let written = off_reactor(move || {
+    let written = run_blocking(move || {
         let document = build()?;
         serde_json::to_vec(&document).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
     });

@@ -12,7 +12,7 @@ pub(crate) struct QueryLimits {
     pub(crate) lookback: Duration,
     /// How long profiles are kept.
     pub(crate) retention: Duration,
-    /// The age from which single profiles are due to become hourly sums. Only the blocks show which of them have.
+    /// The age at which single profiles become due for replacement by hourly sums. Only the blocks show whether that has happened yet.
     pub(crate) hourly_after: Duration,
     /// The maximum length of the time range.
     pub(crate) length: Duration,
@@ -30,7 +30,7 @@ pub(crate) struct QueryLimits {
 
 impl QueryLimits {
     /// Returns limits that restrict nothing.
-    pub(crate) fn none() -> Self {
+    pub(crate) fn unlimited() -> Self {
         Self {
             lookback: Duration::ZERO,
             retention: Duration::ZERO,
@@ -45,10 +45,11 @@ impl QueryLimits {
     }
 
     /// Extracts the query limits of one tenant.
-    pub(crate) fn of(limits: &Limits) -> Self {
+    pub(crate) fn from_limits(limits: &Limits) -> Self {
         // Expired data may or may not have been deleted yet, and answers must not depend on that.
         let lookback = least(limits.max_query_lookback, limits.whole_retention());
-        // A length that covers the whole look-back could only refuse a range for ending in the future, where nothing is read.
+        // If the maximum length covers the whole look-back period, it could only reject ranges that end in the future. Those cost nothing
+        // extra, so the limit is disabled.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
             lookback,
@@ -63,19 +64,20 @@ impl QueryLimits {
         }
     }
 
-    /// The limits for a query that hourly sums cannot answer.
+    /// Returns the limits for a query that needs single profiles. Such a query cannot look back beyond the age at which profiles become
+    /// hourly sums.
     pub(crate) fn for_single_profiles(&self) -> Self {
         let [lookback, retention] = [self.lookback, self.retention].map(|age| least(age, self.hourly_after));
         Self { lookback, retention, hourly_after: Duration::ZERO, ..self.clone() }
     }
 
-    /// Maximum number of nodes in a flame graph, if a request asks for `asked` nodes.
+    /// Validates the node limit that a request asks for, and applies the tenant's default and maximum.
     pub(crate) fn max_nodes(&self, asked: i64) -> Result<MaxNodes, StatusError> {
         MaxNodes::check(asked, self.nodes_default, self.nodes_max)
     }
 
     /// Combines two sets of limits into the stricter of each.
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub(crate) fn stricter(self, other: Self) -> Self {
         Self {
             lookback: least(self.lookback, other.lookback),
             retention: least(self.retention, other.retention),
@@ -105,12 +107,13 @@ mod tests {
 
     #[test]
     fn the_smallest_positive_value_wins() {
-        let one = QueryLimits { lookback: Duration::from_secs(9), nodes_max: 7, concurrency: 4, ..QueryLimits::none() };
+        let one =
+            QueryLimits { lookback: Duration::from_secs(9), nodes_max: 7, concurrency: 4, ..QueryLimits::unlimited() };
         let two = QueryLimits {
             lookback: Duration::from_secs(5),
             nodes_default: 3,
             nodes_on_merge_profile: true,
-            ..QueryLimits::none()
+            ..QueryLimits::unlimited()
         };
         let both = QueryLimits {
             lookback: Duration::from_secs(5),
@@ -118,9 +121,9 @@ mod tests {
             nodes_max: 7,
             nodes_on_merge_profile: true,
             concurrency: 4,
-            ..QueryLimits::none()
+            ..QueryLimits::unlimited()
         };
-        assert_eq!(one.clone().and(two.clone()), both);
-        assert_eq!(two.and(one), both);
+        assert_eq!(one.clone().stricter(two.clone()), both);
+        assert_eq!(two.stricter(one), both);
     }
 }

@@ -12,18 +12,19 @@ use flamelake_catalog::CatalogState;
 pub(crate) enum MarkedIngesters {
     /// Any ingester may hold rows.
     Unknown,
+    /// The names of the ingesters that have an open mark.
     Known(BTreeSet<String>),
 }
 
 impl MarkedIngesters {
-    pub(crate) fn of(state: &CatalogState) -> Self {
+    pub(crate) fn from_catalog(state: &CatalogState) -> Self {
         let owned = |names: BTreeSet<&str>| Self::Known(names.into_iter().map(str::to_owned).collect());
         state.marked_ingesters().map_or(Self::Unknown, owned)
     }
 
     /// Returns a test of whether a query must be sent to the ingester of a given name. `marking` lists the `members` that announce their
     /// tenants with marks. All other members are always queried.
-    pub(crate) fn among<'a>(
+    pub(crate) fn ingester_filter<'a>(
         &'a self,
         members: &BTreeSet<&str>,
         marking: &'a BTreeSet<String>,
@@ -38,8 +39,8 @@ impl MarkedIngesters {
     }
 }
 
-/// Returns the request with only the watermarks of this ingester's logs.
-pub(crate) fn request_for(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
+/// Returns a copy of the request that has only the watermarks of the named ingester's logs.
+pub(crate) fn request_for_ingester(ingester: &str, request: &IngesterQuery) -> IngesterQuery {
     let IngesterQuery { tenant, catalog_version, watermarks, query } = request;
     let own = watermarks.iter().filter(|mark| mark.log.split_once('/').is_none_or(|(name, _)| name == ingester));
     IngesterQuery {

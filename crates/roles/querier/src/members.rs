@@ -7,14 +7,15 @@ use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QuerySt
 use flamelake_model::{ErrorCode, StatusError};
 
 use crate::failover::{FailoverDeadline, query_with_retry};
-use crate::marked::{MarkedIngesters, request_for};
+use crate::marked::{MarkedIngesters, request_for_ingester};
 use crate::merge::{gather, merge};
 
-/// A snapshot of the ingesters.
+/// The ingesters in the ring at the time a query was planned, and how to handle their failures.
 #[derive(Debug)]
 pub(crate) struct AllIngesters {
     pub(crate) members: Vec<Member<dyn IngesterQueryApi>>,
-    /// The members that open a mark in the catalog of a tenant before they hold its rows. Without such a mark, a query can skip them.
+    /// The ingesters that record a mark in a tenant's catalog before they accept its rows. A query can skip such an ingester if the catalog
+    /// has no mark for it.
     pub(crate) marking: BTreeSet<String>,
     /// If true, an unreachable ingester is reported in the answer instead of failing the query.
     pub(crate) partial: bool,
@@ -29,22 +30,24 @@ impl AllIngesters {
         marked: &MarkedIngesters,
     ) -> Result<PartialAnswer, StatusError> {
         if self.members.is_empty() {
-            return Err(StatusError::unavailable("no ingester is known: the answer would be incomplete"));
+            return Err(StatusError::unavailable(
+                "the query cannot read recent profiles, because no ingester is registered: check that the ingesters are running",
+            ));
         }
         let may_have_rows =
-            marked.among(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
+            marked.ingester_filter(&self.members.iter().map(|member| member.name.as_str()).collect(), &self.marking);
         let asked: Vec<_> = self.members.iter().filter(|member| may_have_rows(&member.name)).collect();
         if asked.is_empty() {
             return Ok(PartialAnswer { result: PartialResult::empty(&request.query), stats: QueryStats::default() });
         }
         let mut shared = request.clone();
-        // The ingesters share one allowance for whole trees, so each gets an equal part of it.
+        // The ingesters share one size limit for sending whole trees, so each gets an equal part of it.
         shared.query.limit_whole_trees(|bytes| bytes / asked.len());
         let request = &shared;
         let parts = gather(asked.into_iter().map(|member| async move {
             // Each ingester needs only the watermarks of its own logs. A single ingester gets all of them, because in a server without a
             // ring its name may differ from that of its log.
-            let own = (self.members.len() > 1).then(|| request_for(&member.name, request));
+            let own = (self.members.len() > 1).then(|| request_for_ingester(&member.name, request));
             let request = own.as_ref().unwrap_or(request);
             let answer = match &self.failover {
                 Some(failover) => failover.query(member, request).await,
@@ -52,7 +55,7 @@ impl AllIngesters {
             };
             match answer {
                 Err(error) if self.partial && error.code == ErrorCode::Unavailable => {
-                    Ok(excluded_part(&request.query, error.message))
+                    Ok(excluded_answer(&request.query, error.message))
                 }
                 answer => answer,
             }
@@ -63,7 +66,7 @@ impl AllIngesters {
 }
 
 /// Builds an empty partial answer that reports what is missing.
-pub(crate) fn excluded_part(query: &PartialQuery, note: String) -> PartialAnswer {
+pub(crate) fn excluded_answer(query: &PartialQuery, note: String) -> PartialAnswer {
     let stats = QueryStats { excluded: vec![note], ..QueryStats::default() };
     PartialAnswer { result: PartialResult::empty(query), stats }
 }

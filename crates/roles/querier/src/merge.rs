@@ -22,19 +22,19 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
         parts.into_iter().try_for_each(|part| merger.add(part))?;
         merger.finish()
     };
-    if is_quick { merge() } else { off_reactor(merge).await? }
+    if is_quick { merge() } else { run_blocking(merge).await? }
 }
 
 /// Runs the calls concurrently. Each result is charged to the memory budget while it waits for the others.
 pub(crate) async fn gather<F: Future<Output = Result<PartialAnswer, StatusError>>>(
     calls: impl IntoIterator<Item = F>,
 ) -> Result<Vec<PartialAnswer>, StatusError> {
-    let charged = futures::future::try_join_all(calls.into_iter().map(charged)).await?;
+    let charged = futures::future::try_join_all(calls.into_iter().map(await_and_charge)).await?;
     Ok(charged.into_iter().map(|(part, _)| part).collect())
 }
 
 /// Awaits a call and charges the size of its result to the memory budget.
-pub(crate) async fn charged(
+pub(crate) async fn await_and_charge(
     call: impl Future<Output = Result<PartialAnswer, StatusError>>,
 ) -> Result<(PartialAnswer, Charge), StatusError> {
     let part = call.await?;
@@ -43,7 +43,7 @@ pub(crate) async fn charged(
 }
 
 /// Runs work that may take longer than a millisecond on a blocking thread, so that it does not delay other connections.
-pub(crate) async fn off_reactor<T: Send + 'static>(
+pub(crate) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> T + Send + 'static,
 ) -> Result<T, StatusError> {
     flamelake_runtime::spawn_blocking(work).await.map_err(|error| StatusError::from_coded(&QuerierError::Worker(error)))

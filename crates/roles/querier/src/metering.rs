@@ -1,4 +1,5 @@
-//! Counts the work of queries for each tenant's usage. What the server queries on its own is not counted.
+//! Counts the work of queries towards each tenant's usage. Queries that the server starts itself, for findings and recording rules, are not
+//! counted.
 
 use std::sync::Arc;
 
@@ -8,6 +9,7 @@ use flamelake_model::selector::MatchOp;
 use flamelake_model::{TenantId, label_name};
 use flamelake_runtime::clock::SharedClock;
 
+/// The names of the queries that the server starts itself.
 const OWN_METHODS: [&str; 2] = ["Findings", "RecordingRule"];
 
 tokio::task_local! {
@@ -40,7 +42,7 @@ pub(crate) async fn run_metered<T>(
     answer
 }
 
-/// The rows belong to a service if the selector names one.
+/// Adds the rows that a query has read to the tenant's usage. They are attributed to a service if the selector names exactly that service.
 pub(crate) fn count_rows(tenant: &TenantId, query: &PartialQuery, stats: &QueryStats) {
     let named = query
         .selection()

@@ -18,20 +18,20 @@ use flamelake_model::label_meaning::Meaning;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use futures::future::{BoxFuture, try_join_all};
 
-use self::source::{Measured, Source, service_of};
+use self::source::{KindProfiles, Measurement, service_of};
 use crate::Querier;
-use crate::selection::{missing_data, some_of};
+use crate::selection::{join_first_names, missing_data_notes};
 use crate::service::Caller;
 
-/// The maximum number of kinds in an overview, and the number that are read at once.
+/// The maximum number of kinds of measurement, such as CPU or memory, in an overview, and the number that are read concurrently.
 const KINDS_MAX: usize = 9;
 const KINDS_AT_ONCE: usize = 3;
-/// The length of the lists of endpoints, pods and functions.
+/// The maximum number of rows in the lists of endpoints, pods and functions.
 const ROWS: usize = 6;
-/// A function with a smaller share of its kind is not listed.
+/// A function is listed only if it has at least this share of the total of its kind of measurement.
 const SHARE_MIN: f64 = 0.001;
 
-/// Returns the open findings and the newest releases of a service of some tenants.
+/// A callback that takes a list of tenants and a service name, and returns the open findings and the newest releases of that service.
 pub type FindingSource = Arc<
     dyn Fn(Vec<TenantId>, String) -> BoxFuture<'static, Result<(Vec<Finding>, Vec<Release>), StatusError>>
         + Send
@@ -45,7 +45,7 @@ struct Section {
     endpoints: Vec<(String, KindCost)>,
     pods: Vec<(String, KindCost)>,
     notes: Vec<Note>,
-    measured: Measured,
+    measured: Measurement,
 }
 
 impl Querier {
@@ -54,15 +54,18 @@ impl Querier {
         &self,
         caller: &Caller,
         selector: &str,
-        (start, end): (i64, i64),
+        start: i64,
+        end: i64,
         findings: &FindingSource,
     ) -> Result<Overview, StatusError> {
-        let selection = self.select_series(caller, selector, (start, end)).await?;
+        let selection = self.check_selection(caller, selector, start, end).await?;
         let mut overview = Overview { from_ms: start, until_ms: end, ..Overview::default() };
-        overview.notes = missing_data(self.range_cut(caller, (start, end), selector, &[]), &[]);
+        overview.notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &[]);
         let Some(selection) = selection else { return Ok(overview) };
         overview.service = service_of(&selection.selector).ok_or_else(|| {
-            StatusError::invalid_argument("an overview is that of one service: select it with service_name=\"NAME\"")
+            StatusError::invalid_argument(
+                "an overview requires exactly one service: select it with service_name=\"NAME\"",
+            )
         })?;
         match findings(caller.tenants.clone(), overview.service.clone()).await {
             Ok(found) => (overview.findings, overview.releases) = found,
@@ -81,20 +84,22 @@ impl Querier {
             sections.extend(try_join_all(reads).await?);
         }
 
-        let has_finding = |kind: FindingKind, source: &Source<'_>| {
+        let has_finding = |kind: FindingKind, source: &KindProfiles<'_>| {
             overview.findings.iter().any(|it| it.kind == kind && source.kind.types.contains(&it.profile_type))
         };
         let mut leads = Vec::<Lead>::new();
         for (source, section) in sources.iter().zip(&mut sections) {
-            // A function that computes more often allocates more too. That is one event, which a finding may already describe.
-            let is_told = |lead: &Lead| {
+            // A function that runs more often usually uses more CPU and more memory. Report that only once, and not at all if a finding
+            // already describes it.
+            let is_reported = |lead: &Lead| {
                 let function = &lead.to.function;
                 let is_regressed = |it: &Finding| it.kind == FindingKind::Regression && it.function == *function;
                 !function.is_empty()
                     && (leads.iter().any(|it| it.kind == lead.kind && it.to.function == *function)
                         || lead.kind == "rise" && overview.findings.iter().any(is_regressed))
             };
-            let lead = section.change.take().filter(|lead| !is_told(lead) && !has_finding(FindingKind::Leak, source));
+            let lead =
+                section.change.take().filter(|lead| !is_reported(lead) && !has_finding(FindingKind::Leak, source));
             leads.extend(lead);
         }
         let measured = Vec::from_iter(sources.iter().zip(sections.iter().map(|section| &section.measured)));
@@ -109,7 +114,7 @@ impl Querier {
             overview.notes.extend(section.notes);
             overview.kinds.push(section.overview);
         }
-        overview.notes.extend(missing_data(None, &caller.list_excluded()));
+        overview.notes.extend(missing_data_notes(None, &caller.list_excluded()));
         Ok(overview)
     }
 }
@@ -124,14 +129,15 @@ fn limit_kinds<T>(kinds: &mut Vec<T>, title: impl Fn(&T) -> String) -> Option<No
     kinds.truncate(KINDS_MAX);
     let text = format!(
         "The overview shows only {KINDS_MAX} of the {found} kinds of measurement of this service. Query the others separately: {}.",
-        some_of(&dropped)
+        join_first_names(&dropped)
     );
     Some(Note::new("kinds_left_out", text))
 }
 
-async fn read_section(source: &Source<'_>) -> Result<Section, StatusError> {
+/// Reads the part of the overview for one kind of measurement: its series, its deviations, and its costs by endpoint and pod.
+async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError> {
     let pod_label = source.find_label(Meaning::list_names(&Meaning::PROCESS_NAMES));
-    let measured = source.measure_what_matters(pod_label).await?;
+    let measured = source.measure_without_idle_threads(pod_label).await?;
     let source = &source.with_stacks(&measured.stacks);
     let total = measured.totals.total();
     let step_ms = measured.totals.readings.step_ms();
@@ -170,12 +176,13 @@ async fn read_section(source: &Source<'_>) -> Result<Section, StatusError> {
     Ok(Section { overview, change, endpoints, pods, notes, measured })
 }
 
-/// Returns the usual level and the profiles that have it: those of a day earlier, or else the first third of the points.
+/// Returns the usual level of a series, and the profiles from which that level was computed. These are the profiles of the same range one
+/// day earlier, or else those of the first third of the range.
 async fn read_usual<'a>(
-    source: &Source<'a>,
+    source: &KindProfiles<'a>,
     points: &[(i64, f64)],
     step_ms: i64,
-) -> Result<(Option<Level>, Source<'a>), StatusError> {
+) -> Result<(Option<Level>, KindProfiles<'a>), StatusError> {
     let level_of = |points: &[(i64, f64)]| Level::of(&Vec::from_iter(points.iter().map(|point| point.1)));
     let (start, end) = source.range();
     if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
@@ -189,7 +196,8 @@ async fn read_usual<'a>(
     Ok((level_of(early), source.within(start, until_ms)))
 }
 
-fn list_costs(source: &Source<'_>, label: &str, groups: Vec<GroupRow>) -> Vec<(String, KindCost)> {
+/// Pairs each value of `label` with its cost. Groups without the label or without any cost are skipped.
+fn list_costs(source: &KindProfiles<'_>, label: &str, groups: Vec<GroupRow>) -> Vec<(String, KindCost)> {
     let cost = |group: GroupRow| {
         let value = group.labels.get(label).filter(|_| group.reading.sum != 0)?.clone();
         let to = source.with_label(label, &value).destination();
@@ -198,7 +206,7 @@ fn list_costs(source: &Source<'_>, label: &str, groups: Vec<GroupRow>) -> Vec<(S
     groups.into_iter().filter_map(cost).collect()
 }
 
-/// Keeps the values with the largest share in any kind. An endpoint that only waits has no CPU time, but it has goroutines.
+/// Keeps the endpoints or pods with the largest share in any kind of measurement. CPU time alone would miss an endpoint that only waits.
 fn rank_values<'a>(costs: impl Iterator<Item = &'a (String, KindCost)>) -> Vec<LabelCosts> {
     let mut by_value = BTreeMap::<&String, Vec<KindCost>>::new();
     for (value, cost) in costs {

@@ -28,10 +28,10 @@ pub(crate) trait Catalog: Send + Sync {
     }
 
     /// Returns the cached state, which may be outdated. If it is still the newest, [`load`](Self::load) returns the same `Arc`.
-    fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
+    fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>>;
 
-    /// Returns the partitions of a block whose entry has only a summary, or `None` if they cannot be read. A store-gateway then finds
-    /// out what is wrong with the block.
+    /// Returns the partitions of a block whose catalog entry has only a summary, or `None` if they cannot be read. In that case, the block
+    /// is left to a store-gateway, which reports any damage.
     async fn partition_list(&self, _tenant: &TenantId, _block: Ulid) -> Option<PartitionList> {
         None
     }
@@ -47,7 +47,7 @@ impl Catalog for CatalogStore {
         self.load_unlisted(tenant).await.map_err(|error| StatusError::from_coded(&error))
     }
 
-    fn known(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
+    fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         self.cached(tenant)
     }
 
@@ -59,16 +59,19 @@ impl Catalog for CatalogStore {
 /// The requests to send to ingesters and store-gateways for one query.
 #[derive(Clone, Debug)]
 pub(crate) struct Plan {
+    /// The request for the ingesters.
     pub(crate) ingesters: IngesterQuery,
+    /// The ingesters that may hold rows of the tenant.
     pub(crate) marked: MarkedIngesters,
-    /// `None` when no block can hold a matching row.
+    /// The request for the store-gateways, or `None` if no block can hold a matching row.
     pub(crate) gateways: Option<StoreGatewayQuery>,
     /// The query for blocks whose hourly sums may have dropped a label that the selector uses. It selects only the series that still have
     /// those labels.
     pub(crate) narrowed: Option<StoreGatewayQuery>,
-    /// The answer for the blocks that need no store-gateway.
-    pub(crate) known: Option<PartialAnswer>,
-    /// An estimate of the rows that the query covers in blocks. The rows of ingesters are few, because memory limits them.
+    /// The part of the answer that comes from the catalog alone, without reading any block.
+    pub(crate) catalog_answer: Option<PartialAnswer>,
+    /// An estimate of the rows that the query reads from blocks. Rows in ingesters are not counted, because memory keeps their number
+    /// small.
     rows: u64,
     /// The planned blocks whose catalog entries have only a summary instead of a list of partitions. `rows` includes them only after
     /// [`complete`](Self::complete).
@@ -76,13 +79,14 @@ pub(crate) struct Plan {
 }
 
 impl Plan {
-    /// If `exclude_missing` is true, a live block with a missing file is treated as damaged rather than moved.
+    /// Plans a query at one catalog version. If `exclude_missing` is true, a live block with a missing file is treated as damaged rather
+    /// than moved.
     pub(crate) fn new(tenant: &TenantId, state: &CatalogState, query: &PartialQuery, exclude_missing: bool) -> Self {
         let filter = BlockFilter::new(query);
         let may_match = state.blocks.iter().filter(|(_, block)| filter.may_match(block));
         let mut summarised = Vec::new();
         let mut blocks = Vec::new();
-        let mut known = None;
+        let mut catalog_answer = None;
         let mut narrowed = None;
         // The catalog has the first and last time of each block, so this query needs no store-gateway.
         if matches!(query, PartialQuery::TimeSpan(_)) {
@@ -95,7 +99,7 @@ impl Plan {
                 Some(TimeSpan { min: TimestampNs(block.min_time_ns), max: TimestampNs(block.max_time_ns) })
             });
             let result = PartialResult::TimeSpan(spans.fold(None, TimeSpan::join));
-            known = Some(PartialAnswer { result, stats: QueryStats::default() });
+            catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         } else {
             for (ulid, block) in may_match {
                 // Hourly sums drop some labels. A matcher such as `pod!="a"` would match a sum that has lost `pod`, although the sum may
@@ -133,11 +137,19 @@ impl Plan {
             exclude_missing,
         });
         let rows = filter.estimate_rows(state);
-        Self { ingesters, marked: MarkedIngesters::of(state), gateways, narrowed, known, rows, summarised }
+        Self {
+            ingesters,
+            marked: MarkedIngesters::from_catalog(state),
+            gateways,
+            narrowed,
+            catalog_answer,
+            rows,
+            summarised,
+        }
     }
 
     /// Refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
-    pub(crate) fn within(self, samples_max: u64) -> Result<Self, StatusError> {
+    pub(crate) fn check_size(self, samples_max: u64) -> Result<Self, StatusError> {
         if samples_max == 0 || self.rows <= samples_max {
             return Ok(self);
         }
@@ -227,14 +239,15 @@ impl<'a> BlockFilter<'a> {
         }
         match &block.summary {
             Some(summary) => self.type_id.as_ref().is_none_or(|id| summary.filter.may_have_type(id)),
-            None => block.partitions.iter().any(|part| {
-                self.selects(&part.service_name, &part.profile_types, (part.min_time_ns, part.max_time_ns))
-            }),
+            None => block
+                .partitions
+                .iter()
+                .any(|part| self.selects(&part.service_name, &part.profile_types, part.min_time_ns, part.max_time_ns)),
         }
     }
 
     /// Whether a partition can have matching rows.
-    fn selects(&self, service: &str, types: &[String], (min_ns, max_ns): (i64, i64)) -> bool {
+    fn selects(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64) -> bool {
         self.overlaps(min_ns, max_ns)
             && self.has_type(types)
             && self.selection.selector.admits(label_name::SERVICE_NAME, service)
@@ -248,14 +261,15 @@ impl<'a> BlockFilter<'a> {
         let blocks = state.blocks.values().filter(|block| self.overlaps(block.min_time_ns, block.max_time_ns));
         let rows = blocks.flat_map(|block| &block.partitions).map(|part| {
             let rows = self.work.rows(part.profiles, part.samples);
-            self.rows_in(&part.service_name, &part.profile_types, (part.min_time_ns, part.max_time_ns), rows)
+            self.rows_in(&part.service_name, &part.profile_types, part.min_time_ns, part.max_time_ns, rows)
         });
         rows.sum::<f64>().round() as u64
     }
 
-    /// A partition counts in proportion to its time within the range, so that merging blocks does not change which queries are refused.
-    fn rows_in(&self, service: &str, types: &[String], (min_ns, max_ns): (i64, i64), rows: u64) -> f64 {
-        if !self.selects(service, types, (min_ns, max_ns)) {
+    /// Estimates how many of a partition's `rows` the query reads, in proportion to the partition's time within the range. This way,
+    /// merging blocks does not change which queries are refused.
+    fn rows_in(&self, service: &str, types: &[String], min_ns: i64, max_ns: i64, rows: u64) -> f64 {
+        if !self.selects(service, types, min_ns, max_ns) {
             return 0.0;
         }
         // Both ends are inclusive. Adding 1 also avoids a division by zero for a partition with a single timestamp.
@@ -319,8 +333,8 @@ mod tests {
 
     #[test]
     fn too_much_work_is_refused() {
-        assert!(plan("{}", 999, tree).within(2000).is_ok() && plan("{}", 999, tree).within(0).is_ok());
-        let error = plan("{}", 999, tree).within(1999).unwrap_err();
+        assert!(plan("{}", 999, tree).check_size(2000).is_ok() && plan("{}", 999, tree).check_size(0).is_ok());
+        let error = plan("{}", 999, tree).check_size(1999).unwrap_err();
         assert_eq!(error.code, ErrorCode::InvalidArgument);
         assert!(error.message.contains("about 2000 samples in this range, and the limit is 1999 (max_query_samples)"));
     }

@@ -1,4 +1,4 @@
-//! Answers the queries of the watch for findings. A background query waits while clients have queries here.
+//! Runs queries for the watch, the background task that looks for findings such as regressions. Its queries give way to those of clients.
 
 use std::time::Duration;
 
@@ -13,9 +13,9 @@ use crate::Querier;
 use crate::coverage::CoverageInput;
 use crate::service::{Answer, Caller, ResultPayload};
 
-/// A background query checks this often whether the querier is idle.
+/// The interval at which a waiting background query checks whether the querier is idle.
 const YIELD_PAUSE: Duration = Duration::from_millis(50);
-/// It stops waiting after this many pauses, so that a querier that is never idle still judges releases.
+/// A background query stops waiting after this many pauses, so that releases are still checked on a querier that is never idle.
 const YIELD_PAUSES_MAX: u32 = 10;
 
 impl ResultPayload for PartialResult {
@@ -46,7 +46,7 @@ impl ProfileReads for Querier {
     ) -> Result<(Coverage, SampleLabels), StatusError> {
         let caller = Caller::new(std::slice::from_ref(tenant), true);
         self.exclude_sums(&caller, &mut selection).await?;
-        let input = CoverageInput::of(selection, None);
+        let input = CoverageInput::per_process(selection, None);
         let mut sample_labels = SampleLabels::default();
         let fetch = self.fetch_coverage(&caller, &input, cell_ms, &mut sample_labels);
         let mut parts = Box::pin(self.run_complete(&caller, urgency, fetch)).await?;
@@ -55,13 +55,14 @@ impl ProfileReads for Querier {
 }
 
 impl Querier {
-    /// The watch compares processes and minutes, which hourly sums do not have.
+    /// Restricts a selection to single profiles. The search for findings compares processes and minutes, which hourly sums no longer
+    /// distinguish.
     async fn exclude_sums(&self, caller: &Caller, selection: &mut Selection) -> Result<(), StatusError> {
         Box::pin(self.hourly_sums(caller, selection.range.start().0)).await?.exclude(selection);
         Ok(())
     }
 
-    /// Missing data would look like a change of the code, so an incomplete answer is an error.
+    /// Runs a query, and fails if its answer is incomplete. Missing data would otherwise look like a change in the profiled code.
     async fn run_complete<T: Send>(
         &self,
         caller: &Caller,

@@ -1,7 +1,7 @@
-//! Tells the client when the look-back limit or the retention has cut the range of a query, and when the range has hourly sums.
+//! Notifies the client if the look-back limit or the retention has shortened the range of a query, or if the range has hourly sums.
 //!
-//! Every check of a range records its cut for the request that is being served. So each route reports it in a header, and a route with a
-//! document of its own can ask for it.
+//! Validating a range records these notices in a task-local variable of the current request. Every route then sends them in a header, and
+//! some routes also include them in the response body.
 
 use std::cell::RefCell;
 use std::fmt;
@@ -21,18 +21,18 @@ use crate::limits::QueryLimits;
 const RANGE_CUT_HEADER: HeaderName = HeaderName::from_static("x-flamelake-range-cut");
 
 tokio::task_local! {
-    /// The cut of the request that this task serves, and its sentences about hourly sums.
+    /// The notices of the request that this task serves: how its range was shortened, and how hourly sums affect it.
     static RECORDED: RefCell<(Option<RangeCut>, Option<String>)>;
 }
 
-/// A range reaches beyond what is kept. It displays as a sentence for people.
+/// Records that a query's range was shortened, because it starts before the oldest readable data. `Display` writes a notice for the user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RangeCut {
     now: TimestampMs,
     end: i64,
-    /// The limit that has raised the start.
+    /// The maximum age of readable data, which has moved the start of the range.
     lookback: Duration,
-    /// The key of that limit, if it is a retention rather than a shorter look-back.
+    /// The configuration key of the retention, if the retention rather than `max_query_lookback` sets `lookback`.
     retention_key: Option<&'static str>,
 }
 
@@ -41,13 +41,13 @@ fn subtract(now: TimestampMs, age: Duration) -> i64 {
 }
 
 /// Writes a time in UTC, to the second.
-pub(crate) fn show_time(ms: i64) -> String {
+pub(crate) fn format_time(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Secs, true)
 }
 
 impl RangeCut {
-    /// Returns the cut of a range and records it for the current request. Returns `None` if the range loses nothing that a person would
-    /// miss: a client's "last 30 days" begin a moment before the server's, and charts start at a whole step.
+    /// Checks whether the limits shorten a range, and records that for the current request. Returns `None` if the loss is negligible. For
+    /// example, a client's "last 30 days" begin slightly before the server's, and charts start at a whole step.
     pub(crate) fn check(start: i64, end: i64, now: TimestampMs, limits: &QueryLimits) -> Option<Self> {
         let length = end.min(now.0).saturating_sub(start);
         let negligible = (length / 200).max((length / 20).min(60_000)).max(0);
@@ -55,7 +55,7 @@ impl RangeCut {
         let lookback = Some(limits.lookback).filter(|age| is_passed(age) && start != 0 && start <= end)?;
         let key = if limits.hourly_after.is_zero() { "retention_period" } else { "hourly_retention_period" };
         let cut = Self { now, end, lookback, retention_key: (limits.lookback == limits.retention).then_some(key) };
-        // A request with several ranges reports its first cut. Work outside a request has no client to report to.
+        // If a request has several ranges, only the first shortened one is reported. Outside a request, nothing is recorded.
         let _ = RECORDED.try_with(|recorded| *recorded.borrow_mut().0.get_or_insert(cut));
         Some(cut)
     }
@@ -66,7 +66,7 @@ impl fmt::Display for RangeCut {
         let limit = format_duration(self.lookback);
         let oldest = subtract(self.now, self.lookback);
         let result = if self.end < oldest { "the whole range is older" } else { "the range was cut there" };
-        let oldest = show_time(oldest);
+        let oldest = format_time(oldest);
         match self.retention_key {
             Some(key) => {
                 write!(f, "Profiles are kept for {limit} ({key}), so queries look back only to {oldest}: {result}.")
@@ -76,8 +76,8 @@ impl fmt::Display for RangeCut {
     }
 }
 
-/// Records sentences about hourly sums for the current request. Of its several queries, the one with the most to say is reported.
-pub(crate) fn record_sums(text: Option<&str>) {
+/// Records a notice about hourly sums for the current request. If the request runs several queries, the longest notice is kept.
+pub(crate) fn record_sums_notice(text: Option<&str>) {
     let _ = RECORDED.try_with(|recorded| {
         let known = &mut recorded.borrow_mut().1;
         if text.map(str::len) > known.as_deref().map(str::len) {
@@ -91,20 +91,20 @@ pub(crate) fn join(cut: Option<RangeCut>, sums: Option<String>) -> Option<String
     cut.map(|cut| cut.to_string()).into_iter().chain(sums).reduce(|cut, sums| format!("{cut} {sums}"))
 }
 
-/// Returns what the current request has recorded so far.
+/// Returns the notices that the current request has recorded so far, joined into one text.
 pub(crate) fn recorded() -> Option<String> {
     let (cut, sums) = RECORDED.try_with(|recorded| recorded.borrow().clone()).ok()?;
     join(cut, sums)
 }
 
-/// Serves a request, and returns its result together with the header that reports a cut.
+/// Runs a request handler, and returns its result together with the header that carries the recorded notices, if there are any.
 pub(crate) async fn with_header<T>(serve: impl Future<Output = T>) -> (T, HeaderMap) {
     let (result, cut) = RECORDED.scope(RefCell::default(), async { (serve.await, recorded()) }).await;
     let value = cut.and_then(|cut| HeaderValue::try_from(cut).ok());
     (result, value.map(|value| (RANGE_CUT_HEADER, value)).into_iter().collect())
 }
 
-/// The middleware that adds the header to the plain HTTP routes.
+/// Middleware that adds the header `x-flamelake-range-cut` to the responses of the plain HTTP routes.
 pub(crate) async fn add_header(request: Request, next: Next) -> Response {
     let (mut response, headers) = with_header(next.run(request)).await;
     response.headers_mut().extend(headers);
@@ -123,7 +123,7 @@ mod tests {
     const NOW: i64 = 1_795_363_200_000;
 
     fn sentence(limits: &Limits, start_ago: i64, end_ago: i64) -> Option<String> {
-        let cut = RangeCut::check(NOW - start_ago, NOW - end_ago, TimestampMs(NOW), &QueryLimits::of(limits));
+        let cut = RangeCut::check(NOW - start_ago, NOW - end_ago, TimestampMs(NOW), &QueryLimits::from_limits(limits));
         cut.map(|cut| cut.to_string())
     }
 

@@ -18,18 +18,18 @@ use crate::Querier;
 use crate::budget::{hold_until_sent, in_budget};
 use crate::check::{FunctionSeriesInput, FunctionsInput};
 use crate::functions::{check_points, check_values};
-use crate::merge::off_reactor;
-use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data, presumed_type};
+use crate::merge::run_blocking;
+use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections, missing_data_notes, presumed_type};
 use crate::service::Caller;
 
-/// The cost of one row of a report and of one value in its series, each with its JSON.
+/// The estimated memory, in bytes, of one row of a report and of one value in a series, including their JSON.
 const ROW_BYTES: usize = 1024;
 const VALUE_BYTES: usize = 40;
 
 /// A request for a report, before validation.
 #[derive(Clone, Debug)]
 pub(crate) struct ReadingsInput {
-    /// The selection, groups, step and filters. Its profile type can also be a name for people, or empty.
+    /// The selection, groups, step and filters. The profile type can also be a short name such as `cpu`, or empty.
     pub(crate) query: FunctionSeriesInput,
     /// If false, the step of `query` is ignored, and the coverage query chooses one.
     pub(crate) is_step_given: bool,
@@ -51,7 +51,8 @@ impl ReadingsInput {
         self.has(Part::Series) || self.has(Part::Sums) || self.has(Part::FunctionSeries)
     }
 
-    /// Returns the function whose callers, callees and lines are listed. Callees without a function are the whole tree.
+    /// Returns the function whose callers, callees and lines the report lists. A request for callees may name no function, and then gets
+    /// the whole call tree.
     fn focus(&self) -> Result<Option<String>, StatusError> {
         let needs_one = self.has(Part::Callers) || self.has(Part::Lines);
         match &self.query.functions {
@@ -59,7 +60,7 @@ impl ReadingsInput {
             FunctionsInput::Names(names) if names.len() == 1 => Ok(Some(names[0].clone())),
             FunctionsInput::All if !needs_one => Ok(None),
             _ => Err(StatusError::invalid_argument(
-                "lines, callers and callees are those of one function: give function= once",
+                "lines, callers and callees can be listed for only one function: give function= once",
             )),
         }
     }
@@ -68,7 +69,7 @@ impl ReadingsInput {
 /// A validated request.
 struct CheckedReadings<'a> {
     input: &'a ReadingsInput,
-    /// Its selection has no real profile type.
+    /// The validated query. Its profile type is the placeholder [`ANY_TYPE`], because the real types are resolved later.
     query: FunctionSeriesQuery,
     focus: Option<String>,
     max_nodes: Option<usize>,
@@ -81,7 +82,7 @@ impl CheckedReadings<'_> {
 }
 
 impl Querier {
-    /// Returns what a person reads about a selection.
+    /// Builds the report of a selection: its rate or average, and the requested parts, such as groups, functions or the flame graph.
     pub(crate) async fn readings(&self, caller: &Caller, input: &ReadingsInput) -> Result<Report, StatusError> {
         let focus = input.focus()?;
         let max_nodes = self.limits(caller).max_nodes(input.max_nodes)?.0;
@@ -94,14 +95,15 @@ impl Querier {
             None => too_old(input)?,
         };
         let cut = self.range_cut(caller, (untyped.start, untyped.end), &untyped.label_selector, &untyped.group_by);
-        report.notes.splice(0..0, missing_data(cut, &caller.list_excluded()));
+        report.notes.splice(0..0, missing_data_notes(cut, &caller.list_excluded()));
         report.stacks = untyped.filter.stacks;
         Ok(report)
     }
 
-    /// The prices of the caller's tenants. A query of several tenants has no costs if their prices differ.
+    /// Returns the prices of CPU and memory for the caller's tenants. Returns `None` if their prices differ, and the report then shows no
+    /// costs in money.
     fn prices(&self, caller: &Caller) -> Option<Prices> {
-        let limits = caller.tenants.iter().map(|tenant| self.limits_of(tenant));
+        let limits = caller.tenants.iter().map(|tenant| self.tenant_limits(tenant));
         let mut all = limits.map(|of| Prices::new(of.price_per_core_hour, of.price_per_gib_hour, &of.price_currency));
         all.next().filter(|first| all.all(|other| other == *first))
     }
@@ -127,7 +129,8 @@ impl Querier {
 
         let range = (query.selection.range.start().0, query.selection.range.end().0);
         let mut report = Report::new(ids, unit, range, totals.total());
-        // A type whose profiles are all empty is in no list of types, so only the coverage query shows that it exists.
+        // A type whose profiles are all empty does not appear in lists of types. So a type counts as missing only if the coverage query has
+        // found no profiles either.
         if !is_stored && report.total.profiles == 0 {
             report.profile_types.clear();
         }
@@ -138,7 +141,7 @@ impl Querier {
         let group_by = query.group_by.clone();
         let add_groups =
             move || (with_groups(report, &totals, &group_by, &own_input), totals.readings.steps_per_round());
-        let (report, steps_per_round) = off_reactor(add_groups).await?;
+        let (report, steps_per_round) = run_blocking(add_groups).await?;
         let mut report = report?;
         tables.add_functions(&mut report, steps_per_round).await?;
         tables.add_calls(&mut report).await?;
@@ -151,7 +154,7 @@ impl Querier {
     }
 }
 
-/// Adds the series of the selection, and its groups with their series.
+/// Adds the time series of the whole selection to the report, and one row per group with that group's time series.
 fn with_groups(
     mut report: Report,
     totals: &Totals,
@@ -159,7 +162,8 @@ fn with_groups(
     input: &ReadingsInput,
 ) -> Result<Report, StatusError> {
     if input.has_steps() {
-        (report.step_ms, report.timestamps) = (totals.readings.step_ms(), totals.readings.timestamps());
+        report.step_ms = totals.readings.step_ms();
+        report.timestamps = totals.readings.timestamps();
         report.series = totals.series(None);
     }
     if input.has(Part::Sums) {
@@ -182,7 +186,7 @@ fn with_groups(
     Ok(report)
 }
 
-/// The report of a range that is wholly older than queries may read.
+/// Builds the empty report for a range that is entirely older than the look-back limit.
 fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
     let FunctionSeriesInput { profile_type, end, .. } = &input.query;
     let profile_type = presumed_type(profile_type)?;
@@ -195,6 +199,7 @@ fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
     Ok(Report::new(Vec::new(), unit, (*end, *end), nothing.total()))
 }
 
+/// Estimates the memory that a report and its JSON need.
 fn response_bytes(report: &Report) -> usize {
     let Report { groups, functions, packages, callers, callees, lines, places, .. } = report;
     let rows =
@@ -204,6 +209,7 @@ fn response_bytes(report: &Report) -> usize {
     rows * ROW_BYTES + of_groups.chain(of_functions).sum::<usize>() * VALUE_BYTES
 }
 
+/// Returns a note if a table lists fewer rows than were found. `rows` says what the rows are, such as "functions".
 fn rows_left_out(listed: usize, found: usize, rows: &str) -> Option<Note> {
     (listed < found).then(|| Note::new("rows_left_out", format!("The list has the first {listed} of {found} {rows}.")))
 }

@@ -35,7 +35,8 @@ impl ProfileConsumer {
     }
 }
 
-/// Names the addresses if the consumer needs that, and keeps the `max_nodes` heaviest paths. 0 keeps all.
+/// Keeps the `max_nodes` heaviest call paths; 0 keeps all. For pprof files, it first gives each location without a function its address as
+/// a name.
 pub(crate) fn truncate(mut builder: PprofBuilder, max_nodes: usize, reader: ProfileConsumer) -> PprofBuilder {
     if reader == ProfileConsumer::File {
         builder.name_addresses();
@@ -45,7 +46,7 @@ pub(crate) fn truncate(mut builder: PprofBuilder, max_nodes: usize, reader: Prof
 }
 
 /// Encodes a profile with its metadata. The result is empty if there are no samples.
-pub(crate) fn profile(
+pub(crate) fn encode_profile(
     builder: &PprofBuilder,
     kind: &ProfileType,
     end: TimestampMs,
@@ -54,8 +55,8 @@ pub(crate) fn profile(
     builder.encode(Some(&reader.meta(kind, end, builder.coverage())))
 }
 
-/// Like [`profile`], for a merged profile that is not truncated.
-pub(crate) fn whole_profile(
+/// Like [`encode_profile`], for a merged profile that is not truncated.
+pub(crate) fn encode_whole_profile(
     mut bytes: Vec<u8>,
     kind: &ProfileType,
     end: TimestampMs,
@@ -64,16 +65,16 @@ pub(crate) fn whole_profile(
     if finish_encoded(&mut bytes, reader == ProfileConsumer::File, |coverage| reader.meta(kind, end, coverage)) {
         return Ok(bytes);
     }
-    Ok(profile(&truncate(read(bytes)?, 0, reader), kind, end, reader))
+    Ok(encode_profile(&truncate(decode_builder(bytes)?, 0, reader), kind, end, reader))
 }
 
-/// Decodes the output of [`profile`] into its protobuf message.
-pub(crate) fn message(encoded: &[u8]) -> Result<pprof::Profile, StatusError> {
+/// Decodes the output of [`encode_profile`] into its protobuf message.
+pub(crate) fn decode_message(encoded: &[u8]) -> Result<pprof::Profile, StatusError> {
     pprof::Profile::decode(encoded).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))
 }
 
-/// Takes ownership of the bytes, so that they are freed before the profile is truncated.
-pub(crate) fn read(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
+/// Decodes a merged profile into a builder. It takes ownership of the bytes, so that they are freed before the profile is truncated.
+pub(crate) fn decode_builder(bytes: Vec<u8>) -> Result<PprofBuilder, StatusError> {
     let mut builder = PprofBuilder::new();
     builder.merge_encoded(&bytes).map_err(|_| StatusError::from_coded(&QuerierError::Mismatch))?;
     Ok(builder)

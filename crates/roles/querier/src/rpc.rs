@@ -22,7 +22,8 @@ pub(crate) const PARTIAL_HEADER: HeaderName = HeaderName::from_static("x-flamela
 /// The maximum length of the value of [`PARTIAL_HEADER`].
 const PARTIAL_HEADER_BYTES_MAX: usize = 2048;
 
-/// Wraps a handler. It is queued and runs within the timeout, and headers report excluded data and a cut range.
+/// Wraps an RPC handler so that it waits in the query queue and runs within the timeout. Response headers report excluded data and a
+/// shortened range.
 macro_rules! in_turn {
     ($querier:expr, $name:literal, $handler:expr) => {{
         let querier = $querier.clone();
@@ -37,7 +38,7 @@ macro_rules! in_turn {
     }};
 }
 
-/// Registers a method.
+/// Registers one method of the query service with the router.
 macro_rules! method {
     ($router:expr, $querier:expr, $name:literal, $handler:expr) => {{
         let path = concat!("/querier.v1.QuerierService/", $name);
@@ -99,10 +100,10 @@ impl MergeStacktraces for Querier {
     ) -> Result<Answer<v1::SelectMergeStacktracesResponse>, StatusError> {
         if request.r#async.as_ref().is_some_and(|wanted| wanted.r#type == v1::AsyncQueryType::Force as i32) {
             return Err(StatusError::unimplemented(
-                "asynchronous queries are off (query-frontend.async-queries-enabled): ask without async",
+                "asynchronous queries are disabled: send the request without the field async, or set query-frontend.async-queries-enabled",
             ));
         }
-        // The response contains no label names.
+        // Support for UTF-8 label names does not matter here, because the response contains no label names.
         let caller = Caller::new(tenants, false);
         let call = merge_stacktraces(self, &caller, request);
         Box::pin(self.run(&caller, "SelectMergeStacktraces", call)).await

@@ -26,18 +26,21 @@ use flamelake_model::top_k::{Demand, GlobalTopK, TreeSet};
 use flamelake_model::{StatusError, TimeRange, TimestampMs, label_name};
 use flamelake_runtime::query_memory::Charge;
 
-pub(crate) use self::types::{ANY_TYPE, StoredSelections, missing_data, presumed_type, some_of};
+pub(crate) use self::types::{ANY_TYPE, StoredSelections, join_first_names, missing_data_notes, presumed_type};
 use crate::Querier;
 use crate::coverage::CoverageInput;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::service::Caller;
 
 /// How much detail a caller needs from a selection. With less detail, similar processes may be read as one *pool*, which is cheaper than
 /// reading each process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Detail {
+    /// Only the totals of profiles are read.
     Totals,
+    /// The samples are read too, for example to rank functions.
     Samples,
+    /// Each process must be distinguishable, so processes are never pooled.
     Processes,
 }
 
@@ -104,7 +107,7 @@ impl<'a> ResolvedSelection<'a> {
         let mut input = CoverageInput { selections: selections.to_vec(), profile_ids, group_by, step_ms, may_pool };
         loop {
             let readings = Box::pin(querier.read_coverage(caller, &input)).await?;
-            let (weights, readings) = off_reactor(move || (readings.weight_groups(), readings)).await?;
+            let (weights, readings) = run_blocking(move || (readings.weight_groups(), readings)).await?;
             // Read again without pools in two cases. Weight groups may need to select single processes, which a pool hides. And states,
             // such as memory in use, must be averaged per process.
             let has_filters = detail == Detail::Samples && weights.iter().any(|group| group.ranges.is_some());
@@ -140,7 +143,7 @@ impl<'a> ResolvedSelection<'a> {
         Self { querier, caller, groups: selections.iter().map(group).collect() }
     }
 
-    /// Adds the profiles of another range.
+    /// Adds the weight groups of another selection, such as a further time range of the same query.
     pub(crate) fn append(&mut self, other: Self) {
         self.groups.extend(other.groups);
     }
@@ -150,14 +153,14 @@ impl<'a> ResolvedSelection<'a> {
         self.groups.iter_mut().for_each(|group| group.factor = change(group.factor));
     }
 
-    /// Returns the same profiles with another filter of samples.
+    /// Returns a copy in which `change` has edited the sample filter of each weight group.
     pub(crate) fn refilter(&self, change: impl Fn(&mut SampleFilter)) -> Self {
         let mut changed = self.clone();
         changed.groups.iter_mut().for_each(|group| change(&mut group.filter));
         changed
     }
 
-    /// Returns its profiles within an inclusive range.
+    /// Returns a copy that is restricted to an inclusive time range.
     pub(crate) fn within(&self, from_ms: i64, to_ms: i64) -> Self {
         let has_any = |filter: &ProcessFilter| {
             filter.ranges.values().flatten().any(|range| range.0 <= to_ms && range.1 >= from_ms)
@@ -171,8 +174,8 @@ impl<'a> ResolvedSelection<'a> {
         })
     }
 
-    /// Returns the profiles of one process.
-    pub(crate) fn of_process(&self, fingerprint: u64) -> Self {
+    /// Returns a copy that is restricted to the process whose labels have this fingerprint.
+    pub(crate) fn restrict_to_process(&self, fingerprint: u64) -> Self {
         self.narrow(|group| {
             let ranges = match &group.filter.processes {
                 Some(filter) => filter.ranges.get(&fingerprint)?.clone(),
@@ -185,11 +188,11 @@ impl<'a> ResolvedSelection<'a> {
         })
     }
 
-    /// Returns the profiles of some services.
-    pub(crate) fn of_services(&self, services: &[String]) -> Result<Self, StatusError> {
+    /// Returns a copy that is restricted to the named services.
+    pub(crate) fn restrict_to_services(&self, services: &[String]) -> Result<Self, StatusError> {
         let mut own = self.clone();
         for group in &mut own.groups {
-            group.selection = types::of_services(&group.selection, MatchOp::Matches, services)?;
+            group.selection = types::restrict_to_services(&group.selection, MatchOp::Matches, services)?;
         }
         Ok(own)
     }
@@ -201,7 +204,7 @@ impl<'a> ResolvedSelection<'a> {
         own
     }
 
-    /// Lists its services.
+    /// Lists the names of the services that have selected profiles, in sorted order.
     pub(crate) async fn services(&self) -> Result<Vec<String>, StatusError> {
         let mut services = BTreeSet::new();
         for WeightGroup { selection, .. } in self.groups.clone() {
@@ -233,7 +236,8 @@ impl<'a> ResolvedSelection<'a> {
         Ok((sum, charge))
     }
 
-    /// Reads the costs of each group and of some functions, in steps or over the whole range.
+    /// Reads the weighted total of each `group_by` group, and the costs of the named functions. With `steps`, there is one value per step;
+    /// otherwise one for the whole range.
     pub(crate) async fn step_costs(
         &self,
         functions: BTreeSet<String>,
@@ -269,7 +273,8 @@ impl<'a> ResolvedSelection<'a> {
         Ok((Samples::Stacks { kept, all }, vec![kept_charge, all_charge]))
     }
 
-    /// Reads the costs of functions over the whole range. Its size depends on the number of functions, not of stacks or services.
+    /// Reads the weighted costs of functions over the whole range. The size of the table depends only on the number of functions, not on
+    /// that of stacks or services.
     pub(crate) async fn table(&self, functions: &FunctionMatch) -> Result<(FunctionTable, Charge), StatusError> {
         let mut table = FunctionTable::default();
         let mut charge = Charge::empty();
@@ -304,14 +309,14 @@ impl<'a> ResolvedSelection<'a> {
         self.querier.top_k(self.caller, [side.collect()], max_nodes, draw).await
     }
 
-    /// Reads the exact tree.
+    /// Reads the complete, weighted call tree. The returned charge covers its memory.
     pub(crate) async fn tree(&self) -> Result<(WeightedTree, Charge), StatusError> {
         let mut tree = WeightedTree::default();
         let mut charge = Charge::empty();
         for WeightGroup { selection, filter, factor, .. } in self.groups.clone() {
             let trees = self.querier.tree_set(self.caller, selection, filter, Demand::default()).await?;
             charge.set(tree.memory_bytes() + trees.memory_bytes()).await;
-            let part = off_reactor(move || trees.into_tree()).await?;
+            let part = run_blocking(move || trees.into_tree()).await?;
             charge.set(tree.memory_bytes() + 2 * part.memory_bytes()).await;
             let add = move |tree: &mut WeightedTree| {
                 tree.add(part, factor);
@@ -322,7 +327,7 @@ impl<'a> ResolvedSelection<'a> {
         Ok((tree, charge))
     }
 
-    /// Lists the weight of each of [`Self::tree_sets`].
+    /// Returns the factor of each weight group, in the same order as the result of [`Self::tree_sets`].
     pub(crate) fn list_weights(&self) -> impl Iterator<Item = f64> {
         self.groups.iter().map(|group| group.factor)
     }
@@ -339,13 +344,13 @@ impl<'a> ResolvedSelection<'a> {
     }
 }
 
-/// Changes a sum on a blocking thread, and charges the memory that `add` reports.
+/// Runs `add` on `sum` in a blocking thread. `add` returns the new size of `sum` in bytes, and `charge` is set to that size.
 async fn add_charged<T: Send + 'static>(
     mut sum: T,
     charge: &mut Charge,
     add: impl FnOnce(&mut T) -> usize + Send + 'static,
 ) -> Result<T, StatusError> {
-    let (bytes, sum) = off_reactor(move || (add(&mut sum), sum)).await?;
+    let (bytes, sum) = run_blocking(move || (add(&mut sum), sum)).await?;
     charge.set(bytes).await;
     Ok(sum)
 }

@@ -51,7 +51,7 @@ use crate::metering::run_metered;
 use crate::metrics::Metrics;
 use crate::plan::Catalog;
 use crate::range_cut::{self, RangeCut};
-use crate::tenant_label::Corrections;
+use crate::tenant_label::CorrectionsByTenant;
 
 /// The dependencies of a [`Querier`].
 #[derive(Clone)]
@@ -121,7 +121,7 @@ impl Caller {
 }
 
 impl Querier {
-    /// Gives access to the members and the catalog for checks that are too small to wait in the queue of queries.
+    /// Gives direct access to the ingesters, store-gateways and catalog. It is for cheap checks that should not wait in the query queue.
     pub(crate) fn fan_out(&self) -> &FanOut {
         &self.shared.fan_out
     }
@@ -132,6 +132,7 @@ impl Querier {
         Self::with_catalog(config, ingesters, gateways, catalog, limits, clock, &registry)
     }
 
+    /// Like [`Self::new`], but accepts any [`Catalog`], so that tests can pass a fake.
     pub(crate) fn with_catalog(
         config: QuerierConfig,
         ingesters: Arc<dyn QueryTargets>,
@@ -171,7 +172,7 @@ impl Querier {
         }
     }
 
-    /// Counts the work of each tenant's queries.
+    /// Returns the meter that counts the query work of each tenant.
     pub fn meter(&self) -> &Arc<Meter> {
         &self.shared.meter
     }
@@ -187,7 +188,7 @@ impl Querier {
     }
 
     /// Returns all limits of a tenant.
-    pub(crate) fn limits_of(&self, tenant: &TenantId) -> Arc<Limits> {
+    pub(crate) fn tenant_limits(&self, tenant: &TenantId) -> Arc<Limits> {
         self.shared.limits.for_tenant(tenant)
     }
 
@@ -258,7 +259,7 @@ impl Querier {
     ) -> Result<T, StatusError> {
         let corrections = match query.stacks() {
             Some(_) => Box::pin(self.prepare_stack_filter(caller, &query)).await?,
-            None => Corrections::new(),
+            None => CorrectionsByTenant::new(),
         };
         let samples_max = self.limits(caller).samples;
         // This future is large. Boxing it here keeps the futures of all callers small.
@@ -283,14 +284,14 @@ impl Querier {
             _ => &[],
         };
         let Selection { range, selector, .. } = query.selection();
-        let text = self.known_sums(caller).describe((range.start().0, range.end().0), selector, group_by);
-        range_cut::record_sums(text.as_deref());
+        let text = self.cached_hourly_sums(caller).describe(range.start().0, range.end().0, selector, group_by);
+        range_cut::record_sums_notice(text.as_deref());
     }
 
     /// Returns the combined limits of all tenants of a request.
     pub(crate) fn limits(&self, caller: &Caller) -> QueryLimits {
-        let of = |tenant| QueryLimits::of(&self.shared.limits.for_tenant(tenant));
-        caller.tenants.iter().map(of).fold(QueryLimits::none(), QueryLimits::and)
+        let of = |tenant| QueryLimits::from_limits(&self.shared.limits.for_tenant(tenant));
+        caller.tenants.iter().map(of).fold(QueryLimits::unlimited(), QueryLimits::stricter)
     }
 
     /// Validates the range of a label query. Returns `None` if it is older than the look-back limit.
@@ -303,8 +304,8 @@ impl Querier {
         self.check(caller, start, |checker| checker.range(start, end)).await
     }
 
-    /// Returns a notice for the user if the look-back limit, the retention or hourly sums noticeably change what a range shows. A header of
-    /// the response carries the notice too.
+    /// Returns a notice for the user if the look-back limit, the retention or hourly sums noticeably change the result for a range. The
+    /// notice is also recorded for a response header.
     pub(crate) fn range_cut(
         &self,
         caller: &Caller,
@@ -312,9 +313,10 @@ impl Querier {
         selector: &str,
         group_by: &[String],
     ) -> Option<String> {
-        let sums = Some(self.known_sums(caller)).filter(|sums| sums.overlap(range.0, range.1));
-        let sums = sums.and_then(|sums| sums.describe(range, &Selector::parse(selector).unwrap_or_default(), group_by));
-        range_cut::record_sums(sums.as_deref());
+        let sums = Some(self.cached_hourly_sums(caller)).filter(|sums| sums.overlap(range.0, range.1));
+        let sums = sums
+            .and_then(|sums| sums.describe(range.0, range.1, &Selector::parse(selector).unwrap_or_default(), group_by));
+        range_cut::record_sums_notice(sums.as_deref());
         let cut = RangeCut::check(range.0, range.1, self.now().0, &self.limits(caller));
         range_cut::join(cut, sums)
     }

@@ -1,4 +1,5 @@
-//! The label `__tenant_id__`. No row stores it: the querier applies its matchers before it asks for a tenant, and adds it to the answer.
+//! Implements the label `__tenant_id__`, which is not stored in any row. The querier applies matchers on it to choose the tenants to query,
+//! and adds the label to their answers.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -12,15 +13,16 @@ use flamelake_model::selector::Selector;
 use flamelake_model::stack_filter::StackFilter;
 use flamelake_model::{Labels, LabelsBuilder, TenantId};
 
-/// The corrections of own code, by tenant and service. Two tenants can have services of the same name.
-pub(crate) type Corrections = BTreeMap<TenantId, BTreeMap<String, StackFilter>>;
+/// The rules that override which functions count as own code, by tenant and then by service name. Two tenants can have services of the same
+/// name.
+pub(crate) type CorrectionsByTenant = BTreeMap<TenantId, BTreeMap<String, StackFilter>>;
 
-/// A query as one of its tenants gets it.
+/// The part of a request that is sent for one of its tenants, without the matchers on `__tenant_id__`.
 pub(crate) struct TenantQuery<'a> {
     pub(crate) tenant: &'a TenantId,
     pub(crate) query: Cow<'a, PartialQuery>,
     asked: &'a PartialQuery,
-    /// Only then is the label listed without being asked for.
+    /// Whether the request has further tenants. Only then do lists of labels include `__tenant_id__` without being asked for it.
     has_neighbours: bool,
 }
 
@@ -41,7 +43,8 @@ impl<'a> TenantQuery<'a> {
                 .map(|(process, own)| (process ^ hash_tenant(tenant.as_str()), own))
                 .collect();
         }
-        // Every series has a service, so the answer shows whether any matches.
+        // Ingesters and store-gateways do not have the tenant label. Query the service name instead: every series has one, so the answer
+        // shows whether any series of this tenant matches.
         let service = || flamelake_model::label_name::SERVICE_NAME.to_owned();
         match &*query {
             PartialQuery::LabelValues { selection, name } if name == TENANT_ID => {
@@ -58,8 +61,8 @@ impl<'a> TenantQuery<'a> {
         selector.admits(TENANT_ID, tenant.as_str()).then_some(Self { tenant, query, asked, has_neighbours })
     }
 
-    /// Adds the tenant's own corrections to its filter of stacks.
-    pub(crate) fn correct_own_code(mut self, corrections: &Corrections) -> Self {
+    /// Adds the tenant's own-code corrections to the stack filter of the query.
+    pub(crate) fn correct_own_code(mut self, corrections: &CorrectionsByTenant) -> Self {
         if let Some(own) = corrections.get(self.tenant)
             && let Some(stacks) = self.query.to_mut().filter_mut().and_then(|filter| filter.stacks.as_mut())
         {
@@ -68,7 +71,8 @@ impl<'a> TenantQuery<'a> {
         self
     }
 
-    pub(crate) fn add_label(&self, result: &mut PartialResult) {
+    /// Adds the label `__tenant_id__` to the tenant's result, wherever the original query lists it or groups by it.
+    pub(crate) fn add_tenant_label(&self, result: &mut PartialResult) {
         let labelled = |labels: &Labels| {
             let mut all = LabelsBuilder::from_labels(labels);
             all.set(TENANT_ID, self.tenant.as_str());

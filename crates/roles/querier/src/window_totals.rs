@@ -32,7 +32,8 @@ impl WindowTotals for Querier {
     }
 }
 
-/// The window is a single step. A time series has a point at its start, which covers the previous window, and a point at its end.
+/// These methods query a time series whose single step is the whole window. The result has two points: the one at the start covers the
+/// previous window, so only the one at the end is used.
 impl Querier {
     async fn totals(&self, caller: &Caller, query: &WindowQuery) -> Result<Vec<GroupTotal>, StatusError> {
         let input = SeriesInput {
@@ -44,7 +45,7 @@ impl Querier {
             group_by: query.group_by.clone(),
             ..SeriesInput::default()
         };
-        let parts = self.sums(caller, &input).await?;
+        let parts = self.series_sums(caller, &input).await?;
         let total = |part: PartialTimeSeries| {
             let point = part.points.iter().find(|point| point.timestamp.0 == query.end_ms)?;
             Some(GroupTotal { group: part.group, total: point.sum })

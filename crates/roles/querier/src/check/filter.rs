@@ -17,18 +17,18 @@ const CALL_SITE_MAX: usize = 4096;
 /// The sample filter of a request, before validation.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SampleFilterInput {
-    /// UUIDs.
+    /// The ids of the profiles to select, as UUIDs.
     pub(crate) profile_ids: Vec<String>,
-    /// 16 hex characters each.
+    /// The ids of the spans to select, each as 16 hex characters.
     pub(crate) span_ids: Vec<String>,
-    /// 32 hex characters each.
+    /// The ids of the traces to select, each as 32 hex characters.
     pub(crate) trace_ids: Vec<String>,
-    /// Function names, starting at the root of the stack.
+    /// The call path to select, as function names that start at the root of the stack.
     pub(crate) call_site: Vec<String>,
     pub(crate) go_pgo: Option<GoPgo>,
-    /// The text of a filter of stacks.
+    /// The stack filter, in its text syntax.
     pub(crate) stacks: String,
-    /// The labels that samples keep in a pprof file.
+    /// The names of the labels to write on the samples of an exported pprof file.
     pub(crate) labels: Vec<String>,
 }
 
@@ -60,8 +60,8 @@ impl SampleFilterInput {
     }
 }
 
-/// Explains an empty result whose selector compares `span_id` or `trace_id` with a text that no sample can have. This cannot be checked
-/// beforehand, because a series may have a label of that name with any value.
+/// Fails if the selector compares `span_id` or `trace_id` with a malformed id. Call it only after a query has found nothing, because a
+/// series may have an ordinary label of that name with any value.
 pub(crate) fn check_selected_ids(query: &PartialQuery) -> Result<(), StatusError> {
     use PartialQuery::{Functions, LabelNames, LabelValues, Series, TimeSpan};
     if matches!(query, LabelNames(_) | LabelValues { .. } | Series { .. } | Functions(_) | TimeSpan(_)) {
@@ -91,7 +91,9 @@ fn read_all<T>(
     read: impl Fn(&str) -> Option<T>,
 ) -> Result<Vec<T>, StatusError> {
     if texts.len() > IDS_MAX {
-        return Err(StatusError::invalid_argument(format!("more than {IDS_MAX} {what}s are selected")));
+        return Err(StatusError::invalid_argument(format!(
+            "the request selects too many {what}s: at most {IDS_MAX} are allowed"
+        )));
     }
     let invalid = |text: &String| StatusError::invalid_argument(format!("invalid {what} {text:?}: it must be {form}"));
     texts.iter().map(|text| read(text).ok_or_else(|| invalid(text))).collect()

@@ -99,7 +99,7 @@ impl FunctionsInput {
             Self::All => FunctionMatch::All,
             Self::Names(names) if names.len() > NAMES_MAX => {
                 return Err(StatusError::invalid_argument(format!(
-                    "{} functions are named, at most {NAMES_MAX} are taken: use a regular expression",
+                    "the request names {} functions, but at most {NAMES_MAX} are allowed: use a regular expression",
                     names.len()
                 )));
             }

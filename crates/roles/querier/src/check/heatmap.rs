@@ -16,9 +16,9 @@ pub(crate) struct HeatmapInput {
     /// The step in seconds.
     pub(crate) step: f64,
     pub(crate) group_by: Vec<String>,
-    /// As numbered in `querier.v1.HeatmapQueryType`.
+    /// Whether profiles or spans are counted, as a value of the protobuf enum `querier.v1.HeatmapQueryType`.
     pub(crate) query_type: i32,
-    /// As numbered in `types.v1.ExemplarType`.
+    /// The requested exemplars, as a value of the protobuf enum `types.v1.ExemplarType`.
     pub(crate) exemplar_type: i32,
     pub(crate) limit: i64,
 }
@@ -26,7 +26,7 @@ pub(crate) struct HeatmapInput {
 /// A validated heatmap request.
 #[derive(Clone, Debug)]
 pub(crate) struct CheckedHeatmap {
-    /// Its field `labels` is true exactly if the request asks for exemplars.
+    /// The query for ingesters and store-gateways. Its field `labels` is true if and only if the request asks for exemplars.
     pub(crate) query: HeatmapQuery,
     /// The maximum number of series to return. `None` returns all.
     pub(crate) limit: Option<usize>,

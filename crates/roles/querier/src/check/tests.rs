@@ -19,7 +19,7 @@ fn limits() -> QueryLimits {
         length: Duration::from_secs(24 * 3600),
         nodes_default: 8192,
         nodes_max: 1_048_576,
-        ..QueryLimits::none()
+        ..QueryLimits::unlimited()
     }
 }
 
@@ -117,7 +117,7 @@ fn zero_switches_a_range_limit_off() {
 fn by_default_a_range_is_only_cut_to_the_retention() {
     let defaults = flamelake_config::Limits::default();
     let as_long = flamelake_config::Limits { max_query_length: defaults.retention_period, ..defaults.clone() };
-    for limits in [QueryLimits::of(&defaults), QueryLimits::of(&as_long)] {
+    for limits in [QueryLimits::from_limits(&defaults), QueryLimits::from_limits(&as_long)] {
         assert_eq!(range_within(&limits, NOW - 8 * DAY, NOW), Ok(format!("{}..0", -8 * DAY)));
         assert_eq!(range_within(&limits, NOW - 90 * DAY, NOW + HOUR), Ok(format!("{}..{HOUR}", -30 * DAY)));
     }

@@ -22,12 +22,13 @@ use futures::future::try_join_all;
 use super::slices::cut_slices;
 use crate::Querier;
 use crate::check::FunctionSeriesInput;
-use crate::merge::off_reactor;
-use crate::selection::missing_data;
+use crate::merge::run_blocking;
+use crate::selection::missing_data_notes;
 use crate::selection::{ANY_TYPE, Detail, ResolvedSelection, StoredSelections};
 use crate::service::Caller;
 
-/// Rows that are read together wait for the bucket together. A query that is short of memory reads them one by one.
+/// The number of time slices or processes that are read concurrently, so that their bucket requests overlap. A query that is short of
+/// memory reads one at a time.
 const ROWS_AT_ONCE: usize = 6;
 
 /// One side of a comparison, and the queries that read it.
@@ -35,31 +36,33 @@ pub(super) struct SideReader<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
     pub(super) selector: Selector,
-    /// The IDs of the types that the last range has.
+    /// The IDs of the profile types in the last time range of this side.
     pub(super) profile_types: Vec<String>,
     /// The unit of the stored values.
     pub(super) unit: String,
-    /// `None` if the side has no profiles.
+    /// The rate or average of this side, or `None` if it has no profiles.
     pub(super) reading: Option<Reading>,
     pub(super) notes: Vec<Note>,
     selection: ResolvedSelection<'a>,
-    /// The weighted sum of its whole profiles.
+    /// The weighted sum of this side's profiles, before any filter on samples.
     value: f64,
-    /// Whether only some samples of these profiles count.
+    /// Whether a stack filter, or a selector on span or trace ids, keeps only some samples of the profiles.
     is_part: bool,
-    /// Whether a filter of stacks is the reason for that.
+    /// Whether a stack filter drops some samples.
     drops_stacks: bool,
     processes: BTreeMap<u64, ProcessCost>,
     /// When the first and the last profile of each process began.
-    lives: BTreeMap<u64, (i64, i64)>,
-    /// The times that have profiles, each with the milliseconds for which these hold.
+    process_times: BTreeMap<u64, (i64, i64)>,
+    /// The periods that have profiles. Each has the start times of its first and last profile, and the milliseconds that its profiles
+    /// represent.
     spans: Vec<(i64, i64, i64)>,
-    /// The memory of the whole tree.
+    /// The memory charge for the complete call trees of this side.
     charge: Charge,
 }
 
 impl<'a> SideReader<'a> {
-    /// Reads the coverage of the ranges of a side. A range that is older than the look-back limit only leaves a note.
+    /// Reads when each process pushed profiles in the time ranges of one side. A range that is older than the look-back limit is skipped,
+    /// with a note.
     pub(super) async fn read_coverage(
         querier: &'a Querier,
         caller: &'a Caller,
@@ -82,7 +85,7 @@ impl<'a> SideReader<'a> {
             is_part: false,
             drops_stacks: false,
             processes: BTreeMap::new(),
-            lives: BTreeMap::new(),
+            process_times: BTreeMap::new(),
             spans: Vec::new(),
             charge: Charge::empty(),
         };
@@ -96,13 +99,15 @@ impl<'a> SideReader<'a> {
                 side.selection.reweigh(|_| 1.0);
                 side.value = total.sum as f64;
             }
-            // A version seldom runs for the whole range, and the rate of each side holds for the time that it ran.
+            // Drop the note about partial coverage. A version seldom runs for the whole range, and each side's rate already refers to the
+            // time in which it ran.
             side.notes = notes.into_iter().filter(|note| note.kind != "partial_coverage").collect();
-            (side.unit, side.reading) = (unit, Some(total).filter(|total| total.profiles > 0));
+            side.unit = unit;
+            side.reading = Some(total).filter(|total| total.profiles > 0);
         }
         let whole = ranges.first().zip(ranges.last()).map_or((0, 0), |(first, last)| (first.start, last.end));
         let cut = querier.range_cut(caller, whole, &side.selector.to_string(), &[]);
-        side.notes.splice(0..0, missing_data(cut, &[]));
+        side.notes.splice(0..0, missing_data_notes(cut, &[]));
         Ok(side)
     }
 
@@ -121,12 +126,12 @@ impl<'a> SideReader<'a> {
             ResolvedSelection::resolve(querier, caller, &selections, &query, None, Detail::Processes).await?;
         let total = readings.total();
         let id = profile_type.to_string();
-        // The ranges are weighted as `join_reports` weights their values.
+        // Weight each range in the same way as `join_reports`, so that the trees add up to the joined total.
         let weight = if total.measure == Measure::Rate { total.seconds } else { total.profiles as f64 };
         selection.reweigh(|factor| factor * weight);
         self.selection.append(selection);
         self.value += total.value * weight;
-        // The coverage query reads whole profiles, of which a filter of stacks or a selector on spans keeps only a part.
+        // The coverage query has the totals of whole profiles, but a stack filter or a selector on spans keeps only a part of each.
         let names_ids = self.selector.matchers().iter().any(|matcher| IdMatcher::new(matcher).is_some());
         self.drops_stacks = query.filter.drops_stacks();
         self.is_part = names_ids || self.drops_stacks;
@@ -148,8 +153,11 @@ impl<'a> SideReader<'a> {
             let fingerprint = fingerprint(&process.labels);
             let new = || ProcessCost { fingerprint, ..ProcessCost::default() };
             let known = self.processes.entry(fingerprint).or_insert_with(new);
-            let life = self.lives.entry(fingerprint).or_insert((i64::MAX, i64::MIN));
-            process.periods.iter().for_each(|period| *life = (life.0.min(period.first_ms), life.1.max(period.last_ms)));
+            let times = self.process_times.entry(fingerprint).or_insert((i64::MAX, i64::MIN));
+            process
+                .periods
+                .iter()
+                .for_each(|period| *times = (times.0.min(period.first_ms), times.1.max(period.last_ms)));
             known.cost += process.periods.iter().map(cost).sum::<f64>();
             known.sum += process.periods.iter().map(|period| period.sum as f64).sum::<f64>();
             known.levels.extend(process.periods.iter().filter_map(level));
@@ -162,13 +170,14 @@ impl<'a> SideReader<'a> {
         }
     }
 
-    /// Reads the whole trees with their weights, and returns them with what the coverage query has found.
+    /// Reads the complete call trees of this side, each with its weight. Also returns the side's totals and processes from the coverage
+    /// query.
     pub(super) async fn read_whole(&mut self) -> Result<(Observations, Vec<(TreeSet, f64)>), StatusError> {
         let processes = std::mem::take(&mut self.processes).into_values().collect();
         let mut side = Observations { reading: self.reading.clone(), processes, ..Observations::default() };
         let (trees, charge) = self.selection.tree_sets().await?;
         let trees = Vec::from_iter(trees.into_iter().zip(self.selection.list_weights()));
-        // The table needs room to put them on common paths.
+        // Charge the full size of the trees, because the comparison table needs that memory to merge their call paths.
         self.charge = charge;
         self.charge.set(trees.iter().map(|(trees, _)| trees.memory_bytes()).sum()).await;
         if let Some(reading) = side.reading.as_mut().filter(|_| self.is_part && self.value > 0.0) {
@@ -181,12 +190,12 @@ impl<'a> SideReader<'a> {
         Ok((side, trees))
     }
 
-    /// Reads which functions are own code.
+    /// Reads which functions belong to the service's own code rather than to libraries.
     pub(super) async fn read_own_code(&self) -> Result<OwnCode, StatusError> {
         let own =
             self.selection.refilter(|filter| Arc::make_mut(filter.stacks.get_or_insert_default()).is_own_only = true);
         let (table, _charge) = own.table(&FunctionMatch::All).await?;
-        off_reactor(move || OwnCode::of(table.names())).await
+        run_blocking(move || OwnCode::of(table.names())).await
     }
 
     /// Reads the lines of a function in the stacks that also pass `focus`, which is the text of a filter.
@@ -202,7 +211,7 @@ impl<'a> SideReader<'a> {
         Ok(lines)
     }
 
-    /// Adds a row for each slice of time.
+    /// Splits this side into slices of time, and adds one row per slice to the comparison table.
     pub(super) async fn read_slices(&mut self, table: Table, row: Row) -> Result<Table, StatusError> {
         let mut rows = Vec::new();
         for (from_ms, to_ms) in cut_slices(self.spans.iter().map(|span| (span.0, span.1)).collect()) {
@@ -225,16 +234,17 @@ impl<'a> SideReader<'a> {
     ) -> Result<Table, StatusError> {
         let mut rows = Vec::new();
         for fingerprint in chosen {
-            // Whole days let the longest rollups answer.
-            let (first_ms, last_ms) = self.lives[&fingerprint];
+            // Widen the range to whole days, so that the query can use the longest precomputed sums (rollups).
+            let (first_ms, last_ms) = self.process_times[&fingerprint];
             let from_ms = first_ms.div_euclid(DAY_MS) * DAY_MS;
             let to_ms = (last_ms.div_euclid(DAY_MS) + 1) * DAY_MS - 1;
-            rows.push((self.selection.of_process(fingerprint).within(from_ms, to_ms), 0));
+            rows.push((self.selection.restrict_to_process(fingerprint).within(from_ms, to_ms), 0));
         }
         self.add_rows(table, row, &rows).await
     }
 
-    /// Each row has its profiles, and the time for which its processes ran. Noise depends on the number of samples, so rows are not weighted.
+    /// Adds rows to the comparison table. Each entry of `rows` has a selection, and the milliseconds for which its processes ran. The rows
+    /// are not weighted, because noise depends on the actual number of samples.
     async fn add_rows(
         &mut self,
         mut table: Table,
@@ -245,7 +255,7 @@ impl<'a> SideReader<'a> {
         for some in rows.chunks(if QueryMemory::current().is_frugal() { 1 } else { ROWS_AT_ONCE }) {
             let read = try_join_all(some.iter().map(|(selection, _)| selection.tree_sets())).await?;
             let times = Vec::from_iter(some.iter().map(|(_, process_ms)| *process_ms));
-            table = off_reactor(move || {
+            table = run_blocking(move || {
                 read.iter().zip(times).for_each(|((parts, _), process_ms)| table.add(row, parts, process_ms));
                 table
             })

@@ -3,10 +3,11 @@
 use flamelake_analysis::compare::SLICES_MAX;
 use flamelake_model::{DAY_MS, HOUR_MS, MINUTE_MS};
 
-/// Returns the inclusive ranges of the finest round step at which at most [`SLICES_MAX`] have profiles. The sums of blocks can answer
-/// round steps.
+/// Returns the inclusive time ranges of the slices that have profiles. It uses the shortest round step that gives at most [`SLICES_MAX`]
+/// such slices. Round steps can be answered from the precomputed sums in blocks.
 ///
-/// `spans` hold all profiles. Only they count, so that short benchmarks on different days are still read profile by profile.
+/// `spans` are the periods that have profiles. The gaps between them do not count, so that short benchmark runs on different days still get
+/// one slice per profile.
 pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
     spans.sort_unstable();
     let cut = |step_ms: i64| {
@@ -21,7 +22,7 @@ pub(super) fn cut_slices(mut spans: Vec<(i64, i64)>) -> Vec<(i64, i64)> {
         Some(steps.into_iter().map(|step| (step * step_ms, (step + 1) * step_ms - 1)).collect())
     };
     let short = [1000, MINUTE_MS].into_iter().flat_map(|unit| [1, 2, 5, 10, 15, 30].map(|count| count * unit));
-    // There are no half days, because whole ones need no single profiles.
+    // There is no step of 12 hours, because whole days can be answered from precomputed sums without reading single profiles.
     let long = [1, 2, 3, 6].map(|hours| hours * HOUR_MS).into_iter().chain((0..24).map(|shift| DAY_MS << shift));
     [1, 3, 10, 30, 100, 300].into_iter().chain(short).chain(long).find_map(cut).unwrap_or_default()
 }

@@ -33,7 +33,7 @@ impl Catalog for AdvancingCatalog {
         Ok(Arc::new(state((self.given.fetch_add(1, Ordering::Relaxed) as u64 + 1).min(self.last))))
     }
 
-    fn known(&self, _tenant: &TenantId) -> Option<Arc<CatalogState>> {
+    fn cached_state(&self, _tenant: &TenantId) -> Option<Arc<CatalogState>> {
         None
     }
 }
@@ -50,7 +50,7 @@ impl Catalog for CachedCatalog {
         Ok(Arc::clone(&self.newest))
     }
 
-    fn known(&self, _tenant: &TenantId) -> Option<Arc<CatalogState>> {
+    fn cached_state(&self, _tenant: &TenantId) -> Option<Arc<CatalogState>> {
         Some(Arc::clone(&self.known))
     }
 }
@@ -169,7 +169,7 @@ async fn ask_on(
         failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    let answer = fan_out.query(&TenantId::parse_list(tenants).unwrap(), query, &Corrections::new(), 0).await?;
+    let answer = fan_out.query(&TenantId::parse_list(tenants).unwrap(), query, &CorrectionsByTenant::new(), 0).await?;
     match answer.result {
         PartialResult::Strings(found) => Ok(found.into_iter().collect()),
         other => panic!("unexpected {other:?}"),
@@ -242,7 +242,7 @@ async fn a_missing_block_is_planned_around() {
     assert_eq!(gateways.asked().len(), 4);
 }
 
-/// The catalog version has not changed, so the block cannot have been moved.
+/// A block that is still missing at the same catalog version cannot have been merged or deleted, so it counts as damaged.
 #[tokio::test]
 async fn a_block_that_stays_missing_is_excluded() {
     let ingesters = FakeSource::steady("head");
@@ -330,7 +330,7 @@ async fn ask_ring(known: u64, noted: u64, side: &Arc<FakeSource>) -> Result<usiz
         failover_timeout: Duration::from_secs(60),
         metrics: Metrics::register(&Registry::new()),
     };
-    fan_out.query(&TenantId::parse_list("t").unwrap(), &everything(), &Corrections::new(), 0).await?;
+    fan_out.query(&TenantId::parse_list("t").unwrap(), &everything(), &CorrectionsByTenant::new(), 0).await?;
     Ok(side.asked().len())
 }
 
@@ -377,7 +377,12 @@ async fn the_catalog_knows_how_old_blocks_are() {
         let range = TimeRange::since(TimestampMs(since));
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let answer = fan_out
-            .query(&TenantId::parse_list("t").unwrap(), &PartialQuery::TimeSpan(selection), &Corrections::new(), 0)
+            .query(
+                &TenantId::parse_list("t").unwrap(),
+                &PartialQuery::TimeSpan(selection),
+                &CorrectionsByTenant::new(),
+                0,
+            )
             .await
             .unwrap();
         let PartialResult::TimeSpan(Some(span)) = answer.result else { panic!("{answer:?}") };
@@ -435,7 +440,7 @@ async fn bounds_hold_for_the_whole_wherever_its_rows_are() {
             failover_timeout: Duration::from_secs(60),
             metrics: Metrics::register(&Registry::new()),
         };
-        fan_out.query(&TenantId::parse_list("t").unwrap(), &query, &Corrections::new(), 0).await
+        fan_out.query(&TenantId::parse_list("t").unwrap(), &query, &CorrectionsByTenant::new(), 0).await
     };
     for (services, fits) in [(FUNCTION_OCCURRENCES_MAX, true), (FUNCTION_OCCURRENCES_MAX + 1, false)] {
         for recent in [0, services / 2, services] {

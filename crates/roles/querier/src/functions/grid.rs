@@ -18,7 +18,7 @@ pub(crate) struct Grid {
 
 impl Grid {
     /// Builds the grid of a query. Fails with `resource_exhausted` if it has too many points.
-    pub(crate) fn of(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
+    pub(crate) fn for_query(query: &FunctionSeriesQuery) -> Result<Self, StatusError> {
         let start = query.selection.range.start().0;
         let step_ms = query.step_ms.max(1);
         let points = (i128::from(query.last_point().0) - i128::from(start)) / i128::from(step_ms) + 1;
@@ -55,17 +55,18 @@ pub(crate) fn check_points(points: i128) -> Result<(), StatusError> {
         return Ok(());
     }
     Err(StatusError::resource_exhausted(format!(
-        "the range has {points} steps, at most {POINTS_MAX} are answered: use a larger step or a shorter range"
+        "the time range has {points} steps, but at most {POINTS_MAX} are allowed: use a larger step or a shorter range"
     )))
 }
 
-/// Fails with `resource_exhausted` if the series of `count` rows would have too many values. `rows` says what the rows are.
+/// Fails with `resource_exhausted` if `count` series of `points` points each would exceed the limit on values. `rows` is the plural noun
+/// for the error message, such as "functions".
 pub(crate) fn check_values(count: usize, rows: &str, points: usize) -> Result<(), StatusError> {
     if count.saturating_mul(points) <= VALUES_MAX {
         return Ok(());
     }
     Err(StatusError::resource_exhausted(format!(
-        "{count} {rows} at {points} points are more than {VALUES_MAX} values: use a larger step, a smaller limit or a shorter range"
+        "the response is too large: {count} {rows} with {points} points each exceed the limit of {VALUES_MAX} values; use a larger step, a smaller limit or a shorter range"
     )))
 }
 
@@ -80,7 +81,7 @@ mod tests {
 
     fn grid(start: i64, end: i64, step_ms: i64) -> Result<Grid, StatusError> {
         let range = TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap();
-        Grid::of(&FunctionSeriesQuery {
+        Grid::for_query(&FunctionSeriesQuery {
             selection: Selection { profile_type: None, selector: Selector::all(), range },
             filter: SampleFilter::default(),
             functions: FunctionMatch::All,

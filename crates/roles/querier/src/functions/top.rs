@@ -29,7 +29,7 @@ pub(crate) struct TopFunctions {
     pub(crate) totals: Vec<FunctionTotals>,
     /// The number of functions before the limit was applied. A function counts once per group.
     pub(crate) found: usize,
-    /// To be added to the time of each point, see [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
+    /// The milliseconds to add to the time of each point. See [`HourlySums::align`](crate::hourly_sums::HourlySums::align).
     pub(crate) shift_ms: i64,
 }
 
@@ -43,9 +43,9 @@ impl Querier {
         limit: usize,
     ) -> Result<Option<TopFunctions>, StatusError> {
         let Some(mut query) = self.check_functions(caller, input).await? else { return Ok(Default::default()) };
-        let shift_ms = self.known_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
+        let shift_ms = self.cached_hourly_sums(caller).align(&mut query.selection.range, &mut query.step_ms);
         let query = query.covering_range();
-        let grid = Grid::of(&query)?;
+        let grid = Grid::for_query(&query)?;
         let sums = self.read_unweighted_series(caller, query.in_one_bucket(), SelfValueOwner::Innermost).await?;
         let found = sums.functions.len();
         let top = costliest(sums.functions, by, limit);
@@ -64,7 +64,7 @@ fn costliest(mut functions: Vec<PartialFunctionSeries>, by: FunctionValue, limit
     let value = |point: &FunctionPoint| i128::from(by.of(point));
     functions.sort_by_cached_key(|series| Reverse(series.points.iter().map(value).sum::<i128>()));
     functions.truncate(limit);
-    // The list is kept during the second query, where no charge covers the room for all functions.
+    // Free the unused capacity, because the list stays in memory during the second query and is not charged to the memory budget.
     functions.shrink_to_fit();
     functions
 }

@@ -78,7 +78,8 @@ impl World {
         Self { gateways: ShardedGateways::new(Arc::clone(&fakes) as _, false, TokioClock::shared()), fakes }
     }
 
-    /// Returns who answered for which block, or the error code, and after how many milliseconds. Checks that each block counts once.
+    /// Returns which store-gateway answered for each block, or the error code, and the elapsed milliseconds. Asserts that each block counts
+    /// once.
     async fn query(&self, blocks: &[u32]) -> String {
         let range = TimeRange::new(TimestampMs(0), TimestampMs(1)).unwrap();
         let request = StoreGatewayQuery {

@@ -1,5 +1,5 @@
-//! Remembers the recent calls of one querier, and chooses a store-gateway for each block from them. Any store-gateway can read any block,
-//! so the choice affects only speed and the use of caches.
+//! Tracks the recent calls of one querier, and uses them to choose a store-gateway for each block. Any store-gateway can read any block, so
+//! the choice affects only speed and cache usage.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -7,14 +7,14 @@ use std::time::Duration;
 use flamelake_api::roles::Member;
 use flamelake_model::query::QueryStats;
 
-/// All counts are halved at this interval.
+/// The interval at which the recorded counts of queries and work are halved, so that old traffic is forgotten.
 const HALF_LIFE: Duration = Duration::from_secs(60);
-/// A block with a higher count of queries is popular. It is more than one page of a user needs, because each copy of a block takes memory
-/// and requests to the bucket.
+/// A block with more recent queries than this is popular, and may be read by further store-gateways. The threshold is above what loading
+/// one web page needs, because each copy of a block costs memory and bucket requests.
 const POPULAR_ABOVE: u32 = 16;
-/// A popular block leaves its owner only if the owner has this many times the work of another candidate.
+/// A popular block is sent to another store-gateway only if its owner has at least this multiple of that store-gateway's work.
 const IMBALANCE: u64 = 2;
-/// The work of a block apart from its rows, in rows.
+/// The fixed cost of querying a block, expressed as a number of rows.
 const BLOCK_WORK: u64 = 1000;
 /// The maximum number of blocks that are remembered. At this number, the counts are halved early.
 const BLOCKS_MAX: usize = 32_768;
@@ -28,18 +28,18 @@ const REPEATS_SAVED_MAX: u32 = 4;
 #[derive(Debug)]
 struct BlockUse {
     queries: u32,
-    /// The work of its last query.
+    /// The rows that the most recent query read from this block, plus the fixed cost.
     work: u64,
 }
 
-/// What one querier has recently requested. Times are on the monotonic clock, and work is counted in rows that were read.
+/// Statistics of one querier's recent calls to store-gateways. Times are on the monotonic clock, and work is measured in rows read.
 #[derive(Debug, Default)]
 pub(super) struct Traffic {
     blocks: BTreeMap<String, BlockUse>,
     work_by_gateway: BTreeMap<String, u64>,
     silent_until: BTreeMap<String, Duration>,
     halved_at: Duration,
-    /// The time at which all repeats are available again.
+    /// The time at which the allowance for repeating slow calls is full again.
     repeats_restored_at: Duration,
 }
 
@@ -48,8 +48,8 @@ impl Traffic {
         Self { halved_at: now, ..Self::default() }
     }
 
-    /// Chooses one of the candidates, whose first is the owner. Counts the expected work at once, so that concurrent queries choose
-    /// differently, and returns it too.
+    /// Chooses a store-gateway for a block, and returns it with the expected work. The first candidate is the block's owner. The work is
+    /// recorded immediately, so that concurrent queries spread over the candidates.
     pub(super) fn assign<T: ?Sized>(
         &mut self,
         block: &str,
@@ -91,7 +91,7 @@ impl Traffic {
         self.silent_until.insert(gateway.to_owned(), now + AVOID_FOR).is_none_or(|until| now >= until)
     }
 
-    /// Takes the permission to repeat a slow call elsewhere, if one is left.
+    /// Uses up one repeat from the allowance for sending slow calls to another store-gateway. Returns false if the allowance is empty.
     pub(super) fn try_repeat(&mut self, now: Duration) -> bool {
         let restored_at = self.repeats_restored_at.max(now) + REPEAT_EVERY;
         let is_allowed = restored_at <= now + REPEAT_EVERY * REPEATS_SAVED_MAX;
@@ -101,12 +101,12 @@ impl Traffic {
         is_allowed
     }
 
-    /// Returns the permission of a repeat that was faster than the first call, because its work was not wasted.
+    /// Gives one repeat back to the allowance. Call it if the repeated call was faster than the original, so that its work was not wasted.
     pub(super) fn refund_repeat(&mut self) {
         self.repeats_restored_at = self.repeats_restored_at.saturating_sub(REPEAT_EVERY);
     }
 
-    /// Halves the counts as often as is due, and forgets what has reached 0.
+    /// Halves the counts once per elapsed half-life, and removes the entries that reach 0.
     fn age(&mut self, now: Duration) {
         let due = now.saturating_sub(self.halved_at).as_secs() / HALF_LIFE.as_secs();
         let halvings = due.max(u64::from(self.blocks.len() >= BLOCKS_MAX)).min(31);

@@ -8,7 +8,7 @@ use flamelake_model::tree::Tree;
 
 use crate::Querier;
 use crate::check::StacktracesInput;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::service::Caller;
 
 pub(super) async fn read_tree(
@@ -17,10 +17,11 @@ pub(super) async fn read_tree(
     input: &StacktracesInput,
 ) -> Result<Tree, StatusError> {
     let bytes = querier.tree_bytes(caller, input).await?;
-    off_reactor(move || Tree::from_bytes(&bytes)).await?.map_err(|error| StatusError::internal(error.to_string()))
+    run_blocking(move || Tree::from_bytes(&bytes)).await?.map_err(|error| StatusError::internal(error.to_string()))
 }
 
-/// Each line repeats all callers, so the text is far larger than the tree, and is written only as it is sent.
+/// Streams the tree as folded stacks. Each line repeats all callers, so the text is far larger than the tree and is generated only while it
+/// is sent.
 pub(super) fn write_lines(tree: &Tree) -> Body {
     let names = Vec::from_iter(tree.names().map(|name| name.replace(';', ":").replace(['\n', '\r'], " ")));
     let nodes = Vec::from_iter(tree.iter_ids());

@@ -42,7 +42,9 @@ pub(super) async fn compare(
     let querier = &routes.querier;
     let form = form(params.get("format"))?;
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| {
-        StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
+        StatusError::invalid_argument(format!(
+            "the request body could not be read, or is larger than {BODY_BYTES_MAX} bytes"
+        ))
     })?;
     let request = parse(&body)?;
     let options = check_options(&request)?;
@@ -51,12 +53,13 @@ pub(super) async fn compare(
     let candidate = list_inputs(&request, &request.candidate, "candidate", now)?;
     let work = querier.compare(&caller, [&baseline, &candidate], options);
     let mut found = Box::pin(querier.run(&caller, "compare", work)).await?;
+    // If the garbage collector has become more expensive, compare the allocations too, to find the code that causes its work.
     if found.value.blames_collector() {
         let [before, after] = [baseline, candidate].map(|ranges| {
             Vec::from_iter(ranges.into_iter().map(|it| FunctionSeriesInput { profile_type: "alloc".to_owned(), ..it }))
         });
         let work = querier.compare(&caller, [&before, &after], CompareOptions { all_functions: false, ..options });
-        // Most services have no such profiles, and the comparison stands without them.
+        // Most services have no allocation profiles. The comparison is valid without them, so an error is ignored.
         if let Ok(allocations) = Box::pin(querier.run(&caller, "compare", work)).await {
             found.value.explain_collector(&allocations.value);
         }
@@ -66,7 +69,7 @@ pub(super) async fn compare(
         OutputFormat::Markdown => ("text/markdown; charset=utf-8", Comparison::markdown),
         OutputFormat::Svg => ("image/svg+xml", Comparison::svg),
     };
-    let text = crate::merge::off_reactor(move || found.map(|found| write(&found))).await?;
+    let text = crate::merge::run_blocking(move || found.map(|found| write(&found))).await?;
     Ok(answer(text, |text| ([(header::CONTENT_TYPE, kind)], text).into_response()))
 }
 
@@ -85,7 +88,7 @@ fn form(text: &str) -> Result<OutputFormat, StatusError> {
         "" | "json" => Ok(OutputFormat::Json),
         "markdown" => Ok(OutputFormat::Markdown),
         "svg" => Ok(OutputFormat::Svg),
-        other => Err(StatusError::invalid_argument(format!("format is json, markdown or svg, not {other:?}"))),
+        other => Err(StatusError::invalid_argument(format!("format must be json, markdown or svg, not {other:?}"))),
     }
 }
 
@@ -93,16 +96,16 @@ fn check_options(request: &CompareRequest) -> Result<CompareOptions, StatusError
     let usual = CompareOptions::default();
     let confidence = request.confidence.unwrap_or(usual.confidence);
     if !(0.5..1.0).contains(&confidence) {
-        return Err(StatusError::invalid_argument("confidence is at least 0.5 and below 1"));
+        return Err(StatusError::invalid_argument("confidence must be at least 0.5 and below 1"));
     }
     let change_min = request.min_change.unwrap_or(usual.change_min);
     if !(0.0..=1.0).contains(&change_min) {
-        return Err(StatusError::invalid_argument("min_change is a fraction of the total, from 0 to 1"));
+        return Err(StatusError::invalid_argument("min_change must be a fraction of the total, from 0 to 1"));
     }
     let limit = request.limit.unwrap_or(usual.limit);
     let limit_max = if request.all_functions { LIMIT_OF_ALL_MAX } else { LIMIT_MAX };
     if !(1..=limit_max).contains(&limit) {
-        return Err(StatusError::invalid_argument(format!("limit is a number from 1 to {limit_max}")));
+        return Err(StatusError::invalid_argument(format!("limit must be a number from 1 to {limit_max}")));
     }
     let CompareRequest { by, same_load, all_functions, .. } = *request;
     Ok(CompareOptions { by, confidence, change_min, limit, same_load, all_functions })
@@ -128,7 +131,8 @@ fn list_inputs(
         ranges.push((at("more.from", &range.from)?, at("more.until", &range.until)?));
     }
     if ranges.len() > RANGES_MAX {
-        let text = format!("{name} has {} ranges, at most {RANGES_MAX} are compared", ranges.len());
+        let text =
+            format!("{name} has {} ranges, but at most {RANGES_MAX} time ranges are allowed per side", ranges.len());
         return Err(StatusError::invalid_argument(text));
     }
     if ranges.iter().zip(&ranges[1..]).any(|((_, until), (from, _))| from <= until) {

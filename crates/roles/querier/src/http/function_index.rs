@@ -41,7 +41,10 @@ pub(super) async fn list(
     let (from, until) = parse_range([("from", &params.from), ("until", &params.until)], LENGTH_MS, querier.now().0)?;
     let with_shares = matches!(&*params.shares, "1" | "true");
     if with_shares && profile_type.is_none() {
-        return Err(StatusError::invalid_argument("shares are of a profile type: give query=type_id{selector}").into());
+        return Err(StatusError::invalid_argument(
+            "the parameter shares requires a profile type: set query=TYPE_ID{SELECTOR}",
+        )
+        .into());
     }
     let limit_max = if with_shares { LIMIT_MAX_SHARES } else { LIMIT_MAX };
     let input = FunctionIndexInput {
@@ -65,10 +68,10 @@ pub(super) async fn list(
 /// Reads the search term, which is a text or a regular expression. It is required, because there are too many functions to list them all.
 fn name(params: &FunctionSearchParameters) -> Result<NameInput, StatusError> {
     match (&*params.q, &*params.regex) {
-        ("", "") => Err(StatusError::invalid_argument("say which functions: q=TEXT, or regex=")),
+        ("", "") => Err(StatusError::invalid_argument("a search term is required: set q=TEXT or regex=EXPRESSION")),
         (text, "") => Ok(NameInput::Containing(text.to_owned())),
         ("", regex) => Ok(NameInput::Regex(regex.to_owned())),
-        _ => Err(StatusError::invalid_argument("give q or regex, not both")),
+        _ => Err(StatusError::invalid_argument("set either the parameter q or the parameter regex, not both")),
     }
 }
 
@@ -122,7 +125,7 @@ async fn shares(
     };
     let Some(query) = querier.check_functions(caller, &asked).await? else { return Ok(Default::default()) };
     let query = query.covering_range();
-    let grid = Grid::of(&query)?;
+    let grid = Grid::for_query(&query)?;
     grid.check(index.count_occurrences())?;
     let series = querier.read_unweighted_series(caller, query, SelfValueOwner::Innermost).await?;
     Ok(Some(Shares::of(grid, series)))

@@ -62,7 +62,7 @@ fn document(top: Option<TopFunctions>, unit: String) -> Result<FunctionTimeline,
         let functions = Vec::new();
         return Ok(FunctionTimeline { unit, step_ms: 0, timestamps, totals, groups, functions, found: 0 });
     };
-    let grid = Grid::of(&query)?;
+    let grid = Grid::for_query(&query)?;
     let group = |values: Vec<Option<String>>| -> BTreeMap<String, String> {
         let pairs = query.group_by.iter().cloned().zip(values);
         pairs.filter_map(|(name, value)| Some((name, value?))).collect()
@@ -101,7 +101,9 @@ pub(super) fn functions(params: &ReadingsParameters) -> Result<FunctionsInput, S
         (true, "") => Ok(FunctionsInput::All),
         (false, "") => Ok(FunctionsInput::Names(params.function.clone())),
         (true, regex) => Ok(FunctionsInput::Regex(regex.to_owned())),
-        (false, _) => Err(StatusError::invalid_argument("give function or regex, not both")),
+        (false, _) => {
+            Err(StatusError::invalid_argument("set either the parameter function or the parameter regex, not both"))
+        }
     }
 }
 
@@ -120,7 +122,7 @@ pub(super) fn by(text: &str) -> Result<FunctionValue, StatusError> {
         return Ok(FunctionValue::default());
     }
     FunctionValue::parse(text)
-        .ok_or_else(|| StatusError::invalid_argument(format!("by is self or total, not {text:?}")))
+        .ok_or_else(|| StatusError::invalid_argument(format!("the parameter by must be self or total, not {text:?}")))
 }
 
 /// Parses the parameter `limit`, which must be between 1 and `max`.
@@ -129,7 +131,7 @@ pub(super) fn limit(text: &str, default: usize, max: usize) -> Result<usize, Sta
         return Ok(default);
     }
     let given = text.parse().ok().filter(|limit| (1..=max).contains(limit));
-    given.ok_or_else(|| StatusError::invalid_argument(format!("limit is a number from 1 to {max}, not {text:?}")))
+    given.ok_or_else(|| StatusError::invalid_argument(format!("limit must be a number from 1 to {max}, not {text:?}")))
 }
 
 #[cfg(test)]

@@ -19,7 +19,8 @@ use crate::overview::FindingSource;
 use crate::service::Caller;
 
 impl Querier {
-    /// Returns the route of overviews. It stands apart from [`Self::http`], because it needs the findings, which need the querier.
+    /// Returns the route `/api/v1/overview`. It is separate from [`Self::http`] because it needs the findings service, which is created
+    /// after the querier.
     pub fn overview_http(&self, tenancy: Tenancy, findings: FindingSource) -> Router {
         Router::new()
             .route("/api/v1/overview", get(overview))
@@ -28,7 +29,7 @@ impl Querier {
     }
 }
 
-/// What all three routes take.
+/// The parameters that the routes for overviews, traces and empty results have in common.
 struct Request {
     caller: Caller,
     kind: String,
@@ -51,7 +52,7 @@ async fn overview(
     RawQuery(query): RawQuery,
 ) -> Result<Response, HttpError> {
     let Request { caller, selector, range, .. } = Request::new(&routes, &headers, &Params::new(query))?;
-    let read = Box::pin(routes.querier.overview(&caller, &selector, range, &findings));
+    let read = Box::pin(routes.querier.overview(&caller, &selector, range.0, range.1, &findings));
     let overview = routes.querier.run(&caller, "overview", read).await?;
     json(overview.map(|overview| move || Ok(overview))).await
 }

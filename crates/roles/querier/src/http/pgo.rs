@@ -18,7 +18,7 @@ use prost::Message as _;
 
 use super::{Params, Routes, answer};
 use crate::check::{SampleFilterInput, StacktracesInput};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 
 /// The profile type under which Go's CPU profiles are stored.
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
@@ -38,7 +38,7 @@ pub(super) async fn go(
     let (start, end) = params.range(["from", "until"], LENGTH_MS, querier.now().0)?;
     if !params.stack_filter().stacks.is_empty() {
         return Err(StatusError::invalid_argument(
-            "the compiler needs the real stacks: leave out the filter of stacks",
+            "a profile for profile-guided optimisation must have unfiltered stacks: remove the stack filter",
         )
         .into());
     }
@@ -59,14 +59,14 @@ pub(super) async fn go(
     };
     let profile = querier.run(&caller, "pgo", querier.pprof(&caller, &input)).await?;
     if profile.value.sample.is_empty() {
-        let why = format!("no {} profile of {} in this range", input.profile_type, input.label_selector);
+        let why = format!("no {} profile matches {} in this time range", input.profile_type, input.label_selector);
         return Err(StatusError::new(ErrorCode::NotFound, why).into());
     }
     if let Some(why) = go_pgo_refusal(&profile.value) {
         return Err(StatusError::new(ErrorCode::FailedPrecondition, why).into());
     }
     let excluded = profile.excluded;
-    let packed = off_reactor(move || pack(&profile.value)).await??;
+    let packed = run_blocking(move || pack(&profile.value)).await??;
     let headers = [
         (header::CONTENT_TYPE, "application/octet-stream"),
         (header::CONTENT_DISPOSITION, r#"attachment; filename="default.pgo""#),
@@ -87,7 +87,7 @@ fn selector(service: &str, query: &str) -> Result<String, StatusError> {
         matchers.push(Matcher::new(label_name::SERVICE_NAME, MatchOp::Equal, service)?);
     }
     if matchers.is_empty() {
-        return Err(StatusError::invalid_argument("say which service: ?service=NAME, or query={…}"));
+        return Err(StatusError::invalid_argument("a service is required: set service=NAME or query={…}"));
     }
     Ok(Selector::from_matchers(matchers).to_string())
 }

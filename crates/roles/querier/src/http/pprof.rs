@@ -1,4 +1,4 @@
-//! `/api/v1/pprof` returns a merged profile as a pprof file, with a filter of stacks and with the labels of samples if they are wanted.
+//! `/api/v1/pprof` returns a merged profile as a pprof file. On request, it applies a stack filter and keeps the labels of samples.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use super::selector::TypedSelector;
 use super::{GROUP_BY_MAX, Routes, answer, stacktraces};
 use crate::Querier;
 use crate::check::{SampleFilterInput, StacktracesInput};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::service::Caller;
 
 pub(super) async fn export(
@@ -43,11 +43,12 @@ pub(super) async fn respond(
     input: &StacktracesInput,
 ) -> Result<Response, HttpError> {
     let profile = querier.run(caller, "pprof", querier.pprof(caller, input)).await?;
-    let bytes = off_reactor(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?;
+    let bytes = run_blocking(move || profile.map(|profile| with_labels(profile).encode_to_vec())).await?;
     Ok(answer(bytes, |bytes| ([(header::CONTENT_TYPE, "application/octet-stream")], bytes).into_response()))
 }
 
-/// Turns the marks at the roots of stacks into the labels that they stand for.
+/// Restores the labels of samples. During the merge, each label is encoded as a synthetic frame at the root of the stack; this replaces
+/// those frames with pprof labels.
 fn with_labels(mut profile: Profile) -> Profile {
     let Some(mark) = profile.string_table.iter().position(|text| text == LABEL_MARK) else { return profile };
     let marks = profile.function.extract_if(.., |function| function.name == mark as i64);

@@ -1,4 +1,5 @@
-//! `/api/v1/readings` returns what a person reads about a selection, and `/api/v1/readings/types` lists its kinds of measurement.
+//! `/api/v1/readings` returns the rate or average of a selection with optional tables, and `/api/v1/readings/types` lists its kinds of
+//! measurement.
 
 use std::sync::Arc;
 
@@ -48,7 +49,7 @@ pub(super) async fn types(
     let params = with_form(query, body).await?;
     let (_, selector) = split("query", params.get("query"))?;
     let (from, until) = params.range(["from", "until"], HOUR_MS, querier.now().0)?;
-    let kinds = querier.kinds(&caller, &selector, (from.0, until.0));
+    let kinds = querier.list_selected_kinds(&caller, &selector, from.0, until.0);
     let kinds = Box::pin(querier.run(&caller, "readings-types", kinds)).await?;
     json(kinds.map(|kinds| move || Ok(kinds))).await
 }
@@ -56,10 +57,14 @@ pub(super) async fn types(
 /// Reads the parameters of the query string, followed by those of a form in the body.
 pub(super) async fn with_form(query: Option<String>, body: Body) -> Result<Params, StatusError> {
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await.map_err(|_| {
-        StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
+        StatusError::invalid_argument(format!(
+            "the request body could not be read, or is larger than {BODY_BYTES_MAX} bytes"
+        ))
     })?;
     if body.starts_with(b"{") {
-        return Err(StatusError::invalid_argument("the body is JSON: send the parameters as a form"));
+        return Err(StatusError::invalid_argument(
+            "this route does not accept a JSON body: send the parameters as a URL-encoded form",
+        ));
     }
     let mut params = Params::new(query);
     params.0.extend(url::form_urlencoded::parse(&body).into_owned());
@@ -94,11 +99,12 @@ fn input(params: &Params, now: TimestampMs) -> Result<ReadingsInput, StatusError
 
 fn parts(lists: &[String]) -> Result<Vec<Part>, StatusError> {
     let names = lists.iter().flat_map(|text| text.split(',')).map(str::trim).filter(|name| !name.is_empty());
-    let invalid = |error: ValueError| StatusError::invalid_argument(format!("include has an {error}"));
+    let invalid = |error: ValueError| StatusError::invalid_argument(format!("the parameter include has an {error}"));
     names.map(|name| Part::deserialize(StrDeserializer::new(name)).map_err(invalid)).collect()
 }
 
 fn number<T: std::str::FromStr>(name: &str, text: &str) -> Result<Option<T>, StatusError> {
-    let invalid = |_| StatusError::invalid_argument(format!("{name} is a whole number of at least 0, not {text:?}"));
+    let invalid =
+        |_| StatusError::invalid_argument(format!("{name} must be a whole number of at least 0, not {text:?}"));
     (!text.is_empty()).then(|| text.parse().map_err(invalid)).transpose()
 }

@@ -37,7 +37,7 @@ impl Catalog for Empty {
         Ok(Arc::default())
     }
 
-    fn known(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
+    fn cached_state(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
         None
     }
 }

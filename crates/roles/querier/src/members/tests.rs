@@ -134,7 +134,7 @@ async fn blocks_go_to_their_owners_and_on_to_the_next() {
     assert_eq!(ask([&[DOWN], &[], &[]]).await.unwrap(), ("b:0 b:1 b:3".to_owned(), 2));
     assert_eq!(ask([&[DOWN; 3], &[DOWN; 3], &[]]).await.unwrap(), ("c:0 c:1 c:3".to_owned(), 2));
     assert_eq!(ask([&[DOWN; 3], &[DOWN; 3], &[DOWN; 3]]).await.unwrap_err().code, DOWN);
-    // Another store-gateway would miss the block too, so the error goes to the querier, which plans again.
+    // Another store-gateway would not find the block either, so the error is returned and the querier plans again.
     assert_eq!(ask([&[ErrorCode::NotFound], &[], &[]]).await.unwrap_err().code, ErrorCode::NotFound);
     assert_eq!(ask_gateways(members([]), &[]).await.unwrap().1, 0);
 }
@@ -154,7 +154,7 @@ async fn partial_results_name_who_was_not_reached() {
         .unwrap();
     assert_eq!(asked.stats.excluded, ["ingester b: down"]);
     assert_eq!(found(asked).0, "a");
-    // Partial results excuse only unreachable members. Other errors still fail the query.
+    // Partial results tolerate only unreachable members. Other errors still fail the query.
     let damaged = members([("a", &[ErrorCode::Internal])]);
     let asked = AllIngesters { members: damaged.ingesters(), marking: BTreeSet::new(), partial: true, failover: None }
         .query(&request, &MarkedIngesters::Unknown)
@@ -192,7 +192,7 @@ async fn a_query_waits_for_the_first_gateway() {
     assert_eq!(ask_gateways(Arc::new(LateGateways::default()), &["0"]).await.unwrap(), ("a:0".to_owned(), 1));
 }
 
-/// Asks `a` and `b`, which open marks, and `old`, which does not.
+/// Queries three ingesters: `a` and `b`, which record marks in the catalog, and `old`, which does not.
 async fn ask_marked(marked: MarkedIngesters) -> String {
     let request =
         IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks: Vec::new(), query: query() };
@@ -215,5 +215,5 @@ fn an_ingester_gets_only_its_own_watermarks() {
     let mark = |log: &str| flamelake_api::roles::Watermark { log: log.to_owned(), through: 1 };
     let watermarks = vec![mark("i1/a"), mark("i1/b"), mark("i10/a"), mark("i2/a")];
     let request = IngesterQuery { tenant: TenantId::anonymous(), catalog_version: 1, watermarks, query: query() };
-    assert_eq!(request_for("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);
+    assert_eq!(request_for_ingester("i1", &request).watermarks, [mark("i1/a"), mark("i1/b")]);
 }

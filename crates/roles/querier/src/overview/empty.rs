@@ -1,4 +1,4 @@
-//! Says why a selection is empty although its service has profiles, and what to look at instead.
+//! Explains why a query has found nothing although its service has profiles, and suggests queries that have results.
 
 use std::collections::BTreeSet;
 
@@ -12,11 +12,11 @@ use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 
-use super::source::{Source, keep_matchers, of_whole_service, service_of, write_labels};
+use super::source::{KindProfiles, keep_matchers, service_of, widen_to_service, write_labels};
 use crate::Querier;
 use crate::service::Caller;
 
-/// The maximum number of further kinds, or of parts of a trace, that are offered.
+/// The maximum number of other kinds of measurement, or of parts of a trace, that are suggested.
 const OFFERS_MAX: usize = 4;
 
 fn id_of(matcher: &Matcher) -> Option<RequestId> {
@@ -37,7 +37,7 @@ fn offer(text: String, kind: &str, selection: &Selection) -> NextStep {
 }
 
 impl Querier {
-    /// Explains why a kind or a type has nothing in a selection.
+    /// Explains why a selection has no samples of `name`, which is a kind of measurement or a profile type.
     pub(crate) async fn explain_empty(
         &self,
         caller: &Caller,
@@ -45,8 +45,10 @@ impl Querier {
         selector: &str,
         range: (i64, i64),
     ) -> Result<EmptyReason, StatusError> {
-        let Some(selection) = self.select_series(caller, selector, range).await? else { return Ok(Default::default()) };
-        let all_types = self.list_types(caller, &of_whole_service(&selection)).await?;
+        let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? else {
+            return Ok(Default::default());
+        };
+        let all_types = self.list_types(caller, &widen_to_service(&selection)).await?;
         if all_types.is_empty() {
             return Ok(EmptyReason::default());
         }
@@ -79,6 +81,7 @@ impl Querier {
         self.execute(caller, PartialQuery::LabelValues { selection: selection.clone(), name: name.to_owned() }).await
     }
 
+    /// Explains an empty result for a kind of measurement that the service does not send.
     async fn explain_type(
         &self,
         caller: &Caller,
@@ -88,7 +91,7 @@ impl Querier {
         let (sources, missing) = self.list_sources(caller, selection).await?;
         let id = if is_full_id(name) { name } else { usual_type(name) };
         let wanted = list_kinds(&[id.to_owned()]).remove(0);
-        // An unknown name has CPU time as its usual type.
+        // `usual_type` returns the CPU type for names that it does not recognise, so that result counts only if the name is really `cpu`.
         let is_known = is_full_id(name) || wanted.name != "cpu" || name == "cpu";
         let mut text =
             format!("There are no {} profiles in this range.", title_of(if is_known { &wanted.name } else { name }));
@@ -96,7 +99,7 @@ impl Querier {
             text.clone_from(&advice.text);
         }
         let step =
-            |source: &Source<'_>| NextStep { text: format!("Show {}", source.title()), to: source.destination() };
+            |source: &KindProfiles<'_>| NextStep { text: format!("Show {}", source.title()), to: source.destination() };
         Ok(EmptyReason {
             reason: "no_type".to_owned(),
             text,
@@ -104,17 +107,18 @@ impl Querier {
         })
     }
 
-    /// `matching` has the types that the labels do select.
+    /// Explains an empty result that is caused by the label matchers. `matching` lists the profile types in which these matchers do find
+    /// series.
     async fn explain_labels(
         &self,
         caller: &Caller,
-        source: &Source<'_>,
+        source: &KindProfiles<'_>,
         selection: &Selection,
         matching: &[String],
     ) -> Result<EmptyReason, StatusError> {
         let kind = &source.kind.name;
         let title = title_of(kind);
-        let whole = of_whole_service(selection);
+        let whole = widen_to_service(selection);
         let mut found = EmptyReason {
             reason: "no_match".to_owned(),
             text: format!("No {title} profile in this range has {}.", write_labels(selection)),
@@ -143,6 +147,7 @@ impl Querier {
         Ok(found)
     }
 
+    /// Explains an empty result for a trace or span id, and suggests the services and kinds in which that request does have samples.
     async fn explain_id(
         &self,
         caller: &Caller,

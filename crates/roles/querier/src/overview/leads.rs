@@ -1,4 +1,4 @@
-//! Turns what stands out in a service into sentences that name a function and its line.
+//! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
 use flamelake_analysis::amount::format_reading;
 use flamelake_analysis::overview::level::{find_growth, least_difference};
@@ -8,19 +8,20 @@ use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_model::label_meaning::Meaning;
 use flamelake_model::{MINUTE_MS, StatusError};
 
-use super::source::{Measured, Source};
+use super::source::{KindProfiles, Measurement};
 
-/// A pod is named if it has this share of a deviation.
+/// A lead names a pod if that pod has at least this share of the cost during a deviation.
 const POD_SHARE_MIN: f64 = 0.7;
-/// A function is named if it has this share of an increase.
+/// A lead names a function if that function accounts for more than this share of an increase.
 const FUNCTION_SHARE_MIN: f64 = 0.25;
-/// A release stands out if a process costs this many times as much as before.
+/// A release is reported if its cost per process is at least this multiple of the previous release's.
 const RELEASE_FACTOR_MIN: f64 = 1.15;
-/// The maximum number of functions that are named for their waiting.
+/// The maximum number of leads about functions that wait.
 const WAITS_MAX: usize = 2;
 
-/// Finds the function whose cost has grown most, if it explains a good part of the growth. `scale` gives the factor of each side.
-fn find_grown(sides: [&Measured; 2], scale: fn(&Reading) -> f64) -> Option<&PlacedFunction> {
+/// Finds the function whose cost has grown most from the first side to the second, if it explains enough of the total growth. `scale`
+/// returns the factor by which the costs of a side are multiplied.
+fn find_grown(sides: [&Measurement; 2], scale: fn(&Reading) -> f64) -> Option<&PlacedFunction> {
     let [before, after] = sides;
     let totals = sides.map(|side| side.totals.total());
     let [old_scale, new_scale] = totals.each_ref().map(scale);
@@ -41,10 +42,11 @@ fn lead(kind: &str, text: &str, function: Option<&PlacedFunction>, mut to: Desti
     Lead { kind: kind.to_owned(), text: format!("{text}, most of all in {function}."), place: place.clone(), to }
 }
 
-/// Explains the steady growth of a state, or else the largest deviation upwards. `usual` has the profiles of the usual level.
+/// Describes the steady growth of a state, such as memory in use, or else the largest rise above the usual level. `usual` selects the
+/// profiles from which the usual level was computed.
 pub(super) async fn explain_change(
-    source: &Source<'_>,
-    usual: &Source<'_>,
+    source: &KindProfiles<'_>,
+    usual: &KindProfiles<'_>,
     overview: &KindOverview,
     points: &[(i64, f64)],
     pod_label: Option<&str>,
@@ -62,7 +64,7 @@ pub(super) async fn explain_change(
 
     let Some(level) = overview.usual else { return Ok(None) };
     let Some(deviation) = deviations.iter().find(|deviation| deviation.value > level) else { return Ok(None) };
-    // The profile that reaches into the first step has begun before it.
+    // Start one step early, because the profile that covers the start of the deviation began before it.
     let mut window = source.within(deviation.from_ms - overview.step_ms, deviation.until_ms);
     let during = window.measure(pod_label).await?;
     let before = usual.measure(None).await?;
@@ -79,7 +81,7 @@ pub(super) async fn explain_change(
 }
 
 /// Names the functions in which much time is spent waiting for a lock, or waiting within a request.
-pub(super) fn find_waits(kinds: &[(&Source<'_>, &Measured)]) -> Vec<Lead> {
+pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lead> {
     let cost_in = |is_kind: fn(&str) -> bool, name: &str| {
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
@@ -92,7 +94,7 @@ pub(super) fn find_waits(kinds: &[(&Source<'_>, &Measured)]) -> Vec<Lead> {
             continue;
         }
         for PlacedFunction { function, place, value, .. } in measured.functions.iter().take(WAITS_MAX) {
-            // Wall-clock time includes the time on a CPU, so without a CPU profile it says nothing about waiting.
+            // Wall-clock time includes CPU time, which must be subtracted. Without a CPU profile, the waiting time is unknown.
             let running = if source.kind.name == "wall" { cost_in(|kind| kind == "cpu", function) } else { Some(0.0) };
             let Some(waiting) = running.map(|running| value - running).filter(|it| *it >= least) else { continue };
             let is_for_lock = cost_in(is_lock, function).is_some_and(|cost| cost >= waiting / 2.0);
@@ -106,7 +108,8 @@ pub(super) fn find_waits(kinds: &[(&Source<'_>, &Measured)]) -> Vec<Lead> {
             waits.push((is_in_requests, waiting, Lead { kind: "waiting".to_owned(), text, place: place.clone(), to }));
         }
     }
-    // Go's mutex profile has the line that unlocks. Its block profile has the line that waits, and so comes first.
+    // Waits within requests sort first. In Go they come from the block profile, which shows the line that waits, whereas the mutex profile
+    // shows the line that unlocks.
     waits.sort_by(|one, other| other.0.cmp(&one.0).then(other.1.total_cmp(&one.1)));
     let mut leads = Vec::<Lead>::new();
     for (_, _, lead) in waits {
@@ -117,8 +120,9 @@ pub(super) fn find_waits(kinds: &[(&Source<'_>, &Measured)]) -> Vec<Lead> {
     leads
 }
 
-/// Compares the newest version with the one before it, if it began in the range and costs clearly more per process.
-pub(super) async fn find_release(source: &Source<'_>) -> Result<Option<Lead>, StatusError> {
+/// Returns a lead if the newest version of the service began within the range, and costs clearly more per process than the previous
+/// version.
+pub(super) async fn find_release(source: &KindProfiles<'_>) -> Result<Option<Lead>, StatusError> {
     let Some(label) = source.find_label(Meaning::list_names(&[Meaning::Version])) else { return Ok(None) };
     let mut versions = source.read_groups(label).await?;
     versions.sort_by_key(|group| group.reading.first_ms);

@@ -1,4 +1,4 @@
-//! The profiles of one kind of measurement in one service, and the few reads from which overviews and traces are built.
+//! Selects the profiles of one kind of measurement in one service, and runs the queries from which overviews and trace reports are built.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -20,22 +20,22 @@ use flamelake_runtime::query_memory::Charge;
 
 use crate::Querier;
 use crate::budget::in_budget;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::selection::{Detail, ResolvedSelection};
 use crate::service::Caller;
 
-/// A shorter step than the usual interval of pushes would only show their jitter.
+/// The shortest step of a series. A step below the usual interval between pushes would only show the jitter of the pushes.
 const STEP_MIN_MS: i64 = 15 * SECOND_MS;
-/// The number of functions that are kept, to find the one that has grown.
+/// The number of costliest functions that are kept per measurement. The search for the function that has grown considers only these.
 const FUNCTIONS_MAX: usize = 500;
 
-/// The profiles of one kind.
+/// The selected profiles of one kind of measurement, such as CPU time or memory in use, with methods to query them.
 #[derive(Clone)]
-pub(super) struct Source<'a> {
+pub(super) struct KindProfiles<'a> {
     querier: &'a Querier,
     caller: &'a Caller,
     pub(super) kind: Kind,
-    /// One for each stored type, with the selector that the type needs. All have the range of `selection`.
+    /// One selection per stored profile type of this kind. [`Self::selections`] adds the matchers and the range of `selection` to each.
     typed: Vec<Selection>,
     /// The request's selection, without a type and without the matchers on `absent_labels`.
     selection: Selection,
@@ -45,18 +45,18 @@ pub(super) struct Source<'a> {
     pub(super) absent_labels: Vec<String>,
 }
 
-/// The readings of a source with its own functions.
-pub(super) struct Measured {
+/// The totals and the costliest functions of one kind of measurement.
+pub(super) struct Measurement {
     pub(super) totals: Totals,
-    /// The costliest first.
+    /// The functions of the service's own code, costliest first. If there is no own code, all functions are ranked.
     pub(super) functions: Vec<PlacedFunction>,
-    /// The filter of stacks that was applied.
+    /// The text of the stack filter that was applied. Empty if all stacks count.
     pub(super) stacks: String,
     /// Keeps the memory of `totals` charged to the query.
     _charges: Vec<Charge>,
 }
 
-impl Measured {
+impl Measurement {
     pub(super) fn points(&self) -> Vec<(i64, f64)> {
         points_of(&self.totals)
     }
@@ -88,35 +88,36 @@ pub(super) fn keep_matchers(selection: &Selection, keep: impl Fn(&Matcher) -> bo
     Selection { selector: Selector::from_matchers(matchers), ..selection.clone() }
 }
 
-/// Drops the matchers that do not select services or tenants.
-pub(super) fn of_whole_service(selection: &Selection) -> Selection {
+/// Widens a selection to whole services: it keeps only the matchers on the service name and the tenant.
+pub(super) fn widen_to_service(selection: &Selection) -> Selection {
     keep_matchers(selection, |matcher| [label_name::SERVICE_NAME, label_name::TENANT_ID].contains(&matcher.name()))
 }
 
-/// Writes the matchers of a selection as a destination has them.
+/// Formats the matchers of a selection for [`Destination::labels`]: without braces, and without the matcher on the service name.
 pub(super) fn write_labels(selection: &Selection) -> String {
     let text = keep_matchers(selection, |matcher| !names_service(matcher)).selector.to_string();
     text[1..text.len() - 1].to_owned()
 }
 
 impl Querier {
-    /// Validates a selector and a range. Returns `None` if the range is too old.
-    pub(super) async fn select_series(
+    /// Validates a selector and a range. Returns `None` if the range is older than the look-back limit.
+    pub(super) async fn check_selection(
         &self,
         caller: &Caller,
         selector: &str,
-        (start, end): (i64, i64),
+        start: i64,
+        end: i64,
     ) -> Result<Option<Selection>, StatusError> {
         self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await
     }
 
-    /// Lists the main kinds of the selected services, and those that they could send besides.
+    /// Lists the main kinds of measurement that the selected services send, and the kinds that their SDK supports but they do not send.
     pub(super) async fn list_sources<'a>(
         &'a self,
         caller: &'a Caller,
         selection: &Selection,
-    ) -> Result<(Vec<Source<'a>>, Vec<MissingKind>), StatusError> {
-        let whole = of_whole_service(selection);
+    ) -> Result<(Vec<KindProfiles<'a>>, Vec<MissingKind>), StatusError> {
+        let whole = widen_to_service(selection);
         let label_names = SDK_LABELS.iter().chain([&label_name::PROFILE_TYPE]).map(|name| (*name).to_owned()).collect();
         let query = PartialQuery::Series { selection: whole, label_names };
         let sets: BTreeSet<Labels> = self.execute(caller, query).await?;
@@ -133,14 +134,15 @@ impl Querier {
         Ok((sources, missing))
     }
 
-    /// Selects a kind. Matchers on labels that it lacks are left out, because they would leave nothing.
+    /// Selects the profiles of one kind of measurement. Matchers on labels that these profiles lack are ignored, because the result would
+    /// be empty.
     pub(super) async fn open_source<'a>(
         &'a self,
         caller: &'a Caller,
         kind: Kind,
         selection: &Selection,
-    ) -> Result<Source<'a>, StatusError> {
-        let whole = of_whole_service(selection);
+    ) -> Result<KindProfiles<'a>, StatusError> {
+        let whole = widen_to_service(selection);
         let name = if kind.types.len() == 1 { &kind.types[0] } else { &kind.name };
         let typed = self.resolve_types(caller, name, &whole).await?.selections;
         let mut label_names = BTreeSet::new();
@@ -153,21 +155,30 @@ impl Querier {
         let absent = selection.selector.matchers().iter().filter(|matcher| is_absent(matcher));
         let absent_labels = absent.map(|matcher| matcher.name().to_owned()).collect();
         let selection = keep_matchers(selection, |matcher| !is_absent(matcher));
-        Ok(Source { querier: self, caller, kind, typed, selection, stacks: String::new(), label_names, absent_labels })
+        Ok(KindProfiles {
+            querier: self,
+            caller,
+            kind,
+            typed,
+            selection,
+            stacks: String::new(),
+            label_names,
+            absent_labels,
+        })
     }
 }
 
-impl<'a> Source<'a> {
+impl<'a> KindProfiles<'a> {
     pub(super) fn range(&self) -> (i64, i64) {
         (self.selection.range.start().0, self.selection.range.end().0)
     }
 
-    /// Whether the limits allow a query from this time on.
+    /// Whether `from_ms` is within the look-back limit.
     pub(super) fn can_read(&self, from_ms: i64) -> bool {
         self.querier.now().retained_range(self.querier.limits(self.caller).lookback).start().0 <= from_ms
     }
 
-    /// Returns the same profiles in another range, as far as the limits allow.
+    /// Returns the same selection with another time range. If the new start is older than the look-back limit, the current start is kept.
     pub(super) fn within(&self, from_ms: i64, until_ms: i64) -> Self {
         let from_ms = if self.can_read(from_ms) { from_ms } else { self.range().0 };
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(until_ms)).unwrap_or(self.selection.range);
@@ -183,7 +194,7 @@ impl<'a> Source<'a> {
         Self { stacks: stacks.to_owned(), ..self.clone() }
     }
 
-    /// Returns the first of some labels that the profiles have.
+    /// Returns the first label in `names` that the selected profiles have.
     pub(super) fn find_label(&self, names: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
         names.into_iter().find(|name| self.label_names.contains(*name))
     }
@@ -219,8 +230,12 @@ impl<'a> Source<'a> {
         self.typed.iter().map(narrow).collect()
     }
 
-    /// Reads the series of the stacks that matter. Where idle threads count, these are the stacks of requests, or else of own code.
-    pub(super) async fn measure_what_matters(&self, group_by: Option<&str>) -> Result<Measured, StatusError> {
+    /// Like [`Self::measure`], but ignores idle threads in profiles that include them, such as wall-clock profiles. It keeps the stacks
+    /// that serve requests or, if no stack does, the stacks with own code.
+    pub(super) async fn measure_without_idle_threads(
+        &self,
+        group_by: Option<&str>,
+    ) -> Result<Measurement, StatusError> {
         for stacks in [IN_REQUESTS, "own"].into_iter().filter(|_| has_idle_threads(&self.kind)) {
             let measured = self.with_stacks(stacks).measure(group_by).await?;
             if measured.totals.total().sum != 0 {
@@ -230,17 +245,18 @@ impl<'a> Source<'a> {
         self.measure(group_by).await
     }
 
-    /// Reads the series, its groups, and the own functions.
-    pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measured, StatusError> {
+    /// Reads the time series, the totals by the label `group_by`, and the costliest functions of the service's own code.
+    pub(super) async fn measure(&self, group_by: Option<&str>) -> Result<Measurement, StatusError> {
         in_budget(|| async {
             let (weighted, totals, charges) = Box::pin(self.read_totals(group_by, Detail::Samples)).await?;
             let functions = Box::pin(rank_functions(&weighted, &totals.total())).await?;
-            Ok(Measured { totals, functions, stacks: self.stacks.clone(), _charges: charges })
+            Ok(Measurement { totals, functions, stacks: self.stacks.clone(), _charges: charges })
         })
         .await
     }
 
-    /// Reads the sums of the own functions. A request has no rate.
+    /// Ranks the functions of own code by their unweighted sums. This is for the samples of a single trace or span, which have no
+    /// meaningful rate.
     pub(super) async fn sum_functions(&self, total: &Reading) -> Result<Vec<PlacedFunction>, StatusError> {
         let all =
             ResolvedSelection::unweighted(self.querier, self.caller, &self.selections(), &SampleFilter::default());
@@ -283,7 +299,8 @@ impl<'a> Source<'a> {
     }
 }
 
-/// Ranks the own functions, or all functions if there is no own code. One table of lines gives both their costs and their places.
+/// Ranks the functions of the service's own code, or all functions if there is no own code. A single query by source line gives both their
+/// costs and their locations.
 async fn rank_functions(
     selection: &ResolvedSelection<'_>,
     total: &Reading,
@@ -296,7 +313,7 @@ async fn rank_functions(
         });
         let (table, _charge) = by_line.table(&FunctionMatch::All).await?;
         let unit = total.value_unit.clone();
-        let functions = off_reactor(move || table.placed_functions(FUNCTIONS_MAX, &unit)).await?;
+        let functions = run_blocking(move || table.placed_functions(FUNCTIONS_MAX, &unit)).await?;
         if !functions.is_empty() {
             return Ok(functions);
         }

@@ -15,23 +15,24 @@ use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::{SECOND_MS, StatusError, TimeRange, TimestampMs, label_name};
 
 use super::leads::find_waits;
-use super::source::{Source, of_whole_service};
+use super::source::{KindProfiles, widen_to_service};
 use crate::Querier;
-use crate::selection::missing_data;
+use crate::selection::missing_data_notes;
 use crate::service::Caller;
 
-/// The maximum number of parts, of functions in a part, and of services whose waiting is read.
+/// The limits of a trace report: its parts (one per service and kind of measurement), the functions per part, and the services whose
+/// waiting time is read.
 const PARTS_MAX: usize = 24;
 const FUNCTIONS_MAX: usize = 3;
 const SERVICES_MAX: usize = 8;
-/// The profiles of one moment begin at most this long before and after each other.
+/// The margin before and after a request's profiles, within which other profiles count as concurrent with the request.
 const MOMENT_MS: i64 = 30 * SECOND_MS;
 
 const NOT_FOUND: &str = "No sample in the range has this id. Most profilers label a request only while it runs on a CPU, so it \
     probably waited, or ran for less than 10 ms. It can also be outside the range, or come from an SDK without tracing.";
 
 impl Querier {
-    /// Looks for a request in the services of a selector.
+    /// Finds the samples of a trace or span in the services that match a selector, and what these services were waiting for.
     pub(crate) async fn find_trace(
         &self,
         caller: &Caller,
@@ -44,7 +45,7 @@ impl Querier {
             RequestId::Trace(id) => report.trace_id.clone_from(id),
             RequestId::Span(id) => report.span_id.clone_from(id),
         }
-        if let Some(selection) = self.select_series(caller, selector, range).await? {
+        if let Some(selection) = self.check_selection(caller, selector, range.0, range.1).await? {
             let (sources, _) = Box::pin(self.list_sources(caller, &selection)).await?;
             let mut places = Box::pin(self.add_parts(caller, id, &sources, &selection, &mut report)).await?;
             if places.is_empty() {
@@ -54,16 +55,17 @@ impl Querier {
                 Box::pin(self.add_waits(caller, place, &mut report)).await?;
             }
         }
-        report.notes.extend(missing_data(self.range_cut(caller, range, selector, &[]), &caller.list_excluded()));
+        report.notes.extend(missing_data_notes(self.range_cut(caller, range, selector, &[]), &caller.list_excluded()));
         Ok(report)
     }
 
-    /// Adds the samples of the request. Returns one selection per service, of its pod at that moment.
+    /// Adds the samples of the trace or span to the report. Returns one selection per service, for the pod and the time at which the
+    /// request ran.
     async fn add_parts(
         &self,
         caller: &Caller,
         id: &RequestId,
-        sources: &[Source<'_>],
+        sources: &[KindProfiles<'_>],
         selection: &Selection,
         report: &mut TraceReport,
     ) -> Result<Vec<Selection>, StatusError> {
@@ -136,7 +138,12 @@ impl Querier {
         Ok(places.into_values().collect())
     }
 
-    async fn read_dots(&self, caller: &Caller, source: &Source<'_>, kind: DotKind) -> Result<Vec<Dot>, StatusError> {
+    async fn read_dots(
+        &self,
+        caller: &Caller,
+        source: &KindProfiles<'_>,
+        kind: DotKind,
+    ) -> Result<Vec<Dot>, StatusError> {
         let mut dots = Vec::new();
         for selection in source.selections() {
             let query = HeatmapQuery { selection, group_by: Vec::new(), step_ms: 1, kind, labels: true };
@@ -146,11 +153,12 @@ impl Querier {
         Ok(dots)
     }
 
-    /// Chooses where a request without samples may have waited: all services if they are few, or else those that wait most.
+    /// Chooses the services in which a request without samples may have waited: all selected services if there are few, or else those with
+    /// the most waiting time.
     async fn list_waiting_services(
         &self,
         caller: &Caller,
-        sources: &[Source<'_>],
+        sources: &[KindProfiles<'_>],
         selection: &Selection,
     ) -> Result<Vec<Selection>, StatusError> {
         let name = label_name::SERVICE_NAME.to_owned();
@@ -172,7 +180,7 @@ impl Querier {
         Ok(services.iter().map(select).collect())
     }
 
-    /// Adds what one service waited for, or how to make it record that.
+    /// Adds the functions in which one service waited. If the service does not record waiting time, it adds advice on how to enable that.
     async fn add_waits(&self, caller: &Caller, place: &Selection, report: &mut TraceReport) -> Result<(), StatusError> {
         let (mut sources, missing) = self.list_sources(caller, place).await?;
         report.missing.extend(missing.into_iter().filter(|kind| kind.topic == Topic::Waiting));
@@ -180,7 +188,7 @@ impl Querier {
         sources.retain(|source| Topic::of(&source.kind) == Topic::Waiting || has_wall && source.kind.name == "cpu");
         let mut measured = Vec::new();
         for source in &sources {
-            measured.push(source.measure_what_matters(None).await?);
+            measured.push(source.measure_without_idle_threads(None).await?);
         }
         report.waits.extend(find_waits(&Vec::from_iter(sources.iter().zip(&measured))));
         Ok(())
@@ -188,6 +196,6 @@ impl Querier {
 }
 
 fn select_service(selection: &Selection, service: &str) -> Selection {
-    let whole = of_whole_service(selection);
+    let whole = widen_to_service(selection);
     Selection { selector: whole.selector.with_equal(label_name::SERVICE_NAME, service), ..whole }
 }

@@ -13,13 +13,14 @@ use flamelake_model::{Labels, StatusError};
 use futures::stream::{self, StreamExt as _};
 
 use super::{BlockFilter, Catalog, Plan};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 
 /// Maximum number of partition lists that one query reads concurrently.
 const LISTS_CONCURRENT: usize = 16;
 
 impl Plan {
-    /// Answers what the partition lists can answer, and refuses the plan if it covers more rows than `samples_max`; 0 = no limit.
+    /// Reads the partition lists of summarised blocks, if the query needs them. Refuses the plan if it covers more rows than `samples_max`;
+    /// 0 = no limit.
     pub(crate) async fn complete(mut self, catalog: &dyn Catalog, samples_max: u64) -> Result<Self, StatusError> {
         if !self.summarised.is_empty() {
             let query = self.ingesters.query.clone();
@@ -28,10 +29,11 @@ impl Plan {
                 None => self.count_rows(catalog, &query, samples_max).await,
             }
         }
-        self.within(samples_max)
+        self.check_size(samples_max)
     }
 
-    /// Adds the rows of the summarised blocks, unless even all their rows are within the limit. It stops as soon as the limit is exceeded.
+    /// Adds the matching rows of the summarised blocks to the estimate, and stops once the limit is exceeded. It reads nothing if even all
+    /// rows of these blocks would be within the limit.
     async fn count_rows(&mut self, catalog: &dyn Catalog, query: &PartialQuery, samples_max: u64) {
         let filter = BlockFilter::new(query);
         let tenant = &self.ingesters.tenant;
@@ -49,13 +51,14 @@ impl Plan {
             for part in partition_list.as_deref().unwrap_or_default() {
                 let Service { name, profile_types } = &*part.service;
                 let own = filter.work.rows(part.profiles, part.samples);
-                rows += filter.rows_in(name, profile_types, (part.min_time_ns, part.max_time_ns), own);
+                rows += filter.rows_in(name, profile_types, part.min_time_ns, part.max_time_ns, own);
             }
         }
         self.rows = rows.round() as u64;
     }
 
-    /// Lists the labels `names` of the summarised blocks, and takes these blocks from the store-gateways.
+    /// Answers a query for services or profile types from the partition lists of the summarised blocks. It then removes these blocks from
+    /// the request to the store-gateways.
     async fn list_services(
         &mut self,
         catalog: &dyn Catalog,
@@ -73,7 +76,8 @@ impl Plan {
         while let Some((partition_list, blocks)) = partition_lists.next().await {
             let Some(partition_list) = partition_list else { continue };
             for part in partition_list.iter().filter(|part| filter.overlaps(part.min_time_ns, part.max_time_ns)) {
-                // Comparing addresses is faster. An address is noted only while `services` keeps it from being used again.
+                // Comparing pointers is faster than hashing a service. A pointer is recorded only if `services` holds its `Arc`, so the
+                // address cannot be reused.
                 let address = Arc::as_ptr(&part.service).addr();
                 if !addresses.contains(&address) && services.insert(Arc::clone(&part.service)) {
                     addresses.insert(address);
@@ -85,15 +89,15 @@ impl Plan {
         drop(partition_lists);
         let names = names.to_vec();
         let wants_values = matches!(query, PartialQuery::LabelValues { .. });
-        let result = off_reactor(move || list(&services, &names, wants_values)).await??;
-        self.known = Some(PartialAnswer { result, stats: QueryStats::default() });
+        let result = run_blocking(move || list(&services, &names, wants_values)).await??;
+        self.catalog_answer = Some(PartialAnswer { result, stats: QueryStats::default() });
         self.gateways.iter_mut().for_each(|gateways| gateways.blocks.retain(|block| !answered.contains(block)));
         self.gateways.take_if(|gateways| gateways.blocks.is_empty());
         Ok(())
     }
 
-    /// Groups the summarised blocks so that one partition list stands for each group: they have the same services, and are within the
-    /// range.
+    /// Groups the summarised blocks so that only one partition list per group must be read. The blocks of a group have the same services,
+    /// and are entirely within the range.
     fn blocks_with_equal_lists(&self, filter: &BlockFilter<'_>) -> Vec<Vec<Ulid>> {
         let mut inside: BTreeMap<&str, Vec<Ulid>> = BTreeMap::new();
         let mut cut = Vec::new();

@@ -5,7 +5,7 @@ use std::time::Duration;
 use axum::response::{IntoResponse, Response};
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_promql::document::json_text;
-use flamelake_promql::{LOOKBACK_MS, Query, QueryRequest, Span, Steps};
+use flamelake_promql::{DisplayDuration, LOOKBACK_MS, Query, QueryRequest, Steps};
 use flamelake_rpc::Tenancy;
 use futures::future::BoxFuture;
 use http::{HeaderMap, StatusCode, header};
@@ -22,7 +22,7 @@ pub(super) struct Prometheus {
 }
 
 /// The caller and the parameters of one request.
-pub(super) struct Call {
+pub(super) struct ApiRequest {
     pub(super) caller: Caller,
     pub(super) params: Params,
 }
@@ -40,15 +40,20 @@ impl Prometheus {
         Self { querier, tenancy }
     }
 
-    pub(super) fn call(&self, headers: &HeaderMap, query_string: Option<&str>, form: &[u8]) -> Result<Call, ApiError> {
+    pub(super) fn call(
+        &self,
+        headers: &HeaderMap,
+        query_string: Option<&str>,
+        form: &[u8],
+    ) -> Result<ApiRequest, ApiError> {
         let caller = Caller::new(self.tenancy.tenants(headers)?.as_slice(), true);
-        Ok(Call { caller, params: Params::new(query_string, form) })
+        Ok(ApiRequest { caller, params: Params::new(query_string, form) })
     }
 
     /// Queues and runs a request, within both its own `timeout` parameter and the server's timeout.
     pub(super) async fn run<T: Send>(
         &self,
-        call: &Call,
+        call: &ApiRequest,
         method: &'static str,
         work: BoxFuture<'_, Result<T, StatusError>>,
     ) -> Result<Answer<T>, ApiError> {
@@ -65,7 +70,7 @@ impl Prometheus {
                 biased;
                 result = begin => result,
                 () = self.querier.sleep(timeout) => {
-                    Err(StatusError::new(ErrorCode::DeadlineExceeded, format!("the query took longer than {timeout:?}, its own timeout")))
+                    Err(StatusError::new(ErrorCode::DeadlineExceeded, format!("the query exceeded its timeout parameter of {timeout:?}")))
                 }
             }
         };
@@ -79,7 +84,7 @@ impl Prometheus {
 
     pub(super) fn build_request(
         &self,
-        call: &Call,
+        call: &ApiRequest,
         query: Query,
         steps: Steps,
         instant: bool,
@@ -90,8 +95,8 @@ impl Prometheus {
         if range_ms_max > 0 && steps.last() - steps.start > range_ms_max {
             return Err(StatusError::invalid_argument(format!(
                 "the query time range exceeds the limit (max_query_length, actual: {}, limit: {}): shorten the range",
-                Span(steps.last() - steps.start),
-                Span(range_ms_max)
+                DisplayDuration(steps.last() - steps.start),
+                DisplayDuration(range_ms_max)
             ))
             .into());
         }

@@ -10,14 +10,14 @@ use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
 use flamelake_model::selector::quote;
 use flamelake_model::{Labels, StatusError};
-use flamelake_promql::document::Plain;
+use flamelake_promql::document::PlainFloat;
 use flamelake_promql::{self as promql, Query, Steps, execution_error};
 use http::{HeaderMap, header};
 
 use super::call::{ApiError, Prometheus};
 use super::params::invalid;
 use super::source::ProfileSource;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::Answer;
 
@@ -49,7 +49,7 @@ pub(super) async fn federate(
                 samples.extend(named(&query, part)?);
                 Ok::<_, StatusError>(samples)
             };
-            samples = off_reactor(add).await??;
+            samples = run_blocking(add).await??;
         }
         Ok(samples)
     };
@@ -61,7 +61,7 @@ pub(super) async fn federate(
     } else {
         "text/plain; version=0.0.4; charset=utf-8"
     };
-    let text = off_reactor(move || text(&samples, utf8).unwrap_or_default()).await?;
+    let text = run_blocking(move || text(&samples, utf8).unwrap_or_default()).await?;
     let mut response = ([(header::CONTENT_TYPE, kind)], text).into_response();
     if let Some(value) = partial_header(&excluded) {
         response.headers_mut().insert(PARTIAL_HEADER, value);
@@ -75,7 +75,7 @@ fn named(query: &Query, found: Vec<promql::Sample>) -> Result<Samples, StatusErr
         let promql::Sample { name, labels, value, time_ms } = sample;
         let name = name.ok_or_else(|| {
             execution_error(format!(
-                "the result of {query} has no name: give it one, as label_replace({query}, \"__name__\", \"my_metric\", \"\", \"\")"
+                "the result of {query} has no name: set a metric name, for example with label_replace({query}, \"__name__\", \"my_metric\", \"\", \"\")"
             ))
         })?;
         Ok(((name, labels), (value, time_ms)))
@@ -99,7 +99,7 @@ fn text(samples: &Samples, utf8: bool) -> Result<String, fmt::Error> {
         if !inside.is_empty() {
             write!(out, "{{{}}}", inside.join(","))?;
         }
-        write!(out, " {}", Plain(*value))?;
+        write!(out, " {}", PlainFloat(*value))?;
         if let Some(time) = time {
             write!(out, " {time}")?;
         }

@@ -14,14 +14,14 @@ use flamelake_rpc::Tenancy;
 use http::{HeaderMap, header};
 use tower_http::compression::CompressionLayer;
 
-use super::call::{ApiError, Call, Prometheus};
+use super::call::{ApiError, ApiRequest, Prometheus};
 use super::federate;
 use super::labels::{self, MetadataQuery};
 use super::metrics::Metric;
 use super::params::invalid;
 use super::source::ProfileSource;
 use crate::Querier;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::range_cut;
 use crate::rpc::{PARTIAL_HEADER, partial_header};
 use crate::service::Answer;
@@ -114,7 +114,7 @@ async fn query_range(
 
 async fn evaluate(
     state: &Prometheus,
-    call: &Call,
+    call: &ApiRequest,
     method: &'static str,
     steps: Steps,
     instant: bool,
@@ -176,7 +176,7 @@ async fn series(
 }
 
 async fn list_response(
-    call: &Call,
+    call: &ApiRequest,
     strings: Answer<Vec<String>>,
     write: fn(&str) -> String,
 ) -> Result<Response, ApiError> {
@@ -187,7 +187,7 @@ async fn list_response(
         let entries: Vec<String> = strings.iter().take(limit).map(|text| write(text)).collect();
         format!("[{}]", entries.join(","))
     };
-    Ok(answer(&off_reactor(encode).await?, &excluded, is_cut, Vec::new()))
+    Ok(answer(&run_blocking(encode).await?, &excluded, is_cut, Vec::new()))
 }
 
 async fn metadata(

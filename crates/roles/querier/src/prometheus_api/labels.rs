@@ -5,13 +5,13 @@ use std::collections::BTreeSet;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_model::{Labels, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, Steps, Usage, document};
+use flamelake_promql::{LabelProjection, LoadRequest, RangeSeries, SampleUsage, Steps, document};
 
 use super::metrics::{FUNCTION, Metric, SelectedMetric, select};
 use super::params::{Params, selectors};
 use super::source::{ProfileSource, selection_of};
 use crate::Querier;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::service::Caller;
 
 /// The number of buckets into which the range is divided when searching for functions.
@@ -20,7 +20,7 @@ const BUCKETS: i64 = 8;
 /// The selectors and the time range of a metadata query.
 #[derive(Debug)]
 pub(crate) struct MetadataQuery {
-    /// A series must match at least one of them. An empty list matches all series.
+    /// The selectors from `match[]`. A series must match at least one of them. An empty list matches all series.
     pub(crate) selectors: Vec<Vec<Matcher>>,
     start: i64,
     end: i64,
@@ -72,7 +72,7 @@ pub(crate) async fn names(
             names.insert(label_name::NAME.to_owned());
             names.extend(selected.metric.has_function().then(|| FUNCTION.to_owned()));
         }
-        names.extend(found.iter().filter_map(|stored| selected.metric.shown(stored)));
+        names.extend(found.iter().filter_map(|stored| selected.metric.exposed_name(stored)));
     }
     Ok(names.into_iter().collect())
 }
@@ -93,10 +93,10 @@ pub(crate) async fn values(
             values.extend(found.iter().map(|series| series.labels.value_or_empty(FUNCTION).to_owned()));
             continue;
         }
-        let stored = metric.stored(name).to_owned();
+        let stored = metric.stored_name(name).to_owned();
         let query = match name {
             label_name::NAME => PartialQuery::LabelNames(selection),
-            _ if metric.shown(&stored).is_none() => continue,
+            _ if metric.exposed_name(&stored).is_none() => continue,
             _ => PartialQuery::LabelValues { selection, name: stored },
         };
         let found: BTreeSet<String> = querier.execute(caller, query).await?;
@@ -129,7 +129,7 @@ pub(crate) async fn series(
         let exposed = found.into_iter().map(move |stored| (metric.name(), metric.exposed_labels(&stored)));
         sets = extended(sets, exposed).await?;
     }
-    off_reactor(move || sets.iter().map(|(name, labels)| document::metric(Some(name), labels)).collect()).await
+    run_blocking(move || sets.iter().map(|(name, labels)| document::metric_json(Some(name), labels)).collect()).await
 }
 
 /// Adds items to a set on a blocking thread, because a tenant can have millions of them.
@@ -137,7 +137,7 @@ async fn extended<T: Ord + Send + 'static>(
     mut set: BTreeSet<T>,
     items: impl Iterator<Item = T> + Send + 'static,
 ) -> Result<BTreeSet<T>, StatusError> {
-    off_reactor(move || {
+    run_blocking(move || {
         set.extend(items);
         set
     })
@@ -163,7 +163,7 @@ async fn load_function_series(
         until: end,
         bucket_ms,
         ends: Steps::once(end),
-        usage: Usage::default(),
+        usage: SampleUsage::default(),
     };
     ProfileSource::new(querier, caller).load_metric(&selected, &load).await
 }

@@ -56,7 +56,7 @@ impl Metric {
     }
 
     /// Returns the name under which a stored label is exposed, or `None` if the label is hidden.
-    pub(crate) fn shown(self, stored: &str) -> Option<String> {
+    pub(crate) fn exposed_name(self, stored: &str) -> Option<String> {
         match stored {
             label_name::PROFILE_TYPE => Some(PROFILE_TYPE.to_owned()),
             PROFILE_TYPE => Some(format!("{EXPORTED}{stored}")),
@@ -68,7 +68,7 @@ impl Metric {
     }
 
     /// Returns the stored name of an exposed label.
-    pub(crate) fn stored(self, shown: &str) -> &str {
+    pub(crate) fn stored_name(self, shown: &str) -> &str {
         match shown {
             PROFILE_TYPE => label_name::PROFILE_TYPE,
             name if self.is_shadowed(name) => &name[EXPORTED.len()..],
@@ -89,7 +89,7 @@ impl Metric {
     pub(crate) fn exposed_labels(self, stored: &Labels) -> Labels {
         let mut builder = LabelsBuilder::default();
         for label in stored {
-            if let Some(name) = self.shown(&label.name) {
+            if let Some(name) = self.exposed_name(&label.name) {
                 builder.set(&name, &label.value);
             }
         }
@@ -102,7 +102,7 @@ impl Metric {
 pub(crate) struct SelectedMetric {
     pub(crate) metric: Metric,
     pub(crate) selector: Selector,
-    /// The matchers on the function name. For a metric of functions, at least one of them is a positive match that narrows the search.
+    /// The matchers on the function name. For a metric of functions, at least one of them uses `=` or `=~` and so narrows the search.
     pub(crate) function: Vec<Matcher>,
 }
 
@@ -120,8 +120,8 @@ pub(crate) fn select(matchers: &[Matcher]) -> Result<Vec<SelectedMetric>, Status
     if let Some(metric) = metrics.first().filter(|_| !says_which && metrics.iter().all(|metric| metric.has_function()))
     {
         return Err(execution_error(format!(
-            "{} needs a matcher that says which functions, as {{function=\"main.work\"}} or {{function=~\"main\\\\..+\"}}: there \
-             are too many of them",
+            "{} needs a matcher that says which functions to read, such as {{function=\"main.work\"}} or {{function=~\"main\\\\..+\"}}, \
+             because there are too many functions to return all of them",
             metric.name()
         )));
     }
@@ -139,7 +139,7 @@ fn select_metric(matchers: &[Matcher], metric: Metric) -> Result<SelectedMetric,
         match matcher.name() {
             label_name::NAME => {}
             FUNCTION if metric.has_function() => function.push(matcher.clone()),
-            name => stored.push(matcher.renamed(metric.stored(name))),
+            name => stored.push(matcher.renamed(metric.stored_name(name))),
         }
     }
     Ok(SelectedMetric { metric, selector: Selector::from_matchers(stored), function })
@@ -201,8 +201,8 @@ mod tests {
         );
         for (shown, stored) in [("profile_type", "__profile_type__"), ("exported_function", "function"), ("pod", "pod")]
         {
-            assert_eq!(Metric::Function.stored(shown), stored);
+            assert_eq!(Metric::Function.stored_name(shown), stored);
         }
-        assert_eq!(Metric::Profile.stored("exported_function"), "exported_function");
+        assert_eq!(Metric::Profile.stored_name("exported_function"), "exported_function");
     }
 }

@@ -1,4 +1,5 @@
-//! Reads the samples of PromQL queries from profiles. [`states`] and [`rates`] add what the pushes of each process say about them.
+//! Reads the samples of PromQL queries from profiles. [`states`] and [`rates`] also use the times at which each process pushed profiles, to
+//! fill gaps and to compute rates.
 
 mod functions;
 mod value_kinds;
@@ -11,12 +12,14 @@ use std::collections::BTreeSet;
 use async_trait::async_trait;
 use flamelake_model::query::{ExemplarKind, PartialQuery, PartialTimeSeries, SampleFilter, Selection, TimeSeriesQuery};
 use flamelake_model::{HOUR_MS, Labels, ProfileType, StatusError, TimeRange, TimestampMs, label_name};
-use flamelake_promql::{LabelProjection, Layout, LoadRequest, RangeSeries, SeriesSource, ValueKind, check_samples};
+use flamelake_promql::{
+    LabelProjection, LoadRequest, PointLayout, RangeSeries, SeriesSource, ValueKind, check_samples,
+};
 use parking_lot::Mutex;
 
 use super::metrics::{Metric, SelectedMetric, select};
 use crate::Querier;
-use crate::hourly_sums::without_sums;
+use crate::hourly_sums::without_hourly_sums;
 use crate::limits::QueryLimits;
 use crate::range_cut::RangeCut;
 use crate::service::Caller;
@@ -46,7 +49,7 @@ impl SeriesSource for ProfileSource<'_> {
         }
         for mut selected in select(&load.matchers)? {
             if has_sums {
-                selected.selector = without_sums(&selected.selector);
+                selected.selector = without_hourly_sums(&selected.selector);
             }
             self.load_types(&selected, load, &mut all).await?;
         }
@@ -59,7 +62,7 @@ impl<'a> ProfileSource<'a> {
         Self { querier, caller, warnings: Mutex::default() }
     }
 
-    /// Returns what a reader must know about the series that were loaded so far.
+    /// Returns the warnings about the series that were loaded so far, for the field `warnings` of the response.
     pub(crate) fn warnings(&self) -> Vec<String> {
         self.warnings.lock().iter().cloned().collect()
     }
@@ -68,7 +71,8 @@ impl<'a> ProfileSource<'a> {
         self.warnings.lock().insert(warning);
     }
 
-    /// Adds the series of one metric to `all`. Each profile type is read as its kind of value and the query require.
+    /// Adds the series of one metric to `all`. How each profile type is read depends on whether it holds amounts or states, and on the
+    /// PromQL function that uses it.
     async fn load_types(
         &self,
         selected: &SelectedMetric,
@@ -152,7 +156,8 @@ impl<'a> ProfileSource<'a> {
         Ok(series.filter(|series| !series.points.is_empty()).collect())
     }
 
-    /// The windows of PromQL are mostly shorter than an hour, so it does not read hourly sums.
+    /// Returns the caller's limits for reading single profiles. PromQL does not read hourly sums, because its windows are mostly shorter
+    /// than an hour.
     fn limits(&self) -> QueryLimits {
         self.querier.limits(self.caller).for_single_profiles()
     }
@@ -196,8 +201,8 @@ impl<'a> ProfileSource<'a> {
         let mut names: Vec<(String, String)> = match &load.labels {
             LabelProjection::Only(shown) => {
                 let stored = shown.iter().filter(|name| !metric.is_function_label(name));
-                let stored = stored.map(|name| (metric.stored(name).to_owned(), name.clone()));
-                stored.filter(|(stored, _)| metric.shown(stored).is_some()).collect()
+                let stored = stored.map(|name| (metric.stored_name(name).to_owned(), name.clone()));
+                stored.filter(|(stored, _)| metric.exposed_name(stored).is_some()).collect()
             }
             LabelProjection::All | LabelProjection::AllBut(_) => {
                 let found: BTreeSet<String> =
@@ -206,7 +211,8 @@ impl<'a> ProfileSource<'a> {
                     LabelProjection::AllBut(names) => names.as_slice(),
                     _ => &[],
                 };
-                let shown = found.into_iter().chain(known).filter_map(|stored| Some((metric.shown(&stored)?, stored)));
+                let shown =
+                    found.into_iter().chain(known).filter_map(|stored| Some((metric.exposed_name(&stored)?, stored)));
                 let wanted = shown.filter(|(shown, _)| !unwanted.contains(shown));
                 wanted.map(|(shown, stored)| (stored, shown)).collect()
             }
@@ -239,6 +245,6 @@ fn series(metric: Metric, names: &[(String, String)], part: PartialTimeSeries, f
         name: Some(metric.name().into()),
         labels: Labels::from_pairs(labels),
         points: points.map(|point| (point.timestamp.0, point.sum as f64)).collect(),
-        layout: Layout::Samples,
+        layout: PointLayout::Samples,
     }
 }

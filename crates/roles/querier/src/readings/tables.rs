@@ -20,35 +20,36 @@ use flamelake_runtime::query_memory::Charge;
 use super::{CheckedReadings, Part, rows_left_out};
 use crate::budget::ChargedTree;
 use crate::functions::check_values;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::selection::ResolvedSelection;
 
-/// The maximum number of function names that a query carries. For more, it is cheaper to ask for all functions.
+/// The maximum number of function names to send in one query. Above this number, it is cheaper to query all functions.
 const NAMES_MAX: usize = 10_000;
 /// The number of pairs of function and service that one query should return at most.
 const PAIRS_PER_QUERY: usize = 100_000;
 /// The smallest and the largest number of services in one query.
 const SERVICES_PER_QUERY: [usize; 2] = [8, 256];
 
-/// The memory of one function of one service, with its name and its point.
+/// The estimated memory, in bytes, of one function in one service, including its name and its value.
 const FUNCTION_BYTES: usize = 288;
 
-/// What a table has a row for.
+/// Whether a table has one row per function, or one row per source line of a function.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Rows {
     Functions,
     Positions,
 }
 
-/// Reads the samples of one report.
+/// Runs the sample queries of one report, and fills in the report's tables and trees.
 pub(super) struct TableReader<'a> {
     checked: &'a CheckedReadings<'a>,
     selection: ResolvedSelection<'a>,
     unweighted: ResolvedSelection<'a>,
     steps: Option<Steps>,
-    /// Whether the request selects spans or traces, whose time is a sum and no rate.
+    /// Whether the request selects spans or traces. Their cost is reported as a plain sum instead of a rate, so profiles are not weighted.
     is_of_spans: bool,
-    /// The complete table that [`Self::read_kept_samples`] has read, until the report needs it.
+    /// The table of all functions or lines that [`Self::read_kept_samples`] has read. It is kept here so that the report need not read it
+    /// again.
     table: Option<(Rows, (FunctionTable, Charge))>,
 }
 
@@ -67,13 +68,13 @@ impl<'a> TableReader<'a> {
         Self { checked, selection, unweighted, steps, is_of_spans, table: None }
     }
 
-    /// Reads how much of each group passes the filters on samples.
+    /// Reads the cost of the samples that pass the request's filters, for each group. Without such filters, it runs no query.
     pub(super) async fn read_kept_samples(&mut self, unit: &str) -> Result<(Samples, Vec<Charge>), StatusError> {
         let CheckedReadings { input, query, .. } = self.checked;
         if !self.is_of_spans && !query.filter.drops_stacks() {
             return Ok((Samples::All, Vec::new()));
         }
-        // A complete table that the report needs anyway also has the total.
+        // If the report needs a table of all functions anyway, the total of that table saves a query.
         let has_all =
             (input.has(Part::Functions) && query.functions == FunctionMatch::All) || input.has(Part::Packages);
         let complete = has_all.then_some(Rows::Functions).or(input.has(Part::Places).then_some(Rows::Positions));
@@ -131,10 +132,12 @@ impl<'a> TableReader<'a> {
             let in_packages = if with_packages { table.functions_of(&packages.rows) } else { BTreeSet::new() };
             (functions, packages, in_packages, table.unnamed_binaries(&total))
         };
-        let (functions, packages, mut counted, binaries) = off_reactor(rank).await?;
+        let (functions, packages, mut counted, binaries) = run_blocking(rank).await?;
         report.unnamed_binaries = binaries;
-        (report.functions, report.functions_found) = (functions.rows, functions.found);
-        (report.packages, report.packages_found) = (packages.rows, packages.found);
+        report.functions = functions.rows;
+        report.functions_found = functions.found;
+        report.packages = packages.rows;
+        report.packages_found = packages.found;
         report.notes.extend(rows_left_out(report.functions.len(), functions.found, "functions"));
         report.notes.extend(rows_left_out(report.packages.len(), packages.found, "packages"));
 
@@ -151,7 +154,8 @@ impl<'a> TableReader<'a> {
         self.add_services(report, counted).await
     }
 
-    /// Counts the services of the listed rows. It reads a few services at a time, so its memory does not grow with the fleet.
+    /// Counts the services that run each listed function and package. It reads a few services at a time, so that memory does not grow with
+    /// the number of services.
     async fn add_services(&mut self, report: &mut Report, functions: BTreeSet<String>) -> Result<(), StatusError> {
         if functions.is_empty() {
             return Ok(());
@@ -169,13 +173,13 @@ impl<'a> TableReader<'a> {
                 all.merge(part);
                 all.functions.len() * FUNCTION_BYTES
             };
-            let some = self.unweighted.of_services(services)?;
+            let some = self.unweighted.restrict_to_services(services)?;
             let group_by = [label_name::SERVICE_NAME.to_owned()];
             let (sums, _charge) =
                 some.fold_series(functions.clone(), &group_by, None, FunctionSeries::default(), add).await?;
             let mut functions = std::mem::take(&mut report.functions);
             let mut packages = std::mem::take(&mut report.packages);
-            (report.functions, report.packages) = off_reactor(move || {
+            (report.functions, report.packages) = run_blocking(move || {
                 count_services(&sums, &mut functions, &mut packages);
                 (functions, packages)
             })
@@ -188,6 +192,7 @@ impl<'a> TableReader<'a> {
     pub(super) async fn add_calls(&mut self, report: &mut Report) -> Result<(), StatusError> {
         let [with_callers, with_callees, with_tree] =
             [Part::Callers, Part::Callees, Part::Tree].map(|part| self.checked.input.has(part));
+        // Try to read only the visible nodes of the flame graph. If that is not possible, the whole tree is read below.
         if with_tree {
             report.tree = self.selection.top_k(self.checked.max_nodes, report.total.sum).await?;
         }
@@ -207,7 +212,7 @@ impl<'a> TableReader<'a> {
             (callers.unwrap_or_default(), callees.unwrap_or_default(), with_tree.then(|| tree.into_scaled()))
         };
         let scaled;
-        (report.callers, report.callees, scaled) = off_reactor(list).await?;
+        (report.callers, report.callees, scaled) = run_blocking(list).await?;
         drop(charge);
         if report.callers.iter().chain(&report.callees).any(|row| row.other) {
             let text =
@@ -217,7 +222,7 @@ impl<'a> TableReader<'a> {
         if let Some((tree, scale)) = scaled {
             let max_nodes = self.checked.max_nodes;
             let charged = ChargedTree::new(tree, max_nodes, 1).await?;
-            report.tree = Some(off_reactor(move || draw_scaled(&charged, scale, max_nodes)).await?);
+            report.tree = Some(run_blocking(move || draw_scaled(&charged, scale, max_nodes)).await?);
         }
         Ok(())
     }
@@ -234,16 +239,16 @@ impl<'a> TableReader<'a> {
         if self.checked.input.has(Part::Places) {
             let (table, _charge) = self.read_table(Rows::Positions, &FunctionMatch::All).await?;
             let limit = self.checked.input.limit;
-            report.places = off_reactor(move || table.places(limit)).await?;
+            report.places = run_blocking(move || table.places(limit)).await?;
         }
         Ok(())
     }
 }
 
-/// Whether a matcher picks some spans or traces, as the parameters `spanId` and `traceId` do.
+/// Whether a matcher selects particular spans or traces, as the parameters `spanId` and `traceId` do.
 fn names_spans(matcher: &Matcher) -> bool {
     let is_positive = matches!(matcher.op(), MatchOp::Equal | MatchOp::Matches) && !matcher.matches_value("");
-    // The id of a trace has as many digits as that of a profile.
+    // A trace id and a profile id have the same number of digits, so only the label name distinguishes them.
     let is_of_profile = matcher.name() != "trace_id" && ProfileId::parse(matcher.value()).is_some();
     is_positive && IdMatcher::new(matcher).is_some() && !is_of_profile
 }

@@ -1,4 +1,4 @@
-//! Finds the stored types that a name refers to in a selection, and lists the kinds of measurement that a selection has.
+//! Resolves a name such as `cpu` to the stored profile types of a selection, and lists the kinds of measurement that a selection has.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
@@ -20,23 +20,23 @@ use crate::service::Caller;
 /// A valid type ID that replaces the real ones while the rest of a request is validated.
 pub(crate) const ANY_TYPE: &str = "::::";
 
-/// The stored types that a request reads.
+/// The result of resolving a profile type name: the selections that the request must read.
 #[derive(Debug)]
 pub(crate) struct StoredSelections {
-    /// One selection for each type, never empty.
+    /// One selection per stored profile type. Never empty.
     pub(crate) selections: Vec<Selection>,
     /// If false, the name matched no stored type, and the one selection is for the type that the name usually means.
     pub(crate) is_stored: bool,
-    /// Which related types were left out.
+    /// Notes for the user, for example about related profile types that are not included.
     pub(crate) notes: Vec<Note>,
 }
 
-/// The types of a selection.
+/// The profile types that occur in a selection.
 #[derive(Debug, Default)]
 struct StoredTypes {
     /// The services that have each type.
     services: BTreeMap<String, BTreeSet<String>>,
-    /// The types that have estimated stacks.
+    /// The types whose stacks were estimated from a call graph instead of being recorded.
     estimated: BTreeSet<String>,
 }
 
@@ -49,7 +49,7 @@ impl StoredTypes {
         self.services.get(id).into_iter().flatten()
     }
 
-    /// Names the types of the same family that hold something which the types in `read` do not.
+    /// Returns a note that lists related profile types whose data is not covered by the types in `read`.
     fn left_out(&self, read: &[String]) -> Option<Note> {
         let covered: BTreeSet<&String> = read.iter().flat_map(|id| self.services_of(id)).collect();
         let is_missed = |(id, services): &(&String, &BTreeSet<String>)| {
@@ -57,8 +57,12 @@ impl StoredTypes {
             !read.contains(id) && (is_same_kind(&read[0], id) || is_same_family(&read[0], id) && has_others())
         };
         let missed: Vec<&String> = self.services.iter().filter(is_missed).map(|(id, _)| id).collect();
-        let text =
-            || format!("The selection also has related profile types, which are not included: {}.", some_of(&missed));
+        let text = || {
+            format!(
+                "The selection also has related profile types, which are not included: {}.",
+                join_first_names(&missed)
+            )
+        };
         (!missed.is_empty()).then(|| Note::new("other_types", text()))
     }
 }
@@ -110,22 +114,23 @@ impl Querier {
             let repeated = Vec::from_iter(repeated);
             let text = format!(
                 "{id} is left out for {}: the same processes store this measurement under another type too.",
-                some_of(&repeated)
+                join_first_names(&repeated)
             );
             notes.push(Note::new("other_types", text));
             if stored.services_of(id).any(|service| !repeated.contains(service)) {
-                selections.push(of_services(&whole, MatchOp::MatchesNot, &repeated)?);
+                selections.push(restrict_to_services(&whole, MatchOp::MatchesNot, &repeated)?);
             }
         }
         Ok(StoredSelections { selections, is_stored: true, notes })
     }
 
     /// Lists the kinds of measurement of the series that match a selector.
-    pub(crate) async fn kinds(
+    pub(crate) async fn list_selected_kinds(
         &self,
         caller: &Caller,
         selector: &str,
-        (start, end): (i64, i64),
+        start: i64,
+        end: i64,
     ) -> Result<KindList, StatusError> {
         let selection =
             self.check(caller, start, |checker| checker.labels(start, end, &[selector.to_owned()], || Ok(()))).await?;
@@ -141,11 +146,12 @@ impl Querier {
             KindRow { name, unit: unit_of(&types[0]), profile_types: types, measure }
         };
         let kinds = list_kinds(&stored.ids()).into_iter().map(row).collect();
-        let notes = missing_data(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
+        let notes = missing_data_notes(self.range_cut(caller, (start, end), selector, &[]), &caller.list_excluded());
         Ok(KindList { kinds, notes })
     }
 
-    /// Lists the types that are states only because their clients declared it. Label queries do not return the declaration itself.
+    /// Lists the profile types that count as states, like memory in use, only because their clients declared them as such. Label queries do
+    /// not return that declaration, so this reads the coverage of each candidate.
     async fn declared_states(&self, caller: &Caller, selection: &Selection) -> Result<Vec<String>, StatusError> {
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let selection = Selection { selector: selection.selector.clone().and(declares), ..selection.clone() };
@@ -161,12 +167,12 @@ impl Querier {
     }
 
     async fn read_coverage_of(&self, caller: &Caller, selection: Selection) -> Result<Readings, StatusError> {
-        Box::pin(self.read_coverage(caller, &CoverageInput::of(selection, None))).await
+        Box::pin(self.read_coverage(caller, &CoverageInput::per_process(selection, None))).await
     }
 
     async fn stored_types(&self, caller: &Caller, selection: &Selection) -> Result<StoredTypes, StatusError> {
         let mut label_names = Vec::from([label_name::PROFILE_TYPE, label_name::SERVICE_NAME].map(str::to_owned));
-        // For all services, the first two labels need no series to be read.
+        // Without a selector, the catalog can list types and services without reading any series. A third label would prevent that.
         label_names.extend((!selection.selector.is_empty()).then(|| label_name::ESTIMATED.to_owned()));
         let selection = Selection { profile_type: None, ..selection.clone() };
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
@@ -179,7 +185,8 @@ impl Querier {
         Ok(stored)
     }
 
-    /// Returns those of the services in which one process pushes both types at the same time. A change of agent is not such a case.
+    /// Returns the services in which one process pushes both profile types during the same time. A process that switched from one type to
+    /// the other does not count.
     async fn measured_twice(
         &self,
         caller: &Caller,
@@ -187,19 +194,21 @@ impl Querier {
         services: &[&String],
     ) -> Result<BTreeSet<String>, StatusError> {
         let mut twice = BTreeSet::new();
-        let mut lives = HashMap::new();
+        let mut push_times = HashMap::new();
         if services.is_empty() {
             return Ok(twice);
         }
         for (side, selection) in both.into_iter().enumerate() {
-            let weighted = self.read_coverage_of(caller, of_services(selection, MatchOp::Matches, services)?).await?;
+            let weighted =
+                self.read_coverage_of(caller, restrict_to_services(selection, MatchOp::Matches, services)?).await?;
             for process in weighted.processes() {
                 let (Some(first), Some(last)) = (process.periods.first(), process.periods.last()) else { continue };
                 let first_ms = first.first_ms;
                 let last_ms = last.last_ms;
                 if side == 0 {
-                    lives.insert(process.labels.clone(), (first_ms, last_ms));
-                } else if lives.get(&process.labels).is_some_and(|life| life.0 <= last_ms && first_ms <= life.1) {
+                    push_times.insert(process.labels.clone(), (first_ms, last_ms));
+                } else if push_times.get(&process.labels).is_some_and(|times| times.0 <= last_ms && first_ms <= times.1)
+                {
                     twice.insert(process.labels.value_or_empty(label_name::SERVICE_NAME).to_owned());
                 }
             }
@@ -214,27 +223,27 @@ pub(crate) fn presumed_type(name: &str) -> Result<ProfileType, StatusError> {
     parsed.map_err(|error| StatusError::from_coded(&error))
 }
 
-/// Returns the notes about a range that was [cut](Querier::range_cut), and about data that could not be read.
-pub(crate) fn missing_data(cut: Option<String>, excluded: &[String]) -> Vec<Note> {
+/// Builds the notes for a range that was [shortened](Querier::range_cut), and for data that could not be read.
+pub(crate) fn missing_data_notes(cut: Option<String>, excluded: &[String]) -> Vec<Note> {
     let cut = cut.map(|cut| Note::new("range_cut", cut));
-    let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", some_of(excluded));
+    let text = || format!("Some data could not be read, so the numbers can be wrong: {}.", join_first_names(excluded));
     cut.into_iter().chain((!excluded.is_empty()).then(|| Note::new("data_left_out", text()))).collect()
 }
 
 fn ambiguous(name: &str, kinds: &[Kind]) -> StatusError {
     StatusError::invalid_argument(match name {
         "" => format!("the selection has no CPU profiles: choose one of {}", choices(kinds)),
-        _ => format!("{name:?} fits several profile types: choose one of {}", choices(kinds)),
+        _ => format!("{name:?} matches several profile types: choose one of {}", choices(kinds)),
     })
 }
 
 /// Lists kinds by name, each with its types.
 fn choices(kinds: &[Kind]) -> String {
-    some_of(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
+    join_first_names(&kinds.iter().map(|kind| format!("{} ({})", kind.name, kind.types.join(", "))).collect::<Vec<_>>())
 }
 
 /// Joins the first few names, and says how many more there are.
-pub(crate) fn some_of(names: &[impl AsRef<str>]) -> String {
+pub(crate) fn join_first_names(names: &[impl AsRef<str>]) -> String {
     const LISTED_MAX: usize = 12;
     let listed = names.iter().take(LISTED_MAX).map(AsRef::as_ref).collect::<Vec<_>>().join(", ");
     match names.len().saturating_sub(LISTED_MAX) {
@@ -243,8 +252,8 @@ pub(crate) fn some_of(names: &[impl AsRef<str>]) -> String {
     }
 }
 
-/// Restricts a selection to some services, or to all others.
-pub(super) fn of_services(
+/// Restricts a selection to the named services if `op` is `Matches`, or to all other services if it is `MatchesNot`.
+pub(super) fn restrict_to_services(
     selection: &Selection,
     op: MatchOp,
     services: &[impl AsRef<str>],

@@ -18,11 +18,11 @@ use flamelake_model::top_k::{GlobalTopK, TreeSet};
 use flamelake_model::tree::{Tree, TreeView};
 use flamelake_model::{Labels, ProfileType, StatusError, TenantId, label_name};
 
-use super::top_k::Side;
+use super::top_k::WeightedSelections;
 use super::{Caller, Querier};
 use crate::budget::{ChargedTree, in_budget};
 use crate::check::{CheckedTree, Checker, HeatmapInput, SeriesInput, StacktracesInput};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::{heatmap, labels, render, series};
 
 /// The payload of one variant of [`PartialResult`].
@@ -111,7 +111,7 @@ impl Querier {
         let selection = self.check(caller, start, |checker| checker.labels(start, end, matchers, named)).await?;
         let Some(selection) = selection else { return Ok(Default::default()) };
         let values: BTreeSet<String> = self.execute(caller, PartialQuery::LabelValues { selection, name }).await?;
-        off_reactor(|| values.into_iter().collect()).await
+        run_blocking(|| values.into_iter().collect()).await
     }
 
     /// Lists the label sets of the matching series.
@@ -126,7 +126,7 @@ impl Querier {
         // A client that lists the label names that it wants can read those names, even if they are not plain ASCII.
         let utf8 = caller.utf8_label_names || !label_names.is_empty();
         let sets: BTreeSet<Labels> = self.execute(caller, PartialQuery::Series { selection, label_names }).await?;
-        off_reactor(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
+        run_blocking(move || labels::sets_for_client(sets, utf8).iter().map(Into::into).collect()).await
     }
 
     /// Returns a flame graph. The tree is truncated only once, after all parts are merged.
@@ -159,7 +159,7 @@ impl Querier {
                 return Ok(drawn);
             }
             let tree = self.tree(caller, checked.clone(), max_nodes, 1).await?;
-            off_reactor(move || of_whole(&tree.view(max_nodes))).await
+            run_blocking(move || of_whole(&tree.view(max_nodes))).await
         })
         .await
     }
@@ -189,7 +189,7 @@ impl Querier {
             }
             let whole = |checked: &Option<CheckedTree>| self.tree(caller, checked.clone(), max_nodes, 2);
             let (left, right) = futures::try_join!(whole(&left), whole(&right))?;
-            off_reactor(move || render::diff(&left, &right, max_nodes)).await?
+            run_blocking(move || render::diff(&left, &right, max_nodes)).await?
         })
         .await
     }
@@ -216,11 +216,11 @@ impl Querier {
         let checked = self.check(caller, input.start, |checker| checker.series(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let merged = self.execute(caller, PartialQuery::TimeSeries(checked.query.clone())).await?;
-        off_reactor(move || series::render(merged, &checked)).await
+        run_blocking(move || series::render(merged, &checked)).await
     }
 
     /// Like [`Self::series`], but returns the exact integer sums of all groups.
-    pub(crate) async fn sums(
+    pub(crate) async fn series_sums(
         &self,
         caller: &Caller,
         input: &SeriesInput,
@@ -239,7 +239,7 @@ impl Querier {
         let checked = self.check(caller, input.start, |checker| checker.heatmap(input)).await?;
         let Some(checked) = checked else { return Ok(Default::default()) };
         let groups: Vec<HeatmapDots> = self.execute(caller, PartialQuery::Heatmap(checked.query.clone())).await?;
-        off_reactor(move || heatmap::render(&groups, &checked)).await?
+        run_blocking(move || heatmap::render(&groups, &checked)).await?
     }
 
     /// Returns the times of the first and the last profile within the retention, or `None` if there are no such profiles.
@@ -247,10 +247,10 @@ impl Querier {
         let Ok([tenant]) = <&[TenantId; 1]>::try_from(caller.tenants.as_slice()) else {
             let count = caller.tenants.len();
             return Err(StatusError::invalid_argument(format!(
-                "profile stats take exactly one tenant, the request names {count}"
+                "profile stats require exactly one tenant, but the request names {count}"
             )));
         };
-        let range = self.now().retained_range(self.limits_of(tenant).whole_retention());
+        let range = self.now().retained_range(self.tenant_limits(tenant).whole_retention());
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let merged: Option<TimeSpan> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
         // Expired data may not have been deleted yet, but must not be visible.
@@ -259,7 +259,7 @@ impl Querier {
 }
 
 /// Turns a validated request into one side of a top-k search, with the weight 1. The side is empty if `checked` is `None`.
-fn side(checked: &Option<CheckedTree>) -> Side {
+fn side(checked: &Option<CheckedTree>) -> WeightedSelections {
     checked.iter().map(|tree| (tree.selection.clone(), tree.filter.clone(), 1)).collect()
 }
 

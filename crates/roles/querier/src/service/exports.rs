@@ -13,14 +13,14 @@ use flamelake_runtime::query_memory::Charge;
 use super::{Caller, Querier};
 use crate::budget::{charge_profile_cut, charge_profile_response, in_budget};
 use crate::check::{CheckedPprof, StacktracesInput};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::render::{self, ProfileConsumer};
 
 impl Querier {
     /// Returns a merged profile for tools that open files.
     pub(crate) async fn pprof(&self, caller: &Caller, input: &StacktracesInput) -> Result<pprof::Profile, StatusError> {
         let encoded = self.encoded_pprof(caller, input, ProfileConsumer::File).await?;
-        off_reactor(move || render::message(&encoded)).await?
+        run_blocking(move || render::decode_message(&encoded)).await?
     }
 
     /// Returns a merged profile, which is empty if nothing matched.
@@ -39,12 +39,12 @@ impl Querier {
             let profile_type = checked.profile_type.clone();
             let encoded = if let Some(max_nodes) = max_nodes {
                 let cut = self.truncated_profile(caller, &checked, max_nodes, reader).await?;
-                let encode = move |(cut, _charge)| render::profile(&cut, &profile_type, end, reader);
-                off_reactor(move || encode(cut)).await?
+                let encode = move |(cut, _charge)| render::encode_profile(&cut, &profile_type, end, reader);
+                run_blocking(move || encode(cut)).await?
             } else {
                 let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
-                let finish = move |(merged, _charge)| render::whole_profile(merged, &profile_type, end, reader);
-                off_reactor(move || finish(merged)).await??
+                let finish = move |(merged, _charge)| render::encode_whole_profile(merged, &profile_type, end, reader);
+                run_blocking(move || finish(merged)).await??
             };
             charge_profile_response(&encoded).await;
             Ok(encoded)
@@ -63,12 +63,13 @@ impl Querier {
             let cut = self.truncated_profile(caller, &checked, source_nodes, ProfileConsumer::File).await?;
             let draw =
                 move |(cut, _charge)| flamelake_pprof::dot(&cut, &kind.to_string(), &kind.sample_unit, max_nodes);
-            off_reactor(move || draw(cut)).await
+            run_blocking(move || draw(cut)).await
         })
         .await
     }
 
-    /// Finds the paths of the flame graph first, so that sources need to send only those.
+    /// Returns the merged profile, truncated to `max_nodes`. It first finds the heaviest call paths, so that ingesters and store-gateways
+    /// need to send only those.
     async fn truncated_profile(
         &self,
         caller: &Caller,
@@ -84,23 +85,25 @@ impl Querier {
             let expected = ExpectedCut { total: top_k.total(), least: top_k.cut(), nodes: top_k.node_count() };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
             let finish = move |(merged, charge)| {
-                let mut builder = render::read(merged)?;
+                let mut builder = render::decode_builder(merged)?;
                 if !builder.has_cut_mark() {
                     return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
                 }
                 Ok::<_, StatusError>(builder.finish_cut(expected).then_some((builder, charge)))
             };
-            if let Some(cut) = off_reactor(move || finish(merged)).await?? {
+            if let Some(cut) = run_blocking(move || finish(merged)).await?? {
                 return Ok(cut);
             }
             self.shared.metrics.whole_trees.inc();
         }
         let merged = self.pprof_bytes(caller, checked.clone(), None).await?;
-        let cut = move |(merged, charge)| Ok((render::truncate(render::read(merged)?, max_nodes, reader), charge));
-        off_reactor(move || cut(merged)).await?
+        let cut =
+            move |(merged, charge)| Ok((render::truncate(render::decode_builder(merged)?, max_nodes, reader), charge));
+        run_blocking(move || cut(merged)).await?
     }
 
-    /// Returns the encoded sum, with the memory charge for truncating it.
+    /// Returns the encoded, merged profile, with the memory charge for truncating it. If `shown` is set, only those call paths are fetched
+    /// in full.
     async fn pprof_bytes(
         &self,
         caller: &Caller,

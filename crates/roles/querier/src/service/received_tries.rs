@@ -1,6 +1,7 @@
 //! Keeps the call tries that other processes have sent, so that later queries get only values (docs/design/queries.md#between-processes).
 //!
-//! A call trie has no values, and is used only if a member names its hash. So no entry can be outdated, and a delete need not reach it.
+//! A call trie holds call paths but no values, and is used only if an answer refers to its hash. So an entry is never outdated, and
+//! deleting profiles does not require invalidating it.
 
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
@@ -9,11 +10,11 @@ use flamelake_model::TenantId;
 use flamelake_model::top_k::{CallTrie, KnownTries, TreeSet};
 use parking_lot::Mutex;
 
-/// Bounded by memory. In a single process, it stays empty.
+/// A least-recently-used cache of call tries, with a size limit in bytes. It stays empty if all roles run in one process.
 #[derive(Debug)]
 pub(super) struct ReceivedTries {
     bytes_max: usize,
-    /// The most recently used come first.
+    /// Each call trie with the tenants of the query that received it. The most recently used entry comes first.
     entries: Mutex<VecDeque<(Vec<TenantId>, Arc<CallTrie>)>>,
 }
 
@@ -22,13 +23,13 @@ impl ReceivedTries {
         Self { bytes_max, entries: Mutex::default() }
     }
 
-    pub(super) fn known(&self, tenants: &[TenantId]) -> KnownTries {
+    pub(super) fn known_tries(&self, tenants: &[TenantId]) -> KnownTries {
         let entries = self.entries.lock();
         KnownTries::of_tries(entries.iter().filter(|(own, _)| own == tenants).map(|(_, trie)| Arc::clone(trie)))
     }
 
-    /// Records the call tries of an answer.
-    pub(super) fn keep(&self, tenants: &[TenantId], trees: &TreeSet) {
+    /// Caches the call tries of an answer that came from other processes, and evicts entries that no longer fit.
+    pub(super) fn insert_from(&self, tenants: &[TenantId], trees: &TreeSet) {
         let mut ids = HashSet::new();
         let received = trees.tries().filter(|trie| trie.is_received() && trie.kept_bytes().is_some());
         let received = Vec::from_iter(received.filter(|trie| ids.insert(trie.id())));
@@ -73,11 +74,11 @@ mod tests {
         let [shop, bank] = ["shop", "bank"].map(|name| [TenantId::parse(name).unwrap()]);
         let trie = |name| Arc::clone(answer(name, true).tries().next().unwrap());
         let kept = ReceivedTries::new(2 * trie("a").kept_bytes().unwrap());
-        ["a", "b", "a", "c"].into_iter().for_each(|name| kept.keep(&shop, &answer(name, true)));
-        kept.keep(&shop, &answer("d", false));
-        assert_eq!(kept.known(&shop), KnownTries::of_tries([trie("a"), trie("c")]));
-        assert_eq!(kept.known(&bank), KnownTries::default());
+        ["a", "b", "a", "c"].into_iter().for_each(|name| kept.insert_from(&shop, &answer(name, true)));
+        kept.insert_from(&shop, &answer("d", false));
+        assert_eq!(kept.known_tries(&shop), KnownTries::of_tries([trie("a"), trie("c")]));
+        assert_eq!(kept.known_tries(&bank), KnownTries::default());
         kept.forget(&shop[0]);
-        assert_eq!(kept.known(&shop), KnownTries::default());
+        assert_eq!(kept.known_tries(&shop), KnownTries::default());
     }
 }

@@ -1,4 +1,4 @@
-//! What a query with a filter of stacks needs before it goes to the members.
+//! Loads the data that a stack filter needs before the query is sent to ingesters and store-gateways.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,23 +8,24 @@ use flamelake_model::query::PartialQuery;
 use flamelake_model::{StatusError, label_name};
 
 use super::{Caller, Querier};
-use crate::tenant_label::Corrections;
+use crate::tenant_label::CorrectionsByTenant;
 
 impl Querier {
-    /// Makes filters follow the tenants' corrections of own code.
+    /// Sets the source of the tenants' corrections, which override whether a function counts as own code or as a library in stack filters.
     #[must_use]
     pub fn with_own_code(self, corrections: Arc<dyn OwnCodeCorrections>) -> Self {
         Self { own_code: Some(corrections), ..self }
     }
 
-    /// Returns the corrections of own code that the filter needs for the selected services.
+    /// Returns each tenant's own-code corrections for the selected services. The result is empty if the stack filter does not depend on own
+    /// code.
     pub(super) async fn prepare_stack_filter(
         &self,
         caller: &Caller,
         query: &PartialQuery,
-    ) -> Result<Corrections, StatusError> {
+    ) -> Result<CorrectionsByTenant, StatusError> {
         let needs_origins = query.stacks().is_some_and(|stacks| stacks.needs_origins());
-        let mut corrections = Corrections::new();
+        let mut corrections = CorrectionsByTenant::new();
         let Some(stored) = self.own_code.as_ref().filter(|_| needs_origins) else { return Ok(corrections) };
         let selector = &query.selection().selector;
         for tenant in &caller.tenants {

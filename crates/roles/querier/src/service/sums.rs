@@ -3,30 +3,33 @@
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Caller, Querier};
-use crate::hourly_sums::{HourlySums, hours_of};
+use crate::hourly_sums::{HourlySums, block_hours};
 
 impl Querier {
-    /// Returns the sums in the cached catalogs. They are up to date once a query has run, or [`Self::hourly_sums`] has.
-    pub(crate) fn known_sums(&self, caller: &Caller) -> HourlySums {
-        HourlySums::of(caller.tenants.iter().filter_map(|tenant| self.fan_out().catalog.known(tenant)))
+    /// Returns the blocks of hourly sums that the cached catalogs list. The cache is up to date after a query, or after
+    /// [`Self::hourly_sums`].
+    pub(crate) fn cached_hourly_sums(&self, caller: &Caller) -> HourlySums {
+        HourlySums::from_catalogs(
+            caller.tenants.iter().filter_map(|tenant| self.fan_out().catalog.cached_state(tenant)),
+        )
     }
 
-    /// Returns the sums for a range that begins at `start`. It waits for the catalog only if such a range can have any, so that queries of
-    /// recent data need no further round trip to the bucket.
+    /// Returns the blocks of hourly sums for a range that begins at `start`. It reloads a catalog only if the range is old enough to have
+    /// such blocks, so that queries of recent data need no extra request to the bucket.
     pub(crate) async fn hourly_sums(&self, caller: &Caller, start: i64) -> Result<HourlySums, StatusError> {
         let catalog = &self.fan_out().catalog;
         let now = self.now();
         let read = caller.tenants.iter().map(|tenant| async move {
-            let known = catalog.known(tenant);
+            let known = catalog.cached_state(tenant);
             let can_have_sums = match &known {
-                Some(state) => state.blocks.values().any(|block| block.is_hourly && start <= hours_of(block).1),
+                Some(state) => state.blocks.values().any(|block| block.is_hourly && start <= block_hours(block).1),
                 None => start < now.0.0 - 2 * HOUR_MS,
             };
-            let is_due = self.limits_of(tenant).hourly_after().is_some_and(|age| start < now.before(age).0);
-            // A start of 0 is refused, or stands for the last hour.
+            let is_due = self.tenant_limits(tenant).hourly_after().is_some_and(|age| start < now.before(age).0);
+            // A start of 0 needs no catalog: validation either rejects it or replaces it with the last hour.
             if start != 0 && (can_have_sums || is_due) { catalog.load(tenant).await.map(Some) } else { Ok(known) }
         });
         let read = Vec::from_iter(read);
-        Ok(HourlySums::of(futures::future::try_join_all(read).await?.into_iter().flatten()))
+        Ok(HourlySums::from_catalogs(futures::future::try_join_all(read).await?.into_iter().flatten()))
     }
 }

@@ -1,4 +1,4 @@
-//! Asks for the nodes that a flame graph shows, in rounds until they are certain
+//! Fetches only the nodes that a flame graph shows, in several rounds if needed, until the heaviest nodes are known exactly
 //! (docs/design/queries.md#a-flame-graph-costs-what-it-shows).
 //!
 //! Each round is a separate query, and the answer comes from the last round alone. So ingesters and store-gateways keep no state between
@@ -14,13 +14,13 @@ use futures::future::try_join_all;
 
 use super::{Caller, Querier};
 use crate::budget::{charge_drawing, hold_until_sent, try_charge_drawing};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 
-/// Three rounds always suffice if no rows change.
+/// The maximum number of query rounds per flame graph. Three rounds always suffice unless the data changes in the meantime.
 const ROUNDS_MAX: usize = 4;
 
 /// The samples of a flame graph, or of one side of a diff. Each part has a selection, a filter, and a positive weight.
-pub(crate) type Side = Vec<(Selection, SampleFilter, i64)>;
+pub(crate) type WeightedSelections = Vec<(Selection, SampleFilter, i64)>;
 
 /// What the blocking task of a round returns: the finished drawing, or only the verdict of the search if it could not draw yet.
 enum Round<const SIDES: usize, T> {
@@ -29,17 +29,18 @@ enum Round<const SIDES: usize, T> {
 }
 
 impl Querier {
-    /// Finds the global top-k, and returns what `draw` makes of it on a blocking thread. Returns `None` if the caller must ask for whole
-    /// trees, which it always must without a limit on nodes.
+    /// Finds the `max_nodes` heaviest nodes over all sources, and passes them to `draw` on a blocking thread. Returns `None` if the caller
+    /// must fetch whole trees instead, which is always the case without a node limit.
     pub(crate) async fn top_k<const SIDES: usize, T: Send + 'static>(
         &self,
         caller: &Caller,
-        sides: [Side; SIDES],
+        sides: [WeightedSelections; SIDES],
         max_nodes: Option<usize>,
         draw: impl Fn(GlobalTopK<SIDES>) -> T + Copy + Send + 'static,
     ) -> Result<Option<T>, StatusError> {
         let Some(max_nodes) = max_nodes.filter(|max| *max > 0) else { return Ok(None) };
-        // A tree set that was merged to save memory would be copied once more for the lazy merge.
+        // A query that is short of memory merges its trees early. The top-k search would copy the merged tree once more, so skip the
+        // search.
         if QueryMemory::current().is_frugal() {
             return Ok(None);
         }
@@ -67,7 +68,7 @@ impl Querier {
                     verdict => Round::Verdict(verdict),
                 }
             };
-            match off_reactor(find).await? {
+            match run_blocking(find).await? {
                 Round::Drawing(value, drawing) => {
                     hold_until_sent(drawing);
                     return Ok(Some(value));
@@ -75,7 +76,7 @@ impl Querier {
                 // The nodes are certain, but the memory for drawing was not free. Wait for it here rather than on a blocking thread.
                 Round::Verdict(Verdict::Exact(top_k)) => {
                     charge_drawing(top_k.node_count() * SIDES).await;
-                    return Ok(Some(off_reactor(move || draw(top_k)).await?));
+                    return Ok(Some(run_blocking(move || draw(top_k)).await?));
                 }
                 Round::Verdict(Verdict::Open(next)) => demand = next,
                 Round::Verdict(Verdict::NeedsWholeTrees) => break,
@@ -94,7 +95,8 @@ impl Querier {
         demand: &Demand,
         max_nodes: usize,
     ) -> Result<(TreeSet, Charge), StatusError> {
-        // The floor of the demand is a weighted value, but the sources compare it with unweighted sums.
+        // The demand's minimum node value is weighted, but ingesters and store-gateways compare it with unweighted sums. So divide it by
+        // the weight.
         let (selection, filter, weight) = part.clone();
         let demand =
             Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };
@@ -103,7 +105,8 @@ impl Querier {
         Ok((answer, charge))
     }
 
-    /// Returns at least the demanded nodes. Other processes send only the call tries that this one does not have yet.
+    /// Fetches trees that contain at least the nodes that `demand` describes. Other processes send only the call tries that are not cached
+    /// here yet.
     pub(crate) async fn tree_set(
         &self,
         caller: &Caller,
@@ -113,10 +116,10 @@ impl Querier {
     ) -> Result<TreeSet, StatusError> {
         // All trees of the answer must fit into the cache. The ingesters share one half of it, and the store-gateways the other.
         let bytes_max = self.shared.config.cache_bytes_max.as_usize() / 2 / caller.tenants.len().max(1);
-        let known = Arc::new(self.shared.tries.known(&caller.tenants));
+        let known = Arc::new(self.shared.tries.known_tries(&caller.tenants));
         let demand = Demand { whole: Some(WholeTrees { bytes_max, known }), ..demand };
         let answer: TreeSet = self.execute(caller, PartialQuery::TreeSet { selection, filter, demand }).await?;
-        self.shared.tries.keep(&caller.tenants, &answer);
+        self.shared.tries.insert_from(&caller.tenants, &answer);
         Ok(answer)
     }
 }

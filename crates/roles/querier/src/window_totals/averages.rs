@@ -1,4 +1,5 @@
-//! The average of a state in one window, for recording rules. A series or function that is absent from a push counts as 0.
+//! Computes the average of a state, such as memory in use, in one window of a recording rule. A series or function that is absent from a
+//! push counts as 0.
 
 use std::collections::BTreeMap;
 
@@ -38,7 +39,7 @@ impl Querier {
         let groups = if query.group_by.is_empty() { vec![(Vec::new(), total)] } else { readings.groups() };
         let mut sums = None;
         if query.function.is_some() {
-            // A rule counts a function wherever it is on the stack, also in the runtime.
+            // A recording rule counts a function at any position in the stack, so functions of the runtime must not be skipped.
             let whole = selection.refilter(|filter| filter.leaf_skips.clear());
             sums = Some(whole.fold_series(asked.functions, &asked.group_by, None, GroupSums::new(), add_sums).await?.0);
         }
@@ -51,7 +52,7 @@ impl Querier {
     }
 }
 
-/// For each group that has samples, the weighted sum of those with the function on their stack, and of all.
+/// Two weighted sums per group: that of the samples whose stack contains the rule's function, and that of all samples.
 type GroupSums = BTreeMap<Group, [f64; 2]>;
 
 fn add_sums(sums: &mut GroupSums, part: FunctionSeries, factor: f64) -> usize {

@@ -1,4 +1,4 @@
-//! Finds out cheaply that a tenant has no profiles in a range, so that its recording rules need no queries.
+//! A cheap check for whether a tenant has no profiles in a time range. If so, its recording rules need not be evaluated.
 
 use flamelake_api::roles::{IngesterSet, SilenceQuery};
 use flamelake_model::query::{PartialQuery, PartialResult, Selection};
@@ -10,12 +10,13 @@ use crate::marked::MarkedIngesters;
 use crate::members::AllIngesters;
 use crate::plan::Plan;
 
-/// Checks the catalog's blocks and the ingesters, as a query would. It neither plans again nor waits: the queries of the rules do that.
+/// Returns true if neither blocks nor ingesters have profiles of the tenant in the range. It does not retry or wait for ingesters. In case
+/// of doubt, the rules are evaluated as usual.
 pub(super) async fn is_silent(fan_out: &FanOut, query: &SilenceQuery) -> Result<bool, StatusError> {
     let Ok(range) = TimeRange::new(TimestampMs(query.start_ms), TimestampMs(query.end_ms)) else { return Ok(false) };
     // Read the ring before the catalog. An ingester that leaves in between has committed its rows, so the catalog includes them.
     let IngesterSet { epoch, members, marking } = fan_out.ingesters.all();
-    let state = match fan_out.catalog.known(&query.tenant) {
+    let state = match fan_out.catalog.cached_state(&query.tenant) {
         Some(known) if !query.is_confirmed => known,
         _ => fan_out.catalog.poll(&query.tenant).await?,
     };
@@ -24,7 +25,8 @@ pub(super) async fn is_silent(fan_out: &FanOut, query: &SilenceQuery) -> Result<
     }
     let span = PartialQuery::TimeSpan(Selection { profile_type: None, selector: Selector::default(), range });
     let plan = Plan::new(&query.tenant, &state, &span, false);
-    // A cached state lacks the newest marks. Asking all ingesters costs less than a request to the bucket.
+    // A cached catalog may lack the newest marks, which record the ingesters that hold rows of the tenant. Querying all ingesters is
+    // cheaper than reloading the catalog from the bucket.
     let marked = if query.is_confirmed { plan.marked } else { MarkedIngesters::Unknown };
     let ingesters = AllIngesters { members, marking, partial: false, failover: None };
     let answer = ingesters.query(&plan.ingesters, &marked).await?;

@@ -1,4 +1,4 @@
-//! A window excludes its start and includes its end.
+//! Tests the queries of recording rules. A window excludes its start and includes its end.
 
 use std::sync::Arc;
 
@@ -24,7 +24,7 @@ impl Catalog for Empty {
         Ok(Arc::default())
     }
 
-    fn known(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
+    fn cached_state(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
         None
     }
 }
@@ -129,7 +129,7 @@ impl Catalog for Returned {
         Ok(Arc::new(state))
     }
 
-    fn known(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
+    fn cached_state(&self, _: &TenantId) -> Option<Arc<CatalogState>> {
         Some(Arc::default())
     }
 }

@@ -10,7 +10,7 @@ use flamelake_model::function_series::{
 use flamelake_model::query::{SampleFilter, Selection};
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{LabelsBuilder, StatusError, TimestampMs};
-use flamelake_promql::{LabelProjection, Layout, LoadRequest, RangeSeries};
+use flamelake_promql::{LabelProjection, LoadRequest, PointLayout, RangeSeries};
 
 use super::ProfileSource;
 use crate::prometheus_api::metrics::{FUNCTION, Metric, SelectedMetric};
@@ -26,7 +26,8 @@ impl ProfileSource<'_> {
         names: &[(String, String)],
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let first = selection.range.start();
-        // As in tables, a goroutine belongs to the innermost function outside the runtime. Totals keep the runtime's functions.
+        // As in function tables, the self value of a goroutine goes to the innermost function outside Go's runtime. Totals still include
+        // the runtime's functions.
         let owner = match selected.metric {
             Metric::FunctionSelf => SelfValueOwner::OutsideRuntime,
             Metric::Function | Metric::Profile => SelfValueOwner::Innermost,
@@ -93,7 +94,7 @@ fn series(
             name: Some(metric.name().into()),
             labels,
             points: sums.into_iter().map(|(at, sum)| (at, sum as f64)).collect(),
-            layout: Layout::Samples,
+            layout: PointLayout::Samples,
         })
         .collect()
 }

@@ -1,4 +1,4 @@
-//! The processes behind the series of one metric and profile type, and when they pushed.
+//! Reads which processes sent the series of one metric and profile type, and when they pushed profiles.
 
 use std::collections::BTreeSet;
 
@@ -17,13 +17,13 @@ use crate::prometheus_api::metrics::SelectedMetric;
 pub(super) struct Pushes {
     pub(super) selected: SelectedMetric,
     pub(super) profile_type: String,
-    /// Empty if there are no profiles.
+    /// The processes with their push times. Empty if there are no profiles.
     pub(super) processes: Vec<Process>,
     pub(super) sample_labels: SampleLabels,
 }
 
 impl ProfileSource<'_> {
-    /// Reads the pushes in a range. No active period crosses a multiple of `step_ms`.
+    /// Reads the pushes in a range. Consecutive pushes may be combined into one period, but never across a multiple of `step_ms`.
     pub(super) async fn pushes(
         &self,
         selected: &SelectedMetric,
@@ -51,7 +51,7 @@ impl ProfileSource<'_> {
         let others = selected.selector.matchers().iter().filter(|matcher| matcher.name() != label_name::PROFILE_TYPE);
         let selector = Selector::from_matchers(others.cloned().collect());
         let selection = Selection { profile_type: Some(profile_type.clone()), selector, range };
-        Box::pin(self.querier.read_coverage(self.caller, &CoverageInput::of(selection, step_ms))).await
+        Box::pin(self.querier.read_coverage(self.caller, &CoverageInput::per_process(selection, step_ms))).await
     }
 }
 
@@ -65,12 +65,14 @@ impl Pushes {
     pub(super) fn process_of(&self, exposed: &Labels) -> Labels {
         let metric = self.selected.metric;
         let own = exposed.iter().filter(|label| !metric.is_function_label(&label.name));
-        self.sample_labels.process_of(&Labels::from_pairs(own.map(|label| (metric.stored(&label.name), &label.value))))
+        self.sample_labels
+            .process_of(&Labels::from_pairs(own.map(|label| (metric.stored_name(&label.name), &label.value))))
     }
 
     /// Returns the exposed labels of the series of a process that has no sample labels, or `None` if the selector excludes that series.
     pub(super) fn plain_series(&self, process: &Labels) -> Option<Labels> {
-        // The coverage query has applied the matchers on the server's own labels, which a process does not keep.
+        // Skip the matchers on internal labels. The coverage query has already applied them, and the labels of a process do not include
+        // them.
         let mut matchers = self.selected.selector.matchers().iter().filter(|matcher| !matcher.name().starts_with("__"));
         matchers
             .all(|matcher| matcher.matches_value(process.value_or_empty(matcher.name())))

@@ -12,17 +12,17 @@ use flamelake_analysis::reading::{ActivePeriod, Process};
 use flamelake_model::{
     ErrorCode, HOUR_MS, Labels, MINUTE_MS, ProfileType, SECOND_MS, StatusError, TimeRange, TimestampMs, label_name,
 };
-use flamelake_promql::{Layout, LoadRequest, Point, RangeSeries, Span, check_samples};
+use flamelake_promql::{DisplayDuration, LoadRequest, Point, PointLayout, RangeSeries, check_samples};
 
 use self::windows::{Cohort, Spans, Windows};
 use super::pushes::Pushes;
 use super::{ProfileSource, selection_of};
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::prometheus_api::metrics::SelectedMetric;
 
-/// Up to this length of the range, every push is read by itself.
+/// The longest range for which each push is read individually instead of being summed into cells of time.
 const SINGLE_PUSHES_MS: i64 = 3 * HOUR_MS;
-/// The lengths of cells. The longer ones hold whole rollups.
+/// The possible lengths of a cell of time. The longer ones align with the precomputed sums (rollups) in blocks.
 const CELLS_MS: [i64; 10] = [
     SECOND_MS,
     5 * SECOND_MS,
@@ -37,17 +37,18 @@ const CELLS_MS: [i64; 10] = [
 ];
 /// The number of cells per window to aim for.
 const CELLS_PER_WINDOW: i64 = 12;
-/// Beyond this number of cells in the range, cells grow up to the length of the window.
+/// If the range would have more cells than this, longer cells are used, up to the length of the window.
 const CELLS_MAX: i64 = 3000;
-/// `increase` warns if profiles measured less than this part of the time that they stand for.
+/// `increase` warns if the durations of the profiles cover less than this fraction of the time that they represent.
 const MEASURED_MIN: f64 = 0.9;
 
-/// How far around its windows a rate looks for pushes: an earlier one can reach into a window, and a later one ends the time of the last.
+/// Returns the margin around the windows in which `rate` also reads pushes. An earlier profile can extend into the first window, and a
+/// later push determines how long the last profile counts.
 pub(super) fn margin_ms(load: &LoadRequest) -> i64 {
     load.window_ms().clamp(15 * MINUTE_MS, HOUR_MS)
 }
 
-/// How finely the values are read.
+/// The resolution at which the values for a rate are read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Resolution {
     cell_ms: i64,
@@ -56,7 +57,7 @@ struct Resolution {
 }
 
 impl Resolution {
-    /// Returns the resolution to use, and a coarser one for when its values exceed a limit.
+    /// Returns the preferred resolution, and a coarser fallback for when the first one exceeds a size limit.
     fn choices(load: &LoadRequest) -> [Self; 2] {
         let window = load.window_ms();
         let length = load.until - load.after;
@@ -83,7 +84,7 @@ impl ProfileSource<'_> {
                     if !resolution.by_process {
                         self.warn(format!(
                             "rate() is approximate, because there are too many values to weigh each one: they are averaged over {}",
-                            Span(resolution.cell_ms)
+                            DisplayDuration(resolution.cell_ms)
                         ));
                     }
                     return Ok(answer);
@@ -101,7 +102,8 @@ impl ProfileSource<'_> {
         self.load_metric(selected, load).await
     }
 
-    /// Warns if a plain sum falls short of what the processes used, judging by the end of the range.
+    /// Adds a warning if `increase` underestimates the real usage because the profiles have gaps between them. It checks only the last hour
+    /// of the range.
     pub(super) async fn check_increase(
         &self,
         selected: &SelectedMetric,
@@ -124,7 +126,7 @@ impl ProfileSource<'_> {
         Ok(())
     }
 
-    /// Returns `None` if no profile is known to have a duration.
+    /// Computes the weighted amount of each window at one resolution. Returns `None` if no profile is known to have a duration.
     async fn window_amounts(
         &self,
         selected: &SelectedMetric,
@@ -134,7 +136,7 @@ impl ProfileSource<'_> {
     ) -> Result<Option<Vec<RangeSeries>>, StatusError> {
         let cell_ms = resolution.cell_ms;
         let margin = margin_ms(load);
-        // Values are read in whole cells, so the pushes must be too.
+        // Values are read in whole cells, so the range of the pushes is aligned to cells too.
         let visible = self.visible_range(load.after - margin - cell_ms, cell_end(load.until + margin, cell_ms));
         let whole =
             |range: TimeRange| TimeRange::new(TimestampMs(cell_end(range.start().0 - 1, cell_ms) + 1), range.end());
@@ -146,7 +148,7 @@ impl ProfileSource<'_> {
         let now = self.querier.now().0.0;
         let ends = load.ends;
         let window_ms = load.window_ms();
-        let (pushes, spans, windows) = off_reactor(move || {
+        let (pushes, spans, windows) = run_blocking(move || {
             let spans = Spans::new(&pushes.processes, now);
             let windows = Windows::new(ends, window_ms, &spans);
             (pushes, spans, windows)
@@ -164,7 +166,8 @@ impl ProfileSource<'_> {
         let known = pushes.label_names().into_iter().chain([label_name::PROFILE_TYPE]).map(str::to_owned).collect();
         let names = self.group_by(metric, load, &selection, known).await?;
         let sample_labels = pushes.sample_labels.names();
-        // The coverage query has the total of each process, which spares a second pass over the profiles.
+        // The coverage query already returns the total of each process. If the query needs nothing finer, the profiles are not read a
+        // second time.
         let has_totals =
             !metric.has_function() && names.iter().all(|(stored, _)| !sample_labels.contains(stored.as_str()));
         let keys = cohort_names(&pushes, &names, resolution.by_process || has_totals);
@@ -184,7 +187,7 @@ impl ProfileSource<'_> {
             cell_ms,
             samples_max: self.querier.promql_samples_max(),
         };
-        let value = off_reactor(move || weighing.series(&pushes, &spans, &windows, values)).await??;
+        let value = run_blocking(move || weighing.series(&pushes, &spans, &windows, values)).await??;
         Ok(Some(value))
     }
 }
@@ -194,14 +197,16 @@ fn cell_end(time_ms: i64, cell_ms: i64) -> i64 {
     (time_ms.div_euclid(cell_ms) + 1) * cell_ms - 1
 }
 
-/// Returns the stored and the exposed name of each label that tells cohorts apart. A cohort is the processes that are weighed together.
+/// Returns the stored and the exposed name of each label that distinguishes cohorts. A cohort is a set of processes whose values are read
+/// as one sum and weighted together.
 fn cohort_names(pushes: &Pushes, wanted: &[(String, String)], by_process: bool) -> Vec<(String, String)> {
     // The name of the service is always needed, because each service has its own sample labels.
     let is_key = |name: &&str| {
         by_process || *name == label_name::SERVICE_NAME || wanted.iter().any(|(stored, _)| stored == name)
     };
     let named = |stored: &str| {
-        let shown = if stored.starts_with("__") { stored.to_owned() } else { pushes.selected.metric.shown(stored)? };
+        let shown =
+            if stored.starts_with("__") { stored.to_owned() } else { pushes.selected.metric.exposed_name(stored)? };
         Some((stored.to_owned(), shown))
     };
     pushes.label_names().into_iter().filter(is_key).filter_map(named).collect()
@@ -216,7 +221,7 @@ struct Weighing {
     wanted: Vec<String>,
     /// The exposed names of the labels that were read only to find the cohort.
     unwanted: Vec<String>,
-    /// Whether the sums of the active periods are the values.
+    /// If true, the values are the totals from the coverage query, and no samples were read.
     has_totals: bool,
     cell_ms: i64,
     samples_max: usize,
@@ -241,7 +246,7 @@ impl Weighing {
             members.into_iter().map(|(key, members)| (key, spans.cohort(&members, self.cell_ms))).collect();
         let mut contributions: BTreeMap<Labels, Vec<Contribution<'_>>> = BTreeMap::new();
         for series in values {
-            // A process without a cohort began to push after the coverage query.
+            // A series has no cohort if its process began to push after the coverage query. Such a series is skipped.
             if let Some(cohort) = cohorts.get(&pushes.process_of(&series.labels).only(&self.keys)) {
                 contributions.entry(series.labels.without(&self.unwanted)).or_default().push((cohort, series.points));
             }
@@ -263,13 +268,14 @@ impl Weighing {
             check_samples(samples, self.samples_max)?;
             if !points.is_empty() {
                 let name = Some(Arc::clone(&name));
-                all.push(RangeSeries { name, labels, points: points.into(), layout: Layout::WindowAmounts });
+                all.push(RangeSeries { name, labels, points: points.into(), layout: PointLayout::WindowAmounts });
             }
         }
         Ok(all)
     }
 
-    /// Returns the totals of a process that were not read as values. Those of empty profiles give an idle process the rate 0.
+    /// Returns the profile totals of a process, as far as the sample query has not already read them. The totals of empty profiles are
+    /// included, so that an idle process gets the rate 0.
     fn totals(&self, pushes: &Pushes, process: &Process) -> Arc<[Point]> {
         let keeps_zeros = pushes.plain_series(&process.labels).is_some();
         let is_needed = |period: &&ActivePeriod| if period.sum == 0 { keeps_zeros } else { self.has_totals };
@@ -280,7 +286,7 @@ impl Weighing {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_promql::{LabelProjection, Steps, Usage};
+    use flamelake_promql::{LabelProjection, SampleUsage, Steps};
 
     use super::*;
 
@@ -302,7 +308,7 @@ mod tests {
                 until: length,
                 bucket_ms: 1,
                 ends: Steps::new(0, length, step),
-                usage: Usage::default(),
+                usage: SampleUsage::default(),
             };
             assert_eq!(Resolution::choices(&load).map(|choice| choice.cell_ms), expected, "{length} {step} {window}");
         }

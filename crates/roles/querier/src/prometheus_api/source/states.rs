@@ -8,15 +8,15 @@ use std::sync::Arc;
 
 use flamelake_model::selector::MatchOp;
 use flamelake_model::{ErrorCode, Labels, LabelsBuilder, ProfileType, StatusError};
-use flamelake_promql::{LabelProjection, Layout, LoadRequest, Point, Presence, RangeSeries, check_samples};
+use flamelake_promql::{LabelProjection, LoadRequest, Point, PointLayout, Presence, RangeSeries, check_samples};
 
 use super::ProfileSource;
 use super::pushes::Pushes;
-use crate::merge::off_reactor;
+use crate::merge::run_blocking;
 use crate::prometheus_api::metrics::{FUNCTION, SelectedMetric};
 
 impl ProfileSource<'_> {
-    /// Loads the series of one type of states.
+    /// Loads the series of one profile type that holds states, with zeros for the pushes from which a series is absent.
     pub(super) async fn states(
         &self,
         selected: &SelectedMetric,
@@ -25,7 +25,8 @@ impl ProfileSource<'_> {
     ) -> Result<Vec<RangeSeries>, StatusError> {
         let single = LoadRequest { labels: LabelProjection::All, bucket_ms: 1, ..load.clone() };
         match self.filled_states(selected, profile_type, &single).await {
-            // The query only adds up the samples, so zeros would not change any sum.
+            // There are too many single samples. Fall back to sums without zeros, which is safe because this query only adds up the
+            // samples.
             Err(error) if error.code == ErrorCode::ResourceExhausted && single != *load => {
                 self.load_metric(selected, load).await
             }
@@ -46,7 +47,7 @@ impl ProfileSource<'_> {
         let pushes = self.pushes(selected, profile_type, selection.range, Some(1)).await?;
         let between = count_gaps();
         let series = self.load_metric(selected, load).await?;
-        // A value that could not be read is not a zero.
+        // If some values could not be read, add no zeros, because a missing value would wrongly be reported as 0.
         let has_own_gap = |gaps: &[String]| gaps[between..].iter().any(|gap| !gaps[before..between].contains(gap));
         if has_own_gap(&self.caller.excluded.lock()) {
             return Ok(series);
@@ -57,17 +58,17 @@ impl ProfileSource<'_> {
             in_subquery: load.usage.in_subquery,
             samples_max: self.querier.promql_samples_max(),
         };
-        off_reactor(move || filling.fill(&pushes, series)).await?
+        run_blocking(move || filling.fill(&pushes, series)).await?
     }
 }
 
-/// How the gaps of series are filled.
+/// The parameters for filling the gaps of state series with zeros.
 #[derive(Clone, Copy, Debug)]
 struct Filling {
     /// Pushes up to this time are outside of all windows.
     after: i64,
     window_ms: i64,
-    /// A subquery averages over many windows, so it needs the zeros of all of them.
+    /// Whether the selector is inside a subquery. A subquery combines many windows, so it needs the zeros of all of them.
     in_subquery: bool,
     samples_max: usize,
 }
@@ -77,7 +78,7 @@ struct Filling {
 struct Sender {
     times: Vec<i64>,
     series: Vec<RangeSeries>,
-    /// The labels of the series that exists even if nothing occurs.
+    /// The labels of the all-zero series that is returned if the process has no matching samples in a window.
     default_series: Option<Labels>,
 }
 
@@ -94,7 +95,7 @@ impl Filling {
             {
                 let name = Some(Arc::clone(&name));
                 let labels = labels.clone();
-                series.push(RangeSeries { name, labels, points: Arc::new([]), layout: Layout::Samples });
+                series.push(RangeSeries { name, labels, points: Arc::new([]), layout: PointLayout::Samples });
             }
             for one in &series {
                 let unless = (default_series.as_ref() == Some(&one.labels)).then(|| times_of(&series));
@@ -125,7 +126,7 @@ impl Filling {
         senders
     }
 
-    /// Adds a zero for each push without a sample. `unless` is that of [`Presence`].
+    /// Adds a zero for each push that has no sample in this series. For `unless`, see [`Presence::unless`].
     fn fill_series(self, series: &RangeSeries, pushes: &[i64], unless: Option<Arc<[i64]>>) -> RangeSeries {
         let presence = Presence { observed: series.points.iter().map(|(at, _)| *at).collect(), unless };
         // A zero is needed only if it shares a window with a sample. Leaving out the others keeps rare functions small.
@@ -141,12 +142,13 @@ impl Filling {
         }
         points.extend_from_slice(&series.points);
         points.sort_by_key(|(at, _)| *at);
-        let layout = if self.in_subquery { Layout::Samples } else { Layout::Filled(presence) };
+        let layout = if self.in_subquery { PointLayout::Samples } else { PointLayout::Filled(presence) };
         RangeSeries { points: points.into(), layout, ..series.clone() }
     }
 }
 
-/// Returns the labels of the one series that the selector determines for a process. A pattern of function names determines none.
+/// Returns the labels of the single series that the selector can match for a process. Returns `None` if that is ambiguous, as with a
+/// regular expression on function names.
 fn default_series(pushes: &Pushes, process: &Labels) -> Option<Labels> {
     let SelectedMetric { metric, function, .. } = &pushes.selected;
     let mut labels = LabelsBuilder::from_labels(&pushes.plain_series(process)?);

@@ -1,4 +1,5 @@
-//! Finds the profile types of a selector, tells amounts from states, and keeps each from the functions that would misread it.
+//! Finds the profile types of a selector, and whether each holds amounts (such as CPU time) or states (such as memory in use). It also
+//! checks that a PromQL function gets the kind of value that it is meant for.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,7 +7,7 @@ use flamelake_analysis::reading::Measure;
 use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
 use flamelake_model::{ProfileType, StatusError, TimeRange, is_state, label_name};
-use flamelake_promql::{Demand, ValueKind, execution_error};
+use flamelake_promql::{KindRequirement, ValueKind, execution_error};
 
 use super::{ProfileSource, selection_of};
 use crate::prometheus_api::metrics::SelectedMetric;
@@ -34,7 +35,8 @@ impl ProfileSource<'_> {
         if value_kinds.values().all(|value_kind| *value_kind == ValueKind::State) {
             return Ok(value_kinds);
         }
-        // Few clients declare states. Label queries find their types, and only the coverage query can tell which of them are meant.
+        // A few clients declare their own types as states. A label query finds the candidate types cheaply, and a coverage query then
+        // confirms each one.
         let declares = Selector::from_matchers(vec![Matcher::new(label_name::STATES, MatchOp::NotEqual, "")?]);
         let declaring = self.type_ids(Selection { selector: selection.selector.and(declares), ..selection }).await?;
         for (id, value_kind) in &mut value_kinds {
@@ -53,12 +55,15 @@ impl ProfileSource<'_> {
     }
 }
 
-/// Returns a warning if a function gets types that it would misread.
+/// Returns a warning if a PromQL function is applied to profile types with the wrong kind of value.
 ///
 /// Functions of states leave out amounts, and fail if no other type remains. `rate` and `increase` keep states, because rules that were
 /// written for an earlier release must not begin to fail.
-pub(super) fn apply_demand(value_kinds: &mut ValueKinds, demand: Demand) -> Result<Option<String>, StatusError> {
-    let Demand { function, value_kind } = demand;
+pub(super) fn apply_demand(
+    value_kinds: &mut ValueKinds,
+    demand: KindRequirement,
+) -> Result<Option<String>, StatusError> {
+    let KindRequirement { function, value_kind } = demand;
     let Some(id) = value_kinds.iter().find(|(_, own)| **own != value_kind).map(|(id, _)| id.clone()) else {
         return Ok(None);
     };
@@ -85,8 +90,8 @@ mod tests {
     #[test]
     fn a_function_warns_of_the_types_that_it_would_misread() {
         let both = || ValueKinds::from([("cpu".to_owned(), ValueKind::Amount), ("heap".to_owned(), ValueKind::State)]);
-        let rate = Demand { function: "rate", value_kind: ValueKind::Amount };
-        let deriv = Demand { function: "deriv", value_kind: ValueKind::State };
+        let rate = KindRequirement { function: "rate", value_kind: ValueKind::Amount };
+        let deriv = KindRequirement { function: "deriv", value_kind: ValueKind::State };
         let mut value_kinds = both();
         assert!(apply_demand(&mut value_kinds, rate).unwrap().unwrap().contains("no meaning for states such as heap"));
         assert_eq!(value_kinds, both());

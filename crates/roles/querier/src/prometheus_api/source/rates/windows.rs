@@ -1,6 +1,6 @@
 //! Spreads the values of profiles over the time that they stand for, and adds up what falls into each window.
 //!
-//! Nothing here depends on which processes share a series, so the rates of pods that come and go add up.
+//! The computation does not depend on which processes share a series. So the rates of pods that start and stop add up correctly.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -12,9 +12,9 @@ use flamelake_promql::{Point, Steps};
 const DELIVERY_MS: i64 = 15_000;
 /// A new process replaces an old one even if it began this much before the old one ended.
 const HANDOVER_MS: i64 = 1000;
-/// Pushes fill a window even if they fall short of it by one part in this many, because intervals vary a little.
+/// Profiles count as filling a window if they cover all but `1 / JITTER_PARTS` of it, because push intervals vary a little.
 const JITTER_PARTS: i64 = 50;
-/// If a cohort has more active periods in one cell, they are replaced by their average. This bounds the work per value.
+/// The maximum number of active periods per cohort and cell. More periods are replaced by their average, which bounds the work per value.
 const PORTIONS_MAX: usize = 16;
 /// Amounts are added as integers in units of 2^-40. The amount of a window then does not depend on where other windows cut it.
 const FIXED_ONE: f64 = (1_u64 << 40) as f64;
@@ -26,7 +26,7 @@ struct Span {
     last_ms: i64,
     from: i64,
     until: i64,
-    /// The end without the time for which a profile is still awaited.
+    /// Like `until`, but without the extension for a next profile that has not arrived yet.
     known_until: i64,
     /// The time in which the value accrued.
     measured_ms: f64,
@@ -44,7 +44,7 @@ impl Span {
         Self { first_ms, last_ms, from, until, known_until: until, measured_ms, sum }
     }
 
-    /// The amount for the whole time, per unit of the value.
+    /// Returns the factor that scales the measured value to the whole time `(from, until]`.
     fn weight(&self) -> f64 {
         (self.until - self.from) as f64 / self.measured_ms
     }
@@ -59,14 +59,14 @@ impl Span {
     }
 }
 
-/// Returns the part of the spans' total that each one has.
+/// Pairs each span with its share of the total of all spans. If the total is 0, the shares are equal.
 fn shares(spans: &[Span]) -> impl Iterator<Item = (&Span, f64)> {
     let size = |span: &Span| (span.sum as f64).abs();
     let total: f64 = spans.iter().map(size).sum();
     spans.iter().map(move |span| (span, if total > 0.0 { size(span) / total } else { 1.0 / spans.len() as f64 }))
 }
 
-/// Averages a property of spans by their totals.
+/// Returns the average of a property of the spans, weighted by their totals.
 fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
     shares(spans).map(|(span, share)| of(span) * share).sum()
 }
@@ -76,8 +76,9 @@ fn mean(spans: &[Span], of: impl Fn(&Span) -> f64) -> f64 {
 pub(super) struct Spans(Vec<Vec<Span>>);
 
 impl Spans {
-    /// A profile arrives only after its end. Until the next one is overdue, a process keeps its last rate, or every graph would drop at the
-    /// present. That does not apply to a single profile, or once a new process of the service has taken over.
+    /// Builds the spans of all processes. A profile arrives only after it ends, so every graph would drop near the present. To avoid that,
+    /// a process keeps its last rate until its next profile is overdue. This does not apply to a process with a single profile, or once a
+    /// new process of the service has replaced it.
     pub(super) fn new(processes: &[Process], now_ms: i64) -> Self {
         let mut newest_starts: HashMap<&str, i64> = HashMap::new();
         for process in processes {
@@ -112,7 +113,7 @@ impl Spans {
         Some((within.clone().map(|span| span.first_ms).min()?, within.map(|span| span.last_ms).max()?))
     }
 
-    /// Combines the processes with these indices.
+    /// Combines the processes with the indices `members` into one cohort, whose values are read as one sum per cell.
     pub(super) fn cohort(&self, members: &[usize], cell_ms: i64) -> Cohort {
         let cell_of = |span: &Span| span.first_ms.div_euclid(cell_ms);
         let mut cells: BTreeMap<i64, Vec<&[Span]>> = BTreeMap::new();
@@ -194,8 +195,8 @@ pub(super) struct Windows {
 }
 
 impl Windows {
-    /// A window that begins before the first profile moves forward if the profiles in it fill its length. Five profiles of a minute thus
-    /// give their full rate in a window of five minutes, wherever the first one begins.
+    /// Builds the windows of a query. A window that begins before the first profile is moved forward if its profiles cover its whole
+    /// length. So five one-minute profiles give their full rate in a five-minute window, wherever the first one begins.
     pub(super) fn new(ends: Steps, window_ms: i64, spans: &Spans) -> Self {
         let by_start = running_maxima(spans.iter().map(|span| (span.from, span.until)));
         let by_push = running_maxima(spans.iter().map(|span| (span.last_ms, span.known_until)));
@@ -223,7 +224,8 @@ impl Windows {
         Self { edges, windows }
     }
 
-    /// Returns the amount of each window that the values reach, at the time of its step. A value has any time within its cell.
+    /// Returns one point per window that overlaps any value: the time of its step, and its amount. The time of an input value only
+    /// identifies its cell.
     pub(super) fn amounts<'a>(&self, values: impl Iterator<Item = (&'a Cohort, Point)>) -> Vec<Point> {
         // For each edge, the amount and the number of portions since the previous edge.
         let mut sums = vec![(0_i128, 0_u64); self.edges.len()];
