@@ -83,12 +83,12 @@ pub(crate) struct VectorSelector {
     pub(crate) name: Option<String>,
     /// All matchers, including one for `name`.
     pub(crate) matchers: Vec<Matcher>,
-    pub(crate) shift: Shift,
+    pub(crate) shift: TimeModifiers,
 }
 
 /// The `offset` and `@` modifiers, which move the time at which an expression is evaluated.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub(crate) struct Shift {
+pub(crate) struct TimeModifiers {
     /// How far to go back, in milliseconds.
     pub(crate) offset_ms: Option<i64>,
     pub(crate) at: Option<At>,
@@ -111,7 +111,7 @@ pub(crate) struct Subquery {
     pub(crate) expr: Expr,
     pub(crate) range_ms: i64,
     pub(crate) step_ms: Option<i64>,
-    pub(crate) shift: Shift,
+    pub(crate) shift: TimeModifiers,
 }
 
 /// A function call, such as `rate(…)`.
@@ -258,7 +258,7 @@ pub(crate) enum BinaryOp {
 }
 
 impl BinaryOp {
-    /// An operator is listed before any shorter one that is its prefix.
+    /// The symbol or keyword of each operator. An operator is listed before any shorter one that is its prefix.
     const NAMES: [(&str, Self); 16] = [
         ("or", Self::Or),
         ("and", Self::And),
@@ -295,7 +295,7 @@ impl BinaryOp {
         self.precedence() == 3
     }
 
-    /// Higher binds tighter.
+    /// Returns the precedence of the operator. An operator with a higher number binds more tightly.
     pub(crate) fn precedence(self) -> u8 {
         match self {
             Self::Or => 1,
@@ -321,10 +321,10 @@ impl fmt::Display for Expr {
             Self::Number(number) => write!(f, "{}", crate::document::Value(*number)),
             Self::Text(text) => f.write_str(&quote(text)),
             Self::Instant(selector) => write!(f, "{selector}{}", selector.shift),
-            Self::Range(selector, range) => write!(f, "{selector}[{}]{}", Span(*range), selector.shift),
+            Self::Range(selector, range) => write!(f, "{selector}[{}]{}", DisplayDuration(*range), selector.shift),
             Self::Subquery(subquery) => {
-                let step = subquery.step_ms.map(|step| Span(step).to_string()).unwrap_or_default();
-                write!(f, "{}[{}:{step}]{}", subquery.expr, Span(subquery.range_ms), subquery.shift)
+                let step = subquery.step_ms.map(|step| DisplayDuration(step).to_string()).unwrap_or_default();
+                write!(f, "{}[{}:{step}]{}", subquery.expr, DisplayDuration(subquery.range_ms), subquery.shift)
             }
             Self::Call(call) => write!(f, "{}({})", call.function.name, list(&call.arguments)),
             Self::Aggregate(aggregate) => {
@@ -369,7 +369,7 @@ impl fmt::Display for VectorSelector {
     }
 }
 
-impl fmt::Display for Shift {
+impl fmt::Display for TimeModifiers {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.at {
             None => {}
@@ -379,7 +379,7 @@ impl fmt::Display for Shift {
         }
         match self.offset_ms {
             None => Ok(()),
-            Some(ms) => write!(f, " offset {}{}", if ms < 0 { "-" } else { "" }, Span(ms.saturating_abs())),
+            Some(ms) => write!(f, " offset {}{}", if ms < 0 { "-" } else { "" }, DisplayDuration(ms.saturating_abs())),
         }
     }
 }
@@ -425,9 +425,9 @@ impl fmt::Display for Name<'_> {
 
 /// Formats a number of milliseconds as a duration such as `1h30m`.
 #[derive(Clone, Copy, Debug)]
-pub struct Span(pub i64);
+pub struct DisplayDuration(pub i64);
 
-impl fmt::Display for Span {
+impl fmt::Display for DisplayDuration {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut rest = self.0;
         let mut text = String::new();

@@ -18,7 +18,7 @@ pub(crate) fn hour(at: &DateTime<Utc>) -> u32 {
     at.hour()
 }
 
-/// 0 is Sunday.
+/// Returns the day of the week, from 0 for Sunday to 6 for Saturday.
 pub(crate) fn day_of_week(at: &DateTime<Utc>) -> u32 {
     at.weekday().num_days_from_sunday()
 }
@@ -39,7 +39,7 @@ pub(crate) fn month(at: &DateTime<Utc>) -> u32 {
     at.month()
 }
 
-/// Negative years are returned as 0.
+/// Returns the year. Negative years are returned as 0.
 pub(crate) fn year(at: &DateTime<Utc>) -> u32 {
     u32::try_from(at.year()).unwrap_or_default()
 }

@@ -13,13 +13,13 @@ pub(crate) struct Value(pub(crate) f64);
 
 /// Formats a number in Go's shortest notation without an exponent, as `count_values` does.
 #[derive(Clone, Copy, Debug)]
-pub struct Plain(pub f64);
+pub struct PlainFloat(pub f64);
 
 impl fmt::Display for Value {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let magnitude = self.0.abs();
         if !self.0.is_finite() || magnitude == 0.0 || (1e-6..1e21).contains(&magnitude) {
-            return Plain(self.0).fmt(f);
+            return PlainFloat(self.0).fmt(f);
         }
         let text = format!("{:e}", self.0);
         let (mantissa, exponent) = text.split_once('e').unwrap_or((&text, "0"));
@@ -28,7 +28,7 @@ impl fmt::Display for Value {
     }
 }
 
-impl fmt::Display for Plain {
+impl fmt::Display for PlainFloat {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             f64::INFINITY => f.write_str("+Inf"),
@@ -144,11 +144,11 @@ fn list<T>(
 
 /// Writes the field `"metric":{…}`.
 fn write_metric(out: &mut String, name: Option<&str>, labels: &flamelake_model::Labels) -> fmt::Result {
-    write!(out, r#""metric":{}"#, metric(name, labels))
+    write!(out, r#""metric":{}"#, metric_json(name, labels))
 }
 
 /// Encodes the name and labels as one JSON object with sorted keys.
-pub fn metric(name: Option<&str>, labels: &flamelake_model::Labels) -> String {
+pub fn metric_json(name: Option<&str>, labels: &flamelake_model::Labels) -> String {
     let mut pairs: Vec<(&str, &str)> = labels.iter().map(|label| (&*label.name, &*label.value)).collect();
     pairs.extend(name.map(|name| (label_name::NAME, name)));
     pairs.sort_unstable();
@@ -187,7 +187,7 @@ mod tests {
         ] {
             assert_eq!(text(number), expected);
         }
-        assert_eq!(Plain(1e21).to_string(), "1000000000000000000000");
+        assert_eq!(PlainFloat(1e21).to_string(), "1000000000000000000000");
     }
 
     #[test]

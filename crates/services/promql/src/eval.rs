@@ -10,11 +10,11 @@ use flamelake_model::StatusError;
 use crate::ast::{Expr, VectorSelector};
 use crate::over_time::{Window, Windows};
 use crate::plan::Plan;
-use crate::values::{Budget, Layout, RangeSeries, Series, Steps, Value, Vector};
+use crate::values::{Budget, PointLayout, RangeSeries, Series, Steps, Value, Vector};
 
 /// The samples of each selector of a query, indexed by the selector's id.
 #[derive(Debug, Default)]
-pub(crate) struct Data {
+pub(crate) struct SelectorSamples {
     pub(crate) selectors: Vec<Vec<RangeSeries>>,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct Data {
 #[derive(Debug)]
 pub(crate) struct Evaluator<'a> {
     pub(crate) plan: &'a Plan,
-    pub(crate) data: &'a Data,
+    pub(crate) data: &'a SelectorSamples,
     pub(crate) budget: &'a Budget,
 }
 
@@ -47,23 +47,27 @@ impl Evaluator<'_> {
             Expr::Call(call) => call::call(self, call, steps),
             Expr::Aggregate(aggregate) => aggregate::aggregate(self, aggregate, steps).map(Value::Vector),
             Expr::Binary(binary) => binary::binary(self, binary, steps),
-            Expr::Range(..) | Expr::Subquery(_) => {
-                Err(StatusError::internal("a range vector is not a value by itself"))
-            }
+            Expr::Range(..) | Expr::Subquery(_) => Err(StatusError::internal(
+                "internal error: a PromQL range vector was evaluated outside a function; please report this",
+            )),
         }
     }
 
     pub(crate) fn vector(&self, expr: &Expr, steps: Steps) -> Result<Vector, StatusError> {
         match self.evaluate(expr, steps)? {
             Value::Vector(vector) => Ok(vector),
-            _ => Err(StatusError::internal("an instant vector was checked for")),
+            _ => Err(StatusError::internal(
+                "internal error: the PromQL evaluator expected an instant vector after type checking; please report this",
+            )),
         }
     }
 
     pub(crate) fn scalar(&self, expr: &Expr, steps: Steps) -> Result<Vec<f64>, StatusError> {
         match self.evaluate(expr, steps)? {
             Value::Scalar(values) => Ok(values),
-            _ => Err(StatusError::internal("a scalar was checked for")),
+            _ => Err(StatusError::internal(
+                "internal error: the PromQL evaluator expected a scalar after type checking; please report this",
+            )),
         }
     }
 
@@ -76,7 +80,9 @@ impl Evaluator<'_> {
     ) -> Result<Vector, StatusError> {
         let (Some(plan), Some(data)) = (self.plan.selectors.get(selector.id), self.data.selectors.get(selector.id))
         else {
-            return Err(StatusError::internal("a selector was not planned"));
+            return Err(StatusError::internal(
+                "internal error: a PromQL selector is missing from the query plan; please report this",
+            ));
         };
         let read = |points: &[(i64, f64)]| {
             points.last().map(|(at, value)| match newest {
@@ -87,7 +93,7 @@ impl Evaluator<'_> {
         let mut all = Vec::with_capacity(data.len());
         for series in data {
             self.budget.check()?;
-            let mut window = Window::of(series, plan.window_ms);
+            let mut window = Window::over(series, plan.window_ms);
             let values: Vec<Option<f64>> = if plan.times.count == 1 {
                 vec![read(window.at(plan.times.start)); steps.count]
             } else {
@@ -105,19 +111,25 @@ impl Evaluator<'_> {
                 let (Some(plan), Some(data)) =
                     (self.plan.selectors.get(selector.id), self.data.selectors.get(selector.id))
                 else {
-                    return Err(StatusError::internal("a selector was not planned"));
+                    return Err(StatusError::internal(
+                        "internal error: a PromQL selector is missing from the query plan; please report this",
+                    ));
                 };
                 Ok(Windows { series: data.clone(), ends: plan.times, range_ms: *range_ms })
             }
             Expr::Subquery(subquery) => {
                 let Some(plan) = self.plan.subqueries.get(subquery.id) else {
-                    return Err(StatusError::internal("a subquery was not planned"));
+                    return Err(StatusError::internal(
+                        "internal error: a PromQL subquery is missing from the query plan; please report this",
+                    ));
                 };
                 let inner = self.vector(&subquery.expr, plan.inner)?;
                 let series = inner.series.iter().map(|series| points(series, plan.inner)).collect();
                 Ok(Windows { series, ends: plan.ends, range_ms: subquery.range_ms })
             }
-            _ => Err(StatusError::internal("a range vector was checked for")),
+            _ => Err(StatusError::internal(
+                "internal error: the PromQL evaluator expected a range vector after type checking; please report this",
+            )),
         }
     }
 
@@ -125,7 +137,9 @@ impl Evaluator<'_> {
         match value {
             Value::Scalar(values) => Ok(Value::Scalar(values.into_iter().map(|value| -value).collect())),
             Value::Vector(vector) => self.map(vector, |value| -value).map(Value::Vector),
-            Value::Text(_) => Err(StatusError::internal("a number was checked for")),
+            Value::Text(_) => Err(StatusError::internal(
+                "internal error: the PromQL evaluator expected a number after type checking; please report this",
+            )),
         }
     }
 
@@ -147,7 +161,7 @@ impl Evaluator<'_> {
                 *value = value.and_then(|value| change(at, value));
             }
         }
-        Vector::nameless(series, self.budget)
+        Vector::without_names(series, self.budget)
     }
 }
 
@@ -158,6 +172,6 @@ fn points(series: &Series, steps: Steps) -> RangeSeries {
         name: series.name.clone(),
         labels: series.labels.clone(),
         points: points.collect(),
-        layout: Layout::Samples,
+        layout: PointLayout::Samples,
     }
 }

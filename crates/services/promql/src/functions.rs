@@ -71,7 +71,7 @@ const fn calendar(name: &'static str, body: fn(&DateTime<Utc>) -> u32) -> Functi
     Function { optional: 1, ..function(name, &[Vector], Vector, Body::Calendar(body)) }
 }
 
-/// Sorted by name.
+/// All supported functions, sorted by name.
 static FUNCTIONS: [Function; 62] = [
     math("abs", f64::abs),
     function("absent", &[Vector], Vector, Body::Absent),
@@ -145,12 +145,12 @@ static FUNCTIONS: [Function; 62] = [
 const REFUSED: [(&[&str], &str); 5] = [
     (
         &["irate", "double_exponential_smoothing", "holt_winters"],
-        "a profile's value is an amount, not a counter that grows: take rate() or increase(), or compare with an offset, as \
+        "a profile's value is an amount, not a counter that grows: use rate() or increase(), or compare with an offset, as \
          rate(x[5m]) - rate(x[5m] offset 5m)",
     ),
     (
         &["changes", "resets"],
-        "a profile's value is an amount, not a counter that may reset: take count_over_time() for the number of profiles",
+        "a profile's value is an amount, not a counter that may reset: use count_over_time() for the number of profiles",
     ),
     (
         &[
@@ -163,7 +163,7 @@ const REFUSED: [(&[&str], &str); 5] = [
             "histogram_stdvar",
             "histogram_sum",
         ],
-        "there are no histograms here: take quantile(), or quantile_over_time()",
+        "profiles have no histograms: use quantile() or quantile_over_time()",
     ),
     (
         &[
@@ -183,7 +183,7 @@ const REFUSED: [(&[&str], &str); 5] = [
         ],
         "it is experimental in Prometheus",
     ),
-    (&["sort_by_label", "sort_by_label_desc"], "sort where the answer is shown"),
+    (&["sort_by_label", "sort_by_label_desc"], "sort the result in the client instead"),
 ];
 
 /// True for aggregations that Prometheus has and this crate does not support.

@@ -20,12 +20,12 @@ mod trend;
 mod query;
 pub mod document;
 
-pub use ast::{Query, Span};
+pub use ast::{DisplayDuration, Query};
 pub use parse::{SPAN_MS_MAX, parse, parse_duration, parse_selector};
-pub use plan::{Demand, LOOKBACK_MS, LabelProjection, Usage, ValueKind};
+pub use plan::{KindRequirement, LOOKBACK_MS, LabelProjection, SampleUsage, ValueKind};
 pub use query::{QueryRequest, Sample, answer, samples};
 pub use source::{LoadRequest, SeriesSource};
-pub use values::{Layout, Point, Presence, RangeSeries, Steps, check_samples, execution_error};
+pub use values::{Point, PointLayout, Presence, RangeSeries, Steps, check_samples, execution_error};
 
 #[cfg(test)]
 mod tests;

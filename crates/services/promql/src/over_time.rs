@@ -7,7 +7,7 @@
 
 use flamelake_model::StatusError;
 
-use crate::values::{Budget, Layout, Point, Presence, RangeSeries, Series, Steps, Vector};
+use crate::values::{Budget, Point, PointLayout, Presence, RangeSeries, Series, Steps, Vector};
 
 /// A function that reduces the samples of a non-empty window to one value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -21,7 +21,7 @@ pub(crate) enum OverTime {
     Present,
     StdDev,
     StdVar,
-    /// The sum, for amounts only.
+    /// The sum of the window. Unlike `Sum`, it is meant only for amounts, not for states.
     Increase,
     /// The sum divided by the window's length in seconds.
     Rate,
@@ -70,7 +70,7 @@ impl Windows {
     pub(crate) fn over_time(&self, what: OverTime, steps: Steps, budget: &Budget) -> Result<Vector, StatusError> {
         let series = self.columns(steps, budget, |_, points| what.apply(points, self.range_ms))?;
         // `last_over_time` returns an actual sample, so it keeps the metric name. All other functions drop it.
-        if what == OverTime::Last { Vector::new(series, budget) } else { Vector::nameless(series, budget) }
+        if what == OverTime::Last { Vector::new(series, budget) } else { Vector::without_names(series, budget) }
     }
 
     /// The quantile of each window. `quantiles` has one entry per step.
@@ -79,7 +79,7 @@ impl Windows {
             let mut values: Vec<f64> = points.iter().map(|(_, value)| *value).collect();
             (!values.is_empty()).then(|| quantile(quantiles.get(at).copied().unwrap_or(f64::NAN), &mut values))
         })?;
-        Vector::nameless(series, budget)
+        Vector::without_names(series, budget)
     }
 
     /// For each step, whether any series has a sample in its window.
@@ -94,7 +94,7 @@ impl Windows {
     /// The samples in the last window. An instant query has only that one.
     pub(crate) fn last(&self) -> Vec<RangeSeries> {
         let within = |series: &RangeSeries| {
-            let points = Window::of(series, self.range_ms).at(self.ends.last());
+            let points = Window::over(series, self.range_ms).at(self.ends.last());
             RangeSeries { points: points.into(), ..series.clone() }
         };
         self.series.iter().map(within).filter(|series| !series.points.is_empty()).collect()
@@ -105,7 +105,7 @@ impl Windows {
         if self.ends.count == 1 { self.ends.start } else { self.ends.at(step) }
     }
 
-    /// Applies `of` to the index of each step and the samples of its window.
+    /// Computes one value per series and step, by calling `of` with the index of the step and the samples in its window.
     pub(crate) fn columns(
         &self,
         steps: Steps,
@@ -114,7 +114,7 @@ impl Windows {
     ) -> Result<Vec<Series>, StatusError> {
         let mut all = Vec::new();
         for series in &self.series {
-            let mut windows = Window::of(series, self.range_ms);
+            let mut windows = Window::over(series, self.range_ms);
             let mut values = Vec::with_capacity(steps.count);
             if self.ends.count == 1 {
                 let points = windows.at(self.ends.start);
@@ -148,12 +148,12 @@ impl<'a> Window<'a> {
         Self { points, range_ms, presence: None, from: 0, to: 0 }
     }
 
-    /// A window that respects the layout of the series.
-    pub(crate) fn of(series: &'a RangeSeries, range_ms: i64) -> Self {
+    /// Creates a sliding window of `range_ms` over a series, which selects points according to the layout of the series.
+    pub(crate) fn over(series: &'a RangeSeries, range_ms: i64) -> Self {
         match &series.layout {
-            Layout::Samples => Self::new(&series.points, range_ms),
-            Layout::Filled(presence) => Self { presence: Some(presence), ..Self::new(&series.points, range_ms) },
-            Layout::WindowAmounts => Self::new(&series.points, 1),
+            PointLayout::Samples => Self::new(&series.points, range_ms),
+            PointLayout::Filled(presence) => Self { presence: Some(presence), ..Self::new(&series.points, range_ms) },
+            PointLayout::WindowAmounts => Self::new(&series.points, 1),
         }
     }
 
@@ -250,15 +250,15 @@ mod tests {
 
     #[test]
     fn the_layout_decides_what_a_window_holds() {
-        let sums = |layout: Layout| {
+        let sums = |layout: PointLayout| {
             let points = [(10, 0.0), (20, 5.0), (30, 0.0), (40, 0.0), (50, 0.0)].into();
             let series = RangeSeries { name: None, labels: Default::default(), points, layout };
-            let mut window = Window::of(&series, 20);
+            let mut window = Window::over(&series, 20);
             [10, 20, 30, 40, 50].map(|end| OverTime::Sum.apply(window.at(end), 20))
         };
-        let filled = |unless| Layout::Filled(Presence { observed: [20].into(), unless });
-        assert_eq!(sums(Layout::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
-        assert_eq!(sums(Layout::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
+        let filled = |unless| PointLayout::Filled(Presence { observed: [20].into(), unless });
+        assert_eq!(sums(PointLayout::Samples), [0.0, 5.0, 5.0, 0.0, 0.0].map(Some));
+        assert_eq!(sums(PointLayout::WindowAmounts), [0.0, 5.0, 0.0, 0.0, 0.0].map(Some));
         assert_eq!(sums(filled(None)), [None, Some(5.0), Some(5.0), None, None]);
         assert_eq!(sums(filled(Some([20, 50].into()))), [Some(0.0), Some(5.0), Some(5.0), Some(0.0), None]);
     }

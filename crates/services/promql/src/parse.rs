@@ -15,7 +15,7 @@ use flamelake_model::selector::Matcher;
 use self::lex::{Token, lex};
 use crate::ast::{
     Aggregate, Aggregator, At, Binary, BinaryOp, Call, Expr, GroupModifier, Grouping, Matching, MatchingLabels, Query,
-    Shift, Side, Subquery,
+    Side, Subquery, TimeModifiers,
 };
 use crate::functions;
 use crate::kind::Kind;
@@ -45,7 +45,7 @@ pub fn parse(text: &str) -> Result<Query, StatusError> {
 /// The matchers of a query that is a single selector, such as a value of `match[]`. The metric name becomes a matcher on `__name__`.
 pub fn parse_selector(text: &str) -> Result<Vec<Matcher>, StatusError> {
     match parse(text)?.root {
-        Expr::Instant(selector) if selector.shift == Shift::default() => Ok(selector.matchers),
+        Expr::Instant(selector) if selector.shift == TimeModifiers::default() => Ok(selector.matchers),
         _ => Err(lex::error(text, 0, "expected a vector selector and nothing else")),
     }
 }
@@ -147,7 +147,9 @@ impl<'a> Parser<'a> {
     fn node(&mut self, expr: Expr, depth: usize, at: usize) -> Result<Node, StatusError> {
         self.nodes += 1;
         if depth > DEPTH_MAX || self.nodes > NODES_MAX {
-            let what = format!("the query is nested deeper than {DEPTH_MAX} or has more than {NODES_MAX} parts");
+            let what = format!(
+                "the query is nested deeper than {DEPTH_MAX} levels or has more than {NODES_MAX} subexpressions"
+            );
             return Err(self.error(at, &what));
         }
         Ok(Node { expr, depth, at })
@@ -157,7 +159,7 @@ impl<'a> Parser<'a> {
     fn expression(&mut self, weakest: u8) -> Result<Node, StatusError> {
         self.nesting += 1;
         if self.nesting > DEPTH_MAX {
-            return Err(self.error(self.position(), &format!("the query is nested deeper than {DEPTH_MAX}")));
+            return Err(self.error(self.position(), &format!("the query is nested deeper than {DEPTH_MAX} levels")));
         }
         let mut left = self.signed()?;
         while let Some(op) = self.operator().filter(|op| op.precedence() >= weakest.max(1)) {

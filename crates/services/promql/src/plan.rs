@@ -11,13 +11,13 @@
 
 use flamelake_model::{StatusError, common_divisor};
 
-use crate::ast::{Aggregate, Aggregator, At, Call, Expr, Grouping, Query, Shift, Subquery, VectorSelector};
+use crate::ast::{Aggregate, Aggregator, At, Call, Expr, Grouping, Query, Subquery, TimeModifiers, VectorSelector};
 use crate::functions::Body;
 use crate::kind::Kind;
 use crate::over_time::OverTime;
 use crate::values::Steps;
 
-/// The maximum age of a series' newest sample, unless the request sets another.
+/// The default look-back of an instant selector: it ignores a series whose newest sample is older than this.
 pub const LOOKBACK_MS: i64 = 300_000;
 /// The default step of a subquery.
 const SUBQUERY_STEP_MS: i64 = 60_000;
@@ -29,16 +29,16 @@ const BUCKETS_MIN: i64 = 8;
 /// Maximum number of parts into which a bucket is split to reach [`BUCKETS_MIN`].
 const BUCKET_PARTS_MAX: i64 = 16;
 
-/// What a query must read for its steps.
+/// The read plan of a query: the times, windows and labels that each selector and subquery needs.
 #[derive(Debug)]
 pub(crate) struct Plan {
-    /// Indexed by the selector's id.
+    /// The plan of each selector, indexed by the selector's id.
     pub(crate) selectors: Vec<SelectorPlan>,
-    /// Indexed by the subquery's id.
+    /// The plan of each subquery, indexed by the subquery's id.
     pub(crate) subqueries: Vec<SubqueryPlan>,
 }
 
-/// What one selector must read.
+/// The read plan of one selector.
 #[derive(Clone, Debug)]
 pub(crate) struct SelectorPlan {
     pub(crate) selector: VectorSelector,
@@ -49,10 +49,10 @@ pub(crate) struct SelectorPlan {
     /// The width of the buckets into which samples are summed, or `None` for single samples. The last bucket ends at `times.last()`.
     pub(crate) bucket_ms: Option<i64>,
     pub(crate) labels: LabelProjection,
-    pub(crate) usage: Usage,
+    pub(crate) usage: SampleUsage,
 }
 
-/// What the values of a series mean. Only the source knows this.
+/// Whether the values of a series are amounts, such as CPU time, or states, such as memory in use. Only the source can determine this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ValueKind {
     /// Each value belongs to its own span of time, and values add up.
@@ -61,34 +61,34 @@ pub enum ValueKind {
     State,
 }
 
-/// A function that is meaningful only for values of one kind of value. The source refuses or leaves out other series.
+/// Records that a PromQL function accepts only one kind of value. The source rejects, omits or warns about series of the other kind.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Demand {
+pub struct KindRequirement {
     /// The name of the function.
     pub function: &'static str,
-    /// The kind of value that it needs.
+    /// The kind of value that the function needs.
     pub value_kind: ValueKind,
 }
 
 /// What a query does with the samples of a selector.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Usage {
+pub struct SampleUsage {
     /// Set if the values reach a function that needs a certain kind of value.
-    pub demand: Option<Demand>,
+    pub demand: Option<KindRequirement>,
     /// Whether the selector is the argument of `rate`, which needs only the amount of each window.
     pub is_rate: bool,
     /// Whether the selector is inside a subquery, which combines the results of many windows.
     pub in_subquery: bool,
 }
 
-impl Usage {
-    /// The usage of the arguments of a call.
+impl SampleUsage {
+    /// Returns the usage of the selectors that are inside the arguments of `call`.
     fn within(self, call: &Call) -> Self {
-        let own = |value_kind| Some(Demand { function: call.function.name, value_kind });
+        let own = |value_kind| Some(KindRequirement { function: call.function.name, value_kind });
         let demand = match call.function.body {
             Body::OverTime(OverTime::Rate | OverTime::Increase) => own(ValueKind::Amount),
             Body::Trend(_) => own(ValueKind::State),
-            // These keep the kind of value of their argument.
+            // These functions return the same kind of value as their argument, so an outer requirement still applies.
             Body::Math(_)
             | Body::Clamp
             | Body::ClampMax
@@ -112,7 +112,7 @@ impl Usage {
 pub(crate) struct SubqueryPlan {
     /// The steps at which the inner expression is evaluated.
     pub(crate) inner: Steps,
-    /// The ends of its windows. A single end applies to all steps.
+    /// The ends of the subquery's windows. A single end applies to all steps.
     pub(crate) ends: Steps,
     pub(crate) range_ms: i64,
 }
@@ -130,7 +130,7 @@ pub enum LabelProjection {
 
 /// Settings that apply to the whole query.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Scope {
+pub(crate) struct PlanOptions {
     pub(crate) steps: Steps,
     pub(crate) lookback_ms: i64,
     /// If false, every sample is read with all its labels. The result is the same.
@@ -138,12 +138,16 @@ pub(crate) struct Scope {
 }
 
 impl Plan {
-    /// Fails with `invalid_argument` if a subquery has too many steps.
-    pub(crate) fn new(query: &Query, scope: Scope) -> Result<Self, StatusError> {
+    /// Plans a query. Fails with `invalid_argument` if a subquery has too many steps.
+    pub(crate) fn new(query: &Query, scope: PlanOptions) -> Result<Self, StatusError> {
         let mut planner =
             Planner { scope, selectors: vec![None; query.selectors], subqueries: vec![None; query.subqueries] };
-        planner.walk(&query.root, scope.steps, Usage::default())?;
-        let unplanned = || StatusError::internal("a selector was not planned");
+        planner.walk(&query.root, scope.steps, SampleUsage::default())?;
+        let unplanned = || {
+            StatusError::internal(
+                "internal error: a PromQL selector is missing from the query plan; please report this",
+            )
+        };
         Ok(Self {
             selectors: planner.selectors.into_iter().collect::<Option<_>>().ok_or_else(unplanned)?,
             subqueries: planner.subqueries.into_iter().collect::<Option<_>>().ok_or_else(unplanned)?,
@@ -152,13 +156,13 @@ impl Plan {
 }
 
 struct Planner {
-    scope: Scope,
+    scope: PlanOptions,
     selectors: Vec<Option<SelectorPlan>>,
     subqueries: Vec<Option<SubqueryPlan>>,
 }
 
 impl Planner {
-    fn walk(&mut self, expr: &Expr, steps: Steps, usage: Usage) -> Result<(), StatusError> {
+    fn walk(&mut self, expr: &Expr, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
         match expr {
             Expr::Number(_) | Expr::Text(_) => Ok(()),
             Expr::Group(inner) | Expr::Negated(inner) => self.walk(inner, steps, usage),
@@ -171,7 +175,7 @@ impl Planner {
                 Ok(())
             }
             Expr::Subquery(subquery) => {
-                self.subquery(subquery, steps, Usage { is_rate: false, in_subquery: true, ..usage })
+                self.subquery(subquery, steps, SampleUsage { is_rate: false, in_subquery: true, ..usage })
             }
             Expr::Call(call) => match window_sum(call, OverTime::allows_bucket_sums) {
                 Some((selector, range_ms)) if self.scope.push_down => {
@@ -182,7 +186,7 @@ impl Planner {
             },
             Expr::Aggregate(aggregate) => self.aggregate(aggregate, steps, usage),
             Expr::Binary(binary) => {
-                // The result of two vectors, such as a share, need not have the kind of value of either.
+                // An operation on two vectors, such as a ratio, need not give the same kind of value as its operands.
                 let has_scalar = binary.left.kind() == Kind::Scalar || binary.right.kind() == Kind::Scalar;
                 self.walk(&binary.left, steps, usage.demanding_if(has_scalar))?;
                 self.walk(&binary.right, steps, usage.demanding_if(has_scalar))
@@ -190,7 +194,7 @@ impl Planner {
         }
     }
 
-    fn aggregate(&mut self, aggregate: &Aggregate, steps: Steps, usage: Usage) -> Result<(), StatusError> {
+    fn aggregate(&mut self, aggregate: &Aggregate, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
         if let (Aggregator::Sum, Expr::Call(call), true) =
             (aggregate.op, aggregate.expr.without_parens(), self.scope.push_down)
             && let Some((selector, range_ms)) = window_sum(call, OverTime::is_linear)
@@ -209,7 +213,14 @@ impl Planner {
         self.walk(&aggregate.expr, steps, usage.demanding_if(!counts))
     }
 
-    fn sums(&mut self, selector: &VectorSelector, steps: Steps, range_ms: i64, labels: LabelProjection, usage: Usage) {
+    fn sums(
+        &mut self,
+        selector: &VectorSelector,
+        steps: Steps,
+        range_ms: i64,
+        labels: LabelProjection,
+        usage: SampleUsage,
+    ) {
         let times = self.shifted(selector.shift, steps);
         self.selector(selector, steps, range_ms, Some(bucket_ms(times, range_ms)), labels, usage);
     }
@@ -221,7 +232,7 @@ impl Planner {
         window_ms: i64,
         bucket_ms: Option<i64>,
         labels: LabelProjection,
-        usage: Usage,
+        usage: SampleUsage,
     ) {
         let times = self.shifted(selector.shift, steps);
         if let Some(slot) = self.selectors.get_mut(selector.id) {
@@ -229,14 +240,14 @@ impl Planner {
         }
     }
 
-    fn subquery(&mut self, subquery: &Subquery, steps: Steps, usage: Usage) -> Result<(), StatusError> {
+    fn subquery(&mut self, subquery: &Subquery, steps: Steps, usage: SampleUsage) -> Result<(), StatusError> {
         let ends = self.shifted(subquery.shift, steps);
         let step = subquery.step_ms.unwrap_or(SUBQUERY_STEP_MS);
         // Subquery steps are multiples of the step since the epoch. Take the first one after the exclusive start of the first window.
         let start = ((ends.start - subquery.range_ms).div_euclid(step) + 1) * step;
         if (ends.last() - start) / step > SUBQUERY_STEPS_MAX {
             return Err(StatusError::invalid_argument(format!(
-                "a subquery has more than {SUBQUERY_STEPS_MAX} moments: take a larger step, as [1d:5m], or a shorter range"
+                "a subquery has more than {SUBQUERY_STEPS_MAX} steps: use a larger step, as in [1d:5m], or a shorter range"
             )));
         }
         // If no multiple falls within the windows, evaluate one step after them. It is outside every window, so the result is still empty.
@@ -247,7 +258,7 @@ impl Planner {
         self.walk(&subquery.expr, inner, usage)
     }
 
-    fn shifted(&self, shift: Shift, steps: Steps) -> Steps {
+    fn shifted(&self, shift: TimeModifiers, steps: Steps) -> Steps {
         let steps = match shift.at {
             None => steps,
             Some(At::Start) => Steps::once(self.scope.steps.start),
@@ -282,7 +293,7 @@ mod tests {
     /// Describes the times, window, bucket width and labels of each selector.
     fn plan(query: &str) -> Vec<String> {
         let steps = Steps::new(1_000_000, 1_600_000, 60_000);
-        let scope = Scope { steps, lookback_ms: LOOKBACK_MS, push_down: true };
+        let scope = PlanOptions { steps, lookback_ms: LOOKBACK_MS, push_down: true };
         let plan = Plan::new(&parse(query).unwrap(), scope).unwrap();
         let one = |plan: &SelectorPlan| {
             let Steps { start, step, count } = plan.times;
@@ -311,7 +322,7 @@ mod tests {
     fn subqueries_step_through_multiples_of_their_step() {
         assert_eq!(plan("max_over_time(sum(rate(x[1m]))[10m:2m])"), [r#"480000+120000*10 60000 Some(60000) Only([])"#]);
         let steps = Steps::once(1_000_000_000_000);
-        let scope = Scope { steps, lookback_ms: LOOKBACK_MS, push_down: true };
+        let scope = PlanOptions { steps, lookback_ms: LOOKBACK_MS, push_down: true };
         let error = Plan::new(&parse("max_over_time(x[30d:1s])").unwrap(), scope).unwrap_err();
         assert!(error.message.contains("larger step"), "{error}");
     }
@@ -331,7 +342,7 @@ mod tests {
             ("delta((x / y)[1h:])", None, false, true),
         ] {
             for push_down in [true, false] {
-                let scope = Scope { steps: Steps::once(10_000_000), lookback_ms: LOOKBACK_MS, push_down };
+                let scope = PlanOptions { steps: Steps::once(10_000_000), lookback_ms: LOOKBACK_MS, push_down };
                 let usage = Plan::new(&parse(query).unwrap(), scope).unwrap().selectors[0].usage;
                 let found = (usage.demand.map(|demand| demand.function), usage.is_rate, usage.in_subquery);
                 assert_eq!(found, (function, is_rate, in_subquery), "{query}");

@@ -6,11 +6,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use flamelake_model::{Labels, StatusError};
 use flamelake_runtime::boxed;
 
-use crate::ast::{Expr, Query, Span};
+use crate::ast::{DisplayDuration, Expr, Query};
 use crate::document::{Document, QueryResult};
 use crate::eval::{Evaluator, SamplePart};
 use crate::kind::Kind;
-use crate::plan::{Plan, Scope};
+use crate::plan::{Plan, PlanOptions};
 use crate::source::{SeriesSource, load_all};
 use crate::values::{Budget, Series, Steps, Value};
 
@@ -72,7 +72,7 @@ pub async fn samples(source: &dyn SeriesSource, question: QueryRequest) -> Resul
     execute_with(source, question, samples_of).await
 }
 
-/// If the query is a selector, each element keeps the time of its sample.
+/// Evaluates an instant query. If the query is a plain selector, each element keeps the time of its sample.
 fn samples_of(evaluator: &Evaluator<'_>, query: &Query, steps: Steps) -> Result<Vec<Sample>, StatusError> {
     let vector = evaluator.vector(&query.root, steps)?;
     let times = match query.root.without_parens() {
@@ -109,7 +109,7 @@ async fn execute_with<T: Send + 'static>(
 ) -> Result<T, StatusError> {
     let QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max, push_down } = question;
     check_kind(&query.root, instant)?;
-    let scope = Scope { steps, lookback_ms, push_down };
+    let scope = PlanOptions { steps, lookback_ms, push_down };
     let plan = Plan::new(&query, scope)?;
     check_ranges(&plan, range_ms_max)?;
     let (data, samples) = load_all(source, &plan, samples_max).await?;
@@ -120,7 +120,9 @@ async fn execute_with<T: Send + 'static>(
         let evaluator = Evaluator { plan: &plan, data: &data, budget: &budget };
         work(&evaluator, &query, steps)
     });
-    let value = evaluated.await.map_err(|error| StatusError::internal(format!("the evaluation ended: {error}")))??;
+    let value = evaluated
+        .await
+        .map_err(|error| StatusError::internal(format!("the PromQL evaluation stopped unexpectedly: {error}")))??;
     drop(guard);
     Ok(value)
 }
@@ -146,8 +148,8 @@ fn check_ranges(plan: &Plan, range_ms_max: i64) -> Result<(), StatusError> {
     }
     Err(StatusError::invalid_argument(format!(
         "a range of the query is longer than the limit (max_query_length, actual: {}, limit: {}): shorten it",
-        Span(longest),
-        Span(range_ms_max)
+        DisplayDuration(longest),
+        DisplayDuration(range_ms_max)
     )))
 }
 

@@ -1,11 +1,11 @@
-//! Reads the samples of a plan from a source. Selectors that need the same samples share one request.
+//! The interface through which the evaluator loads samples. Selectors that need the same samples share one request to the source.
 
 use async_trait::async_trait;
 use flamelake_model::StatusError;
 use flamelake_model::selector::Matcher;
 
-use crate::eval::Data;
-use crate::plan::{LabelProjection, Plan, SelectorPlan, Usage};
+use crate::eval::SelectorSamples;
+use crate::plan::{LabelProjection, Plan, SampleUsage, SelectorPlan};
 use crate::values::{RangeSeries, Steps, check_samples};
 
 /// A request for the samples in `(after, until]`.
@@ -24,7 +24,7 @@ pub struct LoadRequest {
     /// The ends of the windows that the query evaluates. The first window starts at `after`.
     pub ends: Steps,
     /// What the query does with the samples.
-    pub usage: Usage,
+    pub usage: SampleUsage,
 }
 
 impl LoadRequest {
@@ -34,11 +34,11 @@ impl LoadRequest {
     }
 }
 
-/// A store of series.
+/// The storage from which PromQL queries read their series.
 #[async_trait]
 pub trait SeriesSource: Send + Sync {
-    /// Returns the matching series, with their samples in order of time. `labels` and `bucket_ms` only permit a source to add up samples:
-    /// it may return more labels and finer samples.
+    /// Returns the matching series, with their samples in order of time. The fields `labels` and `bucket_ms` of the request are optional
+    /// hints: a source may return more labels and finer samples than they ask for.
     async fn load(&self, load: &LoadRequest) -> Result<Vec<RangeSeries>, StatusError>;
 }
 
@@ -47,9 +47,9 @@ pub(crate) async fn load_all(
     source: &dyn SeriesSource,
     plan: &Plan,
     samples_max: usize,
-) -> Result<(Data, usize), StatusError> {
+) -> Result<(SelectorSamples, usize), StatusError> {
     let mut known: Vec<(LoadRequest, Vec<RangeSeries>)> = Vec::new();
-    let mut data = Data::default();
+    let mut data = SelectorSamples::default();
     let mut samples = 0_usize;
     for plan in &plan.selectors {
         let load = load(plan);

@@ -37,13 +37,13 @@ impl Trend {
                 Self::LastDelta => last.1 - previous.1,
                 Self::Slope => Line::fit(points, points[0].0).slope,
                 Self::Prediction => {
-                    // The prediction counts from the step, also if `offset` or `@` has moved the window.
+                    // The prediction is relative to the evaluation time, even if `offset` or `@` has moved the window.
                     let line = Line::fit(points, steps.at(at));
                     line.slope * ahead.get(at).copied().unwrap_or(f64::NAN) + line.intercept
                 }
             })
         })?;
-        Vector::nameless(series, budget)
+        Vector::without_names(series, budget)
     }
 }
 
@@ -51,7 +51,7 @@ fn seconds(ms: i64) -> f64 {
     ms as f64 / 1000.0
 }
 
-/// A series that begins or ends far inside the window is extrapolated by half an interval only.
+/// Computes `delta` for one window. If the series begins or ends far inside the window, it is extrapolated by only half a sample interval.
 fn delta(points: &[Point], end: i64, range_ms: i64) -> f64 {
     let first = points[0];
     let last = points[points.len() - 1];
@@ -73,7 +73,7 @@ impl Line {
     fn fit(points: &[Point], origin_ms: i64) -> Self {
         let level = points[0].1;
         if level.is_finite() && points.iter().all(|(_, value)| *value == level) {
-            // Rounding must not give a constant series a trend.
+            // Return an exact slope of 0 for a constant series, because rounding errors could otherwise give it a trend.
             return Self { slope: 0.0, intercept: level };
         }
         let count = points.len() as f64;

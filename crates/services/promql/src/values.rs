@@ -92,22 +92,22 @@ pub struct RangeSeries {
     pub name: Option<Arc<str>>,
     /// All labels except the name.
     pub labels: Labels,
-    /// In order of time, at most one per millisecond.
+    /// The samples in order of time, at most one per millisecond.
     pub points: Arc<[Point]>,
-    /// How the points make up a window.
-    pub layout: Layout,
+    /// How the evaluator must select the points of a window.
+    pub layout: PointLayout,
 }
 
 /// How the points of a [`RangeSeries`] make up a window.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub enum Layout {
+pub enum PointLayout {
     /// A window has the points in `(end - range, end]`.
     #[default]
     Samples,
-    /// As with `Samples`, but the source has filled gaps with zeros, and the series does not exist in every window.
+    /// Like `Samples`, but the source has filled gaps with zeros. The [`Presence`] says in which windows the series exists.
     Filled(Presence),
     /// Each point is the amount of the whole window that ends at its time. A source may return this only for
-    /// [`Usage::is_rate`](crate::Usage::is_rate).
+    /// [`SampleUsage::is_rate`](crate::SampleUsage::is_rate).
     WindowAmounts,
 }
 
@@ -117,7 +117,8 @@ pub enum Layout {
 pub struct Presence {
     /// The times of the samples that were not filled in, ascending. The series exists in each window that has one of them.
     pub observed: Arc<[i64]>,
-    /// If set, the series also exists in each window that has none of these ascending times.
+    /// If set, the series also exists in every window that contains none of these times, which are sorted. This represents a series of
+    /// zeros that appears only while its process has no other samples.
     pub unless: Option<Arc<[i64]>>,
 }
 
@@ -130,7 +131,7 @@ impl Presence {
 }
 
 impl Vector {
-    /// Charges the budget. Series without any value are left out.
+    /// Builds a vector and charges its size to the budget. Series without any value are left out.
     pub(crate) fn new(mut series: Vec<Series>, budget: &Budget) -> Result<Self, StatusError> {
         series.retain(|series| !series.is_empty());
         let values: usize = series.iter().map(|series| series.values.len() + SERIES_COST).sum();
@@ -138,7 +139,7 @@ impl Vector {
     }
 
     /// Like `new`, but drops the metric names. Series that become identical are merged, and must not have values at the same step.
-    pub(crate) fn nameless(series: Vec<Series>, budget: &Budget) -> Result<Self, StatusError> {
+    pub(crate) fn without_names(series: Vec<Series>, budget: &Budget) -> Result<Self, StatusError> {
         let first = series.first().map(|series| series.name.clone());
         let one_name = series.iter().all(|series| Some(&series.name) == first.as_ref());
         let nameless = series.into_iter().map(|series| Series { name: None, ..series });
@@ -156,7 +157,7 @@ impl Vector {
                 let Some(value) = value else { continue };
                 if builder.set(index, at, value).is_some() {
                     return Err(execution_error(
-                        "vector cannot contain metrics with the same labelset: keep their names apart, or aggregate",
+                        "vector cannot contain metrics with the same labelset: copy the metric name to a label with label_replace(), or aggregate the series",
                     ));
                 }
             }
@@ -243,14 +244,14 @@ impl Drop for Charge {
 }
 
 impl Charge {
-    /// Absorbs another charge.
+    /// Takes over the reservation of another charge, so that both are released together.
     fn join(&mut self, mut other: Self) {
         self.amount += std::mem::take(&mut other.amount);
     }
 }
 
 impl Budget {
-    /// `held` is the number of samples that are already loaded. Evaluation ends early once `stop` is set.
+    /// Creates a budget of `max` values. `held` is the number of samples that are already loaded. Evaluation ends early once `stop` is set.
     pub(crate) fn new(max: usize, held: usize, stop: Arc<AtomicBool>) -> Self {
         Self { max, held: Rc::new(Cell::new(held)), written: Cell::new(0), stop }
     }
@@ -264,7 +265,7 @@ impl Budget {
     }
 
     /// Counts newly created labels against [`LABEL_BYTES_MAX`].
-    pub(crate) fn write_labels(&self, bytes: usize) -> Result<(), StatusError> {
+    pub(crate) fn charge_label_bytes(&self, bytes: usize) -> Result<(), StatusError> {
         self.written.set(self.written.get().saturating_add(bytes));
         if self.written.get() <= LABEL_BYTES_MAX {
             return Ok(());
@@ -277,7 +278,10 @@ impl Budget {
     /// Fails if the query has been cancelled.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
         if self.stop.load(Ordering::Relaxed) {
-            return Err(StatusError::new(ErrorCode::Canceled, "the client no longer waits for this query"));
+            return Err(StatusError::new(
+                ErrorCode::Canceled,
+                "the query was cancelled, because the client disconnected or the query timed out",
+            ));
         }
         Ok(())
     }
@@ -290,7 +294,7 @@ pub fn check_samples(count: usize, max: usize) -> Result<(), StatusError> {
     }
     Err(StatusError::resource_exhausted(format!(
         "query processing would load too many samples into memory: more than {max} (querier.promql-samples-max): add matchers, \
-         shorten the range, take a larger step or sum by fewer labels"
+         shorten the range, use a larger step or sum by fewer labels"
     )))
 }
 

@@ -46,7 +46,9 @@ fn require_parameter(parameter: Option<&Expr>) -> Result<&Expr, StatusError> {
 }
 
 fn parameter_error() -> StatusError {
-    StatusError::internal("a parameter was checked for")
+    StatusError::internal(
+        "internal error: the PromQL evaluator expected a parameter after type checking; please report this",
+    )
 }
 
 /// The groups in sorted order, each with the indices of its series.
@@ -157,7 +159,7 @@ fn count_values(
             for (at, value) in series[*member].values.iter().enumerate() {
                 let Some(value) = value else { continue };
                 let mut builder = LabelsBuilder::from_labels(labels);
-                builder.set(label, &document::Plain(*value).to_string());
+                builder.set(label, &document::PlainFloat(*value).to_string());
                 let index = result.index_of(name.clone(), builder.build())?;
                 result.add(index, at, 1.0);
             }

@@ -30,7 +30,11 @@ pub(crate) fn binary(evaluator: &Evaluator<'_>, binary: &Binary, steps: Steps) -
         (Value::Vector(left), Value::Vector(right)) => {
             matching::match_vectors(evaluator.budget, binary, &left.series, &right.series, steps)?
         }
-        _ => return Err(StatusError::internal("numbers were checked for")),
+        _ => {
+            return Err(StatusError::internal(
+                "internal error: the PromQL evaluator expected numbers after type checking; please report this",
+            ));
+        }
     };
     Ok(Value::Vector(vector))
 }

@@ -17,13 +17,20 @@ const SOURCES_MAX: usize = 64;
 
 /// Evaluates a call. The parser has already checked the number and types of its arguments.
 pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Result<Value, StatusError> {
-    let argument =
-        |at: usize| call.arguments.get(at).ok_or_else(|| StatusError::internal("an argument was checked for"));
+    let argument = |at: usize| {
+        call.arguments.get(at).ok_or_else(|| {
+            StatusError::internal(
+                "internal error: the PromQL evaluator expected an argument after type checking; please report this",
+            )
+        })
+    };
     let vector = || evaluator.vector(argument(0)?, steps);
     let scalar = |at: usize| evaluator.scalar(argument(at)?, steps);
     let text = |at: usize| match argument(at)?.without_parens() {
         Expr::Text(text) => Ok(text.as_str()),
-        _ => Err(StatusError::internal("a string was checked for")),
+        _ => Err(StatusError::internal(
+            "internal error: the PromQL evaluator expected a string after type checking; please report this",
+        )),
     };
     let vector = match call.function.body {
         Body::Math(function) => evaluator.map(vector()?, function)?,
@@ -65,7 +72,7 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Resu
         }
         Body::Round => {
             let to = if call.arguments.len() > 1 { scalar(1)? } else { vec![1.0; steps.count] };
-            // Work with the inverse: a fraction such as 0.1 has no exact double, but its inverse often has.
+            // Round with the inverse of the multiple: a fraction such as 0.1 has no exact floating-point value, but its inverse often has.
             evaluator
                 .map_with_step(vector()?, |at, value| Some((value * (1.0 / to[at]) + 0.5).floor() / (1.0 / to[at])))?
         }
@@ -73,7 +80,7 @@ pub(crate) fn call(evaluator: &Evaluator<'_>, call: &Call, steps: Steps) -> Resu
         Body::Timestamp => match argument(0)?.without_parens() {
             Expr::Instant(selector) => {
                 let times = evaluator.newest(selector, steps, SamplePart::Time)?;
-                Vector::nameless(times.series, evaluator.budget)?
+                Vector::without_names(times.series, evaluator.budget)?
             }
             _ => evaluator.map_with_step(vector()?, |at, _| Some(steps.at(at) as f64 / 1000.0))?,
         },
@@ -156,7 +163,7 @@ fn sort(evaluator: &Evaluator<'_>, vector: Vector, descending: bool) -> Result<V
     Vector::new(series, evaluator.budget)
 }
 
-/// Implemented as a relabelling rule, which has the same regular expression syntax.
+/// Evaluates `label_replace`. It is implemented with a relabelling rule, which has the same regular expression syntax.
 fn label_replace(
     evaluator: &Evaluator<'_>,
     vector: Vector,
@@ -217,7 +224,7 @@ fn relabel(
         let name = series.name.iter().map(|name| (label_name::NAME.to_owned(), name.to_string()));
         let mut labels: Vec<(String, String)> = own.chain(name).collect();
         change(&mut labels);
-        evaluator.budget.write_labels(labels.iter().map(|(name, value)| name.len() + value.len()).sum())?;
+        evaluator.budget.charge_label_bytes(labels.iter().map(|(name, value)| name.len() + value.len()).sum())?;
         let mut builder = LabelsBuilder::default();
         labels.iter().for_each(|(name, value)| {
             builder.set(name, value);

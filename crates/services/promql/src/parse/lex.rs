@@ -20,7 +20,7 @@ pub(super) enum Token {
     End,
 }
 
-/// The first match wins, so a symbol must come before any shorter one that is its prefix.
+/// The operators and brackets. The first match wins, so a symbol must come before any shorter one that is its prefix.
 const PUNCTUATION: [&str; 25] = [
     "==", "=~", "!=", "!~", "<=", ">=", "=", "<", ">", "+", "-", "*", "/", "%", "^", "(", ")", "{", "}", "[", "]", ",",
     "@", ":", "!",
@@ -130,7 +130,7 @@ impl<'a> Lexer<'a> {
         let start = self.at;
         if let Some(digits) = self.rest().strip_prefix("0x").or_else(|| self.rest().strip_prefix("0X")) {
             self.at = self.text.len() - digits.len();
-            // Only here may an underscore appear without a digit before it, as in `0x_53_AB`.
+            // An underscore may directly follow the prefix of a hexadecimal number, as in `0x_53_AB`. Elsewhere it must follow a digit.
             self.at += usize::from(digits.starts_with('_'));
             let digits = self.digits(|char| char.is_ascii_hexdigit());
             let number = u64::from_str_radix(&digits, 16).ok();

@@ -3,7 +3,7 @@
 use flamelake_model::selector::{MatchOp, Matcher};
 use flamelake_model::{StatusError, label_name};
 
-use super::{At, Expr, Kind, Node, Parser, REGEXES_MAX, SPAN_MS_MAX, Shift, Subquery, Token};
+use super::{At, Expr, Kind, Node, Parser, REGEXES_MAX, SPAN_MS_MAX, Subquery, TimeModifiers, Token};
 use crate::ast::VectorSelector;
 
 impl Parser<'_> {
@@ -30,7 +30,7 @@ impl Parser<'_> {
         }
         let id = self.selectors;
         self.selectors += 1;
-        Ok(VectorSelector { id, name, matchers, shift: Shift::default() })
+        Ok(VectorSelector { id, name, matchers, shift: TimeModifiers::default() })
     }
 
     /// Parses `name="value"`, `"a.name"="value"`, or a quoted metric name.
@@ -114,12 +114,12 @@ impl Parser<'_> {
             }
             let id = self.subqueries;
             self.subqueries += 1;
-            let subquery = Subquery { id, expr: node.expr, range_ms, step_ms, shift: Shift::default() };
+            let subquery = Subquery { id, expr: node.expr, range_ms, step_ms, shift: TimeModifiers::default() };
             return self.node(Expr::Subquery(Box::new(subquery)), node.depth + 1, node.at);
         }
         self.expect("]", "range")?;
         match node.expr {
-            Expr::Instant(selector) if selector.shift == Shift::default() => {
+            Expr::Instant(selector) if selector.shift == TimeModifiers::default() => {
                 Ok(Node { expr: Expr::Range(selector, range_ms), ..node })
             }
             Expr::Instant(_) => Err(self.error(at, "no offset and no @ modifiers allowed before range")),
@@ -186,7 +186,7 @@ fn milliseconds(seconds: f64) -> Option<i64> {
     (ms.abs() <= SPAN_MS_MAX as f64).then_some(ms as i64)
 }
 
-fn shift(expr: &mut Expr) -> Option<&mut Shift> {
+fn shift(expr: &mut Expr) -> Option<&mut TimeModifiers> {
     match expr {
         Expr::Instant(selector) | Expr::Range(selector, _) => Some(&mut selector.shift),
         Expr::Subquery(subquery) => Some(&mut subquery.shift),

@@ -8,7 +8,7 @@ use flamelake_model::{Labels, StatusError, label_name};
 
 use crate::plan::LabelProjection;
 use crate::source::{LoadRequest, SeriesSource};
-use crate::values::{Layout, Point, RangeSeries};
+use crate::values::{Point, PointLayout, RangeSeries};
 
 /// Series by name and labels.
 #[derive(Clone, Debug, Default)]
@@ -51,7 +51,7 @@ impl SeriesSource for MemorySource {
                 name: Some(name.into()),
                 labels,
                 points: points.into_iter().collect(),
-                layout: Layout::Samples,
+                layout: PointLayout::Samples,
             });
         Ok(series.collect())
     }

@@ -22,7 +22,7 @@ use crate::values::RangeSeries;
 /// Why a result differs from Prometheus on purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Reason {
-    /// `rate` and `increase` add up amounts. They do not extrapolate and know no counter resets (`docs/promql.md`).
+    /// `rate` and `increase` add up amounts. They neither extrapolate nor detect counter resets (`docs/promql.md`).
     Amounts,
     /// The function is not supported. The error message names an alternative.
     Refused,
@@ -32,12 +32,12 @@ enum Reason {
     StaleMarkers,
 }
 
-/// The loaded series, and which of them hold more than numbers.
+/// The loaded series, and which of them contain histograms or stale markers.
 #[derive(Debug, Default)]
 struct Store {
     numbers: MemorySource,
     special: BTreeMap<(String, Labels), Reason>,
-    /// Reasons of the series that the current query has read.
+    /// The reasons for a permitted difference that apply to the series that the current query has read.
     seen: Mutex<BTreeSet<Reason>>,
 }
 
@@ -100,14 +100,15 @@ fn play(store: &Store, case: &Case) -> Result<Rows, StatusError> {
     let query = parse(&case.query)?;
     let lookback_ms = LOOKBACK_MS;
     let samples_max = 1_000_000;
-    // Push-down is exact for whole numbers only, and these files add up 1 and 1e100. `laws` covers it.
+    // Push-down is off, because it is exact only for whole numbers below 2^53, and these files add 1 to 1e100. The module `laws` tests
+    // push-down.
     let question = QueryRequest { query, steps, instant, lookback_ms, samples_max, range_ms_max: 0, push_down: false };
     let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
     let shown = case.clone();
     runtime.block_on(execute(store, question, move |answer| rows(&shown, answer)))
 }
 
-/// Describes how the result differs from the expectation. `None`: it does not.
+/// Describes how the result differs from the expectation. Returns `None` if they match.
 fn difference(case: &Case, found: &Result<Rows, StatusError>) -> Option<String> {
     match (&case.expected, found) {
         (Expected::Failure, Err(_)) => None,

@@ -55,7 +55,7 @@ pub(super) fn match_vectors(
         for (at, partner) in partners.iter().enumerate() {
             let (Some(own), Some(partner)) = (series.values[at], *partner) else { continue };
             let Some(other) = ones.series[partner].values[at] else { continue };
-            // Checked before a comparison drops elements, so that whether a query fails does not depend on values.
+            // Check for duplicate matches before a comparison drops elements, so that the error does not depend on the values.
             if let Some(matched) = &mut matched
                 && std::mem::replace(&mut matched[at], true)
             {
@@ -70,7 +70,7 @@ pub(super) fn match_vectors(
                 _ if binary.op.is_comparison() && !binary.bool => left,
                 value => value,
             };
-            // The result's labels change only when the partner does, so reuse the last index.
+            // The labels of the result change only if the matching series on the "one" side changes, so reuse the last index.
             let index = match index {
                 Some((known, index)) if known == partner => index,
                 _ => {
@@ -87,7 +87,7 @@ pub(super) fn match_vectors(
 }
 
 impl<'a> OneSide<'a> {
-    /// Fails if two elements have the same signature at the same step.
+    /// Indexes the series by their matching labels. Fails if two elements have the same signature at the same step.
     fn new(series: &'a [Series], matching: &Matching, side: &str, steps: Steps) -> Result<Self, StatusError> {
         let mut by_signature: HashMap<Signature, Vec<Option<usize>>> = HashMap::new();
         for (number, one) in series.iter().enumerate() {
