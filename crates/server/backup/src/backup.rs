@@ -1,7 +1,7 @@
-//! One run of a backup: copies what is new, writes the manifest, and removes what no kept snapshot needs.
+//! One run of a backup: copies new objects, writes the manifest, and removes the objects that no retained snapshot needs.
 //!
-//! Until the manifest is written, nothing is removed that an older snapshot needs. So an interrupted run leaves every snapshot as it was. A
-//! tenant that cannot be copied keeps its part of the previous snapshot, and does not hold up the others.
+//! Nothing that an older snapshot needs is removed before the new manifest is written, so an interrupted run leaves all snapshots intact.
+//! If a tenant cannot be copied, the new snapshot reuses that tenant's previous copy, and the other tenants are still copied.
 
 mod guards;
 mod tenant;
@@ -25,27 +25,28 @@ use crate::lease::Lease;
 use crate::manifest::{DIRECTORY, LOGS, MANIFESTS, Manifest, Part};
 use crate::place::PlaceKind;
 use crate::spool::Spool;
-use crate::{Place, Report, show_time};
+use crate::{Place, Reporter, format_timestamp};
 
 const TENANTS_AT_ONCE: usize = 4;
 
-/// A request for a snapshot.
+/// The parameters of a backup run, which adds one snapshot to a backup.
 #[derive(Debug)]
 pub struct Backup<'a> {
     /// The storage to back up. It is only read.
     pub storage: &'a Place,
     /// Where the snapshot is written. The place must be empty or hold an earlier backup.
     pub backup: &'a Place,
-    /// The tenants to copy. If the set is empty, all tenants and the directory are copied.
+    /// The tenants to copy. If the set is empty, all tenants are copied, together with the directory of tenants and tokens.
     pub tenants: BTreeSet<TenantId>,
-    /// How long a tenant's snapshot stays after its next one was taken. `None`: as in the last run for that tenant.
+    /// The flag `--keep`: how long a tenant's snapshot is retained after a newer one was taken. `None` reuses the value of the tenant's
+    /// last run.
     pub keep: Option<Duration>,
-    /// The flag `--replace`: go on even if the storage seems to have lost data that the backup has.
-    pub replaces: bool,
-    /// Whether to read all objects of the snapshot, and not only the new ones.
-    pub verifies: bool,
+    /// The flag `--replace`: continue even if the storage seems to have lost data that is in the backup.
+    pub force_replace: bool,
+    /// The flag `--verify`: check the checksums of all objects of the snapshot, not only of the new ones.
+    pub verify_all: bool,
     /// Receives progress and events.
-    pub report: Report<'a>,
+    pub report: Reporter<'a>,
 }
 
 /// The failures and erased tenants of a run. Tenants that were copied successfully are not listed.
@@ -55,30 +56,31 @@ pub struct BackupOutcomes {
     pub failed: BTreeSet<TenantId>,
     /// The tenants that were erased in the storage, so that no further run is needed for them.
     pub erased: BTreeSet<TenantId>,
-    /// Whether something has failed that belongs to no single tenant, such as the directory or a log.
+    /// Whether a step failed that belongs to no single tenant, such as copying the directory or reading a write-ahead log.
     pub has_shared_fault: bool,
 }
 
-/// What the steps of one run share.
+/// The state that all steps of one backup run share.
 #[derive(Debug)]
 struct Run<'a> {
     request: &'a Backup<'a>,
     history: &'a History<'a>,
-    /// The snapshot that this one continues. It is empty in the first run.
+    /// The manifest of the previous snapshot. It is empty in the first run.
     earlier: Manifest,
     /// Whether the storage is a different installation from the one in the backup, and `--replace` has overridden the refusal.
     is_foreign: bool,
     at_ms: i64,
     /// The tenants and tokens of the storage.
     directory: DirectoryCopy,
-    /// The rows of the storage's logs.
+    /// The rows read from the storage's write-ahead logs.
     spool: Spool,
+    /// When each tenant was last restored into the storage, in Unix milliseconds.
     restore_times: BTreeMap<String, i64>,
 }
 
 impl<'a> Backup<'a> {
-    /// Takes a snapshot of all that can be read. After an error, there may be no new snapshot. It can be interrupted at any time, and run
-    /// again.
+    /// Takes a snapshot of everything that can be read. If this returns an error, the snapshot may not have been created. It is safe to
+    /// interrupt a run at any time and to repeat it.
     pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<BackupOutcomes>> {
         Box::pin(async move {
             self.check_source().await?;
@@ -114,11 +116,13 @@ impl<'a> Backup<'a> {
         let mut manifest = run.copy_parts().await?;
         let mut outcomes = run.list_outcomes(&manifest);
         if !run.has_news(&manifest) {
-            self.report.note("no snapshot was taken, and the earlier ones stay".to_owned());
+            self.report.note(
+                "no snapshot was taken, because nothing could be copied; earlier snapshots are unchanged".to_owned(),
+            );
             return Ok(outcomes);
         }
 
-        // If this process was suspended, another run may have taken over and removed objects that the manifest names.
+        // If this process was suspended, another run may have taken over the lease and removed objects that the manifest refers to.
         lease.check().await?;
         manifest.number = last_number(&history) + 1;
         manifest.create(&self.backup.bucket).await?;
@@ -128,7 +132,7 @@ impl<'a> Backup<'a> {
         Ok(outcomes)
     }
 
-    /// Whether this run copies the owner, which is the name of a tenant or `@directory`.
+    /// Whether this run includes `owner`, which is the name of a tenant or `@directory`.
     fn covers(&self, owner: &str) -> bool {
         self.tenants.is_empty() || self.tenants.iter().any(|tenant| tenant.as_str() == owner)
     }
@@ -148,7 +152,8 @@ impl BackupOutcomes {
 }
 
 impl Run<'_> {
-    /// Begins with the parts of the last snapshot, and replaces each one that can be copied.
+    /// Builds the new manifest. It starts as a copy of the previous one, and the entry of each tenant that is copied successfully is
+    /// replaced.
     async fn copy_parts(&mut self) -> anyhow::Result<Manifest> {
         let stored = self.list_stored_tenants().await?;
         self.check_installation(&stored).await?;
@@ -164,8 +169,8 @@ impl Run<'_> {
         let directory = DirectoryCopy::read(&self.request.storage.bucket).await?;
         for (tenant, outcome) in copied {
             match outcome {
-                Ok(part) if directory.has_ended(&tenant, &part.settings) => {
-                    self.fail(&mut manifest, tenant.as_str(), &anyhow!("it was erased during the backup"));
+                Ok(part) if directory.was_erased_since(&tenant, &part.settings) => {
+                    self.fail(&mut manifest, tenant.as_str(), &anyhow!("the tenant was erased during the backup"));
                 }
                 Ok(part) => {
                     manifest.erased.remove(tenant.as_str());
@@ -189,7 +194,7 @@ impl Run<'_> {
         Ok(manifest)
     }
 
-    /// Returns the tenants to copy. What is left of an erased tenant is not copied.
+    /// Returns the tenants to copy. Leftover objects of erased tenants are not copied.
     async fn list_stored_tenants(&self) -> anyhow::Result<BTreeSet<TenantId>> {
         let mut tenants = BTreeSet::from_iter(self.request.storage.catalog.tenants().await?);
         tenants.extend(self.spool.tenants().cloned());
@@ -202,10 +207,13 @@ impl Run<'_> {
         let Backup { storage, report, .. } = self.request;
         let earlier = &self.earlier;
         if self.request.keep.is_none() && earlier.keep_ms > 0 {
-            // One run by hand without the flag must not remove a week of snapshots.
-            report.note("older snapshots are kept for as long as in the last run: --keep 0 removes them".to_owned());
+            // A manual run without `--keep` must not remove the older snapshots that a scheduled job retains.
+            report.note(
+                "--keep is not set, so older snapshots are kept for as long as in the last run; --keep 0 removes them"
+                    .to_owned(),
+            );
         }
-        // The flag of a run for some tenants must not become the default of a job for all.
+        // The `--keep` of a run for selected tenants must not become the default for runs that back up all tenants.
         let sets_default = self.request.covers(DIRECTORY) || earlier.directory.is_none();
         let installation = match earlier.installation.as_str() {
             "" => format!("{:032x}", storage.clock.random()),
@@ -223,14 +231,16 @@ impl Run<'_> {
         }
     }
 
-    /// Decides about the tenants that are named or in the last snapshot, and that this run does not copy.
+    /// Handles the tenants that the operator has named or that are in the previous snapshot, but that this run does not copy.
     async fn settle_absent_tenants(&self, stored: &BTreeSet<TenantId>, manifest: &mut Manifest) {
         let known = BTreeSet::from_iter(self.earlier.tenant_ids().chain(self.request.tenants.iter().cloned()));
         for tenant in known.difference(stored) {
             let settled = match self.earlier.tenants.get(tenant.as_str()) {
                 Some(part) => self.settle_absent_part(tenant, part, manifest).await,
                 None if self.directory.has_tenant(tenant) => {
-                    self.request.report.note(format!("{tenant}: the storage has no data of it"));
+                    self.request
+                        .report
+                        .note(format!("{tenant}: nothing to back up, because the storage has no data for this tenant"));
                     Ok(())
                 }
                 None => Err(anyhow!("the source has no tenant {tenant}")),
@@ -242,21 +252,23 @@ impl Run<'_> {
     }
 
     async fn settle_absent_part(&self, tenant: &TenantId, part: &Part, manifest: &mut Manifest) -> anyhow::Result<()> {
-        let Backup { report, replaces, .. } = self.request;
+        let Backup { report, force_replace, .. } = self.request;
         let is_covered = self.request.covers(tenant.as_str());
         // Drop an erased tenant even if this run is for other tenants. An operator usually removes an erased tenant from the backup job,
         // and its data would then stay in the backup for ever.
         let may_judge = is_covered || (self.has_same_source() && !self.is_foreign);
         if may_judge && self.was_erased(tenant, part) {
             self.check_drop(tenant, 0, part.profiles)?;
-            report.note(format!("{tenant}: it was erased, and leaves the backup with its older snapshots"));
+            report.note(format!(
+                "{tenant}: the tenant was erased, and is removed from the backup when its older snapshots expire"
+            ));
             manifest.tenants.remove(tenant.as_str());
             manifest.erased.insert(tenant.to_string(), part.settings.life());
         } else if is_covered {
-            // A storage can lack a tenant by mistake, which is what the backup is for.
-            report.note(format!("{tenant}: the storage no longer has this tenant, and its backup stays"));
+            // The storage may have lost the tenant by accident, so keep the tenant's backup.
+            report.note(format!("{tenant}: the storage no longer has this tenant, so its last backup is kept"));
             match self.verify_part(tenant, part).await {
-                Err(_) if *replaces => drop(manifest.tenants.remove(tenant.as_str())),
+                Err(_) if *force_replace => drop(manifest.tenants.remove(tenant.as_str())),
                 verified => verified?,
             }
         }
@@ -277,8 +289,9 @@ impl Run<'_> {
     }
 
     fn fail(&self, manifest: &mut Manifest, owner: &str, error: &anyhow::Error) {
-        let kept =
-            manifest.part(owner).map(|part| format!(". The backup keeps its state of {}", show_time(part.at_ms)));
+        let kept = manifest
+            .part(owner)
+            .map(|part| format!(". The backup keeps the copy from {}", format_timestamp(part.at_ms)));
         self.request.report.fault(format!("{owner}: {error:#}{}", kept.unwrap_or_default()));
         manifest.failures.insert(owner.to_owned(), format!("{error:#}"));
     }
@@ -295,25 +308,25 @@ impl Run<'_> {
         outcomes
     }
 
-    /// Whether the manifest is worth writing. A run in which everything has failed adds no snapshot.
+    /// Whether the manifest should be written. A run in which every copy has failed does not add a snapshot.
     fn has_news(&self, manifest: &Manifest) -> bool {
         let is_new = |owner: &str| match (self.earlier.part(owner), manifest.part(owner)) {
             (Some(before), Some(now)) => !before.is_same_as(now),
             _ => true,
         };
-        // Without failures, a run for erased tenants alone still has to remove their snapshots in time.
+        // A run that covers only erased tenants copies nothing, but must still remove their expired snapshots.
         let has_something_to_remove = manifest.failures.is_empty() && !self.history.manifests.is_empty();
         has_something_to_remove || self.earlier.list_owners().chain(manifest.list_owners()).any(is_new)
     }
 }
 
 fn describe_snapshot(manifest: &Manifest) -> String {
-    let time = show_time(manifest.at_ms);
+    let time = format_timestamp(manifest.at_ms);
     if manifest.failures.is_empty() {
         return format!("the snapshot of {time} is complete");
     }
     let owners = Vec::from_iter(manifest.failures.keys().map(String::as_str));
-    format!("the snapshot of {time} is stored, without the current state of {}", owners.join(", "))
+    format!("the snapshot of {time} is stored, but could not copy {}", owners.join(", "))
 }
 
 /// Returns the highest number of any manifest. Damaged ones count too, so that a new manifest does not overwrite them.

@@ -1,47 +1,47 @@
-//! The snapshots of a backup. A place without manifests has one snapshot, which is read from its layout.
+//! Reads the list of snapshots in a backup. A plain copy without manifests is treated as a single snapshot.
 
 use anyhow::bail;
 use flamelake_admin::DirectoryCopy;
 use flamelake_catalog::CatalogState;
 use flamelake_model::{ErrorCode, TenantId};
 
-use crate::index::Object;
+use crate::index::IndexEntry;
 use crate::manifest::{DIRECTORY, MANIFESTS, Manifest, Part};
-use crate::objects::{Damage, is_gone};
+use crate::objects::{DamagedObject, is_not_found};
 use crate::place::PlaceKind;
-use crate::timeline::{Date, find_misdated};
-use crate::{Place, Report, show_time};
+use crate::timeline::{SnapshotTime, find_misdated};
+use crate::{Place, Reporter, format_timestamp};
 
-/// The snapshots of one place.
+/// All snapshots of one backup.
 #[derive(Debug)]
 pub(crate) struct History<'a> {
     place: &'a Place,
     pub(crate) kind: PlaceKind,
-    /// The oldest first.
+    /// The readable manifests, oldest first.
     pub(crate) manifests: Vec<Manifest>,
     /// The keys of the manifests that cannot be read.
     pub(crate) damaged: Vec<String>,
-    report: Report<'a>,
+    report: Reporter<'a>,
 }
 
-/// One copy of a tenant or of the directory. Later snapshots repeat its part until a run copies that owner again.
+/// One copy of a tenant or of the directory. Later snapshots refer to the same copy until a run makes a new one.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Version<'a> {
-    /// The first snapshot with this part.
+pub(crate) struct PartVersion<'a> {
+    /// The first snapshot that contains this copy.
     pub(crate) manifest: &'a Manifest,
     pub(crate) part: &'a Part,
 }
 
-impl Version<'_> {
-    pub(crate) fn date(self) -> Date {
-        // Without manifests, the time of the whole place includes that of its logs, and is the better one.
+impl PartVersion<'_> {
+    pub(crate) fn date(self) -> SnapshotTime {
+        // For a plain copy without manifests, use the snapshot's time, because that also covers the write-ahead logs.
         let at_ms = if self.part.index.is_empty() { self.manifest.at_ms } else { self.part.at_ms };
-        Date { at_ms, is_misdated: self.manifest.is_misdated }
+        SnapshotTime { at_ms, is_misdated: self.manifest.is_misdated }
     }
 }
 
 impl<'a> History<'a> {
-    pub(crate) async fn read(place: &'a Place, report: Report<'a>) -> anyhow::Result<Self> {
+    pub(crate) async fn read(place: &'a Place, report: Reporter<'a>) -> anyhow::Result<Self> {
         let mut history = Self { place, kind: place.kind().await?, manifests: Vec::new(), damaged: Vec::new(), report };
         if history.kind != PlaceKind::Snapshots {
             history.manifests.push(history.describe_layout().await?);
@@ -50,9 +50,9 @@ impl<'a> History<'a> {
         for entry in place.bucket.list(MANIFESTS).await? {
             match Manifest::read(&place.bucket, &entry).await {
                 Ok(manifest) => history.manifests.push(manifest),
-                Err(error) if error.is::<Damage>() => history.damaged.push(entry.key),
-                // A backup has just removed it.
-                Err(error) if is_gone(&error) => {}
+                Err(error) if error.is::<DamagedObject>() => history.damaged.push(entry.key),
+                // A concurrent backup run has removed the manifest since the listing.
+                Err(error) if is_not_found(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -63,8 +63,8 @@ impl<'a> History<'a> {
         Ok(history)
     }
 
-    /// Builds a manifest for a place that has none. A tenant's part gets the time of the newest object in its catalog, as the best
-    /// estimate.
+    /// Builds a manifest for a plain copy that has no manifests. The time of each tenant's copy is estimated from the newest object in its
+    /// catalog.
     async fn describe_layout(&self) -> anyhow::Result<Manifest> {
         let Place { bucket, catalog, .. } = self.place;
         let mut manifest = Manifest { number: 1, ..Manifest::default() };
@@ -103,26 +103,28 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Lists the states of an owner, the oldest first.
-    pub(crate) fn list_versions(&self, owner: &str) -> Vec<Version<'_>> {
-        let all = self.manifests.iter().filter_map(|manifest| Some(Version { manifest, part: manifest.part(owner)? }));
+    /// Lists the distinct copies of a tenant or of the directory, oldest first.
+    pub(crate) fn list_versions(&self, owner: &str) -> Vec<PartVersion<'_>> {
+        let all =
+            self.manifests.iter().filter_map(|manifest| Some(PartVersion { manifest, part: manifest.part(owner)? }));
         let mut versions = Vec::from_iter(all);
         versions.dedup_by(|later, earlier| later.part.is_same_as(earlier.part));
         versions
     }
 
-    /// If the backup has several lives of a name, says how to select each of them.
+    /// If the backup has several tenants that used this name one after the other, returns a text that explains how to select each with
+    /// `--at`.
     pub(crate) fn describe_lives(&self, tenant: &str) -> Option<String> {
         let versions = self.list_versions(tenant);
         let lives = versions.chunk_by(|a, b| a.part.settings.life() == b.part.settings.life());
-        let describe = |version: &Version<'_>| {
-            format!("life {} with --at {}", version.part.settings.life(), show_time(version.date().at_ms))
+        let describe = |version: &PartVersion<'_>| {
+            format!("life {} with --at {}", version.part.settings.life(), format_timestamp(version.date().at_ms))
         };
         let lives = Vec::from_iter(lives.filter_map(<[_]>::last).map(describe));
-        (lives.len() > 1).then(|| format!("the name was used more than once. Select {}", lives.join(", or ")))
+        (lives.len() > 1).then(|| format!("this tenant name was used more than once. Select {}", lives.join(", or ")))
     }
 
-    /// Whether a manifest is damaged that is newer than all readable ones.
+    /// Whether the newest manifest is damaged.
     pub(crate) fn is_newest_damaged(&self) -> bool {
         let newest = self.manifests.last().map(Manifest::key).unwrap_or_default();
         self.damaged.iter().any(|key| *key > newest)
@@ -133,7 +135,7 @@ impl<'a> History<'a> {
         &self,
         tenant: &TenantId,
         part: &Part,
-    ) -> anyhow::Result<(CatalogState, Vec<Object>)> {
+    ) -> anyhow::Result<(CatalogState, Vec<IndexEntry>)> {
         if part.index.is_empty() {
             return self.place.read_tenant(tenant, self.kind, self.report).await;
         }
@@ -141,11 +143,12 @@ impl<'a> History<'a> {
         Ok((index.catalog()?, index.documents().cloned().collect()))
     }
 
-    /// Returns the directory of a part, and its changes and usage. A part without an index stands for the layout.
-    pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(DirectoryCopy, Vec<Object>)> {
+    /// Returns the tenants and tokens of `part`, and the objects with their changes and usage. If the part has no index, they are read from
+    /// their original keys.
+    pub(crate) async fn read_directory(&self, part: &Part) -> anyhow::Result<(DirectoryCopy, Vec<IndexEntry>)> {
         let index = if part.index.is_empty() {
             let directory = match DirectoryCopy::read(&self.place.bucket).await {
-                Err(error) if error.code == ErrorCode::DataLoss => bail!(Damage(error.message)),
+                Err(error) if error.code == ErrorCode::DataLoss => bail!(DamagedObject(error.message)),
                 read => read?,
             };
             self.place.list_directory(&directory).await?

@@ -1,6 +1,7 @@
 //! The list of objects that a snapshot has of one tenant, or of the directory (docs/design/backup.md#format).
 //!
-//! A document is stored under its own key, as in a storage. When a later backup replaces or removes it, it moves to the key of its checksum.
+//! A document is stored under its original key. When a later backup run replaces or removes it, it moves to a key derived from its
+//! checksum.
 
 use std::collections::BTreeSet;
 
@@ -12,9 +13,9 @@ use flamelake_catalog::CatalogState;
 use flamelake_object_storage::{Bucket, ObjectEntry};
 use serde::{Deserialize, Serialize};
 
-use crate::Report;
-use crate::objects::{Digest, Expected, Source, is_gone, is_lost};
-use crate::stored_block::block_of;
+use crate::Reporter;
+use crate::objects::{Digest, ExpectedContent, SourceObject, is_missing_or_damaged, is_not_found};
+use crate::stored_block::parse_block_key;
 
 pub(crate) const BY_CHECKSUM: &str = "objects/";
 
@@ -25,25 +26,25 @@ pub(crate) struct OwnedObjects<'a> {
     pub(crate) owner: &'a str,
 }
 
-/// What a snapshot has of one owner.
+/// The contents of a snapshot for one tenant, or for the directory of tenants and tokens.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Index {
-    /// The tenant's catalog as a checkpoint, or the directory.
+    /// The serialised catalog checkpoint of the tenant, or the serialised directory.
     pub(crate) state: String,
-    pub(crate) objects: Vec<Object>,
-    /// The blocks that have reached their retention on schedule.
+    pub(crate) objects: Vec<IndexEntry>,
+    /// The blocks that had reached their retention when the snapshot was taken.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) expiring: BTreeSet<Ulid>,
 }
 
-/// A document, or the `block.json` of a block.
+/// An entry of an index: a document, or the `block.json` of a block.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Object {
+pub(crate) struct IndexEntry {
     pub(crate) key: String,
     pub(crate) bytes: u64,
-    /// Empty if the object has only been listed.
+    /// The SHA-256 checksum in hex. Empty if the object was only listed and its content has not been read.
     pub(crate) sha256: String,
-    /// When it was last written in the storage. With the size, it shows that a document is unchanged.
+    /// The object's modification time in the storage. If this time and the size are unchanged, a document is not copied again.
     pub(crate) modified_ms: i64,
 }
 
@@ -54,16 +55,18 @@ impl OwnedObjects<'_> {
 
     pub(crate) async fn read_index(self, sha256: &str) -> anyhow::Result<Index> {
         let key = self.checksum_key(sha256);
-        let source = Source { bucket: self.bucket, key: &key, bytes: 0, expected: Expected::Sha256(sha256) };
+        let source =
+            SourceObject { bucket: self.bucket, key: &key, bytes: 0, expected: ExpectedContent::Sha256(sha256) };
         let (content, _) = source.read_whole().await?;
         Ok(serde_json::from_slice(&content)?)
     }
 
-    /// Returns the checksum of the index. Nothing is written if that is `intact`, the checksum of an index that was just read.
+    /// Stores an index, and returns its checksum. The write is skipped if the checksum equals `intact`, the checksum of an index that is
+    /// known to be stored.
     pub(crate) async fn write_index(self, mut index: Index, intact: Option<&str>) -> anyhow::Result<String> {
         index.objects.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         let content = Bytes::from(serde_json::to_vec(&index)?);
-        let sha256 = Digest::of(&content).sha256;
+        let sha256 = Digest::from_content(&content).sha256;
         if intact != Some(&sha256) {
             write_and_compare(self.bucket, &self.checksum_key(&sha256), content).await?;
         }
@@ -71,39 +74,39 @@ impl OwnedObjects<'_> {
     }
 
     /// Reads a small document.
-    pub(crate) async fn read(self, document: &Object) -> anyhow::Result<Bytes> {
+    pub(crate) async fn read(self, document: &IndexEntry) -> anyhow::Result<Bytes> {
         self.find(document, async |source| Ok(source.read_whole().await?.0)).await
     }
 
-    pub(crate) async fn verify(self, document: &Object) -> anyhow::Result<()> {
+    pub(crate) async fn verify(self, document: &IndexEntry) -> anyhow::Result<()> {
         self.find(document, async |source| source.verify().await).await.map(drop)
     }
 
     /// Copies a document to `key` in `target`, and reads the copy back. Returns the document with its checksum.
     pub(crate) async fn copy(
         self,
-        document: &Object,
+        document: &IndexEntry,
         target: &Bucket,
         key: &str,
-        report: Report<'_>,
-    ) -> anyhow::Result<Object> {
+        report: Reporter<'_>,
+    ) -> anyhow::Result<IndexEntry> {
         let digest = self.find(document, async |source| source.copy_to(target, key, report).await).await?;
         let copy = document.with_digest(digest);
-        copy.at(target, key).verify().await.context("read the copy back")?;
+        copy.source_at(target, key).verify().await.context("verify the written copy")?;
         Ok(copy)
     }
 
-    /// Applies `read` to the document under its own key, and if it is not there, under its checksum.
+    /// Calls `read` on the document's original key. If the object there is missing or damaged, tries the key derived from its checksum.
     async fn find<T>(
         self,
-        document: &Object,
-        read: impl AsyncFn(Source<'_>) -> anyhow::Result<T>,
+        document: &IndexEntry,
+        read: impl AsyncFn(SourceObject<'_>) -> anyhow::Result<T>,
     ) -> anyhow::Result<T> {
-        match read(document.at(self.bucket, &document.key)).await {
-            Err(first) if is_lost(&first) && !document.sha256.is_empty() => {
-                let moved = read(document.at(self.bucket, &self.checksum_key(&document.sha256))).await;
-                // If it has not moved, the first error names the real problem.
-                moved.map_err(|second| if is_gone(&second) { first } else { second })
+        match read(document.source_at(self.bucket, &document.key)).await {
+            Err(first) if is_missing_or_damaged(&first) && !document.sha256.is_empty() => {
+                let moved = read(document.source_at(self.bucket, &self.checksum_key(&document.sha256))).await;
+                // If the second key does not exist, report the first error, which describes the real problem.
+                moved.map_err(|second| if is_not_found(&second) { first } else { second })
             }
             outcome => outcome,
         }
@@ -112,20 +115,21 @@ impl OwnedObjects<'_> {
 
 impl Index {
     pub(crate) fn catalog(&self) -> anyhow::Result<CatalogState> {
-        CatalogState::from_checkpoint(self.state.as_bytes()).map_err(|why| anyhow!("read its catalog: {why}"))
+        CatalogState::from_checkpoint(self.state.as_bytes())
+            .map_err(|why| anyhow!("read the tenant's catalog from the snapshot: {why}"))
     }
 
     pub(crate) fn directory(&self) -> anyhow::Result<DirectoryCopy> {
         serde_json::from_str(&self.state).context("read the tenants and tokens")
     }
 
-    pub(crate) fn documents(&self) -> impl Iterator<Item = &Object> {
-        self.objects.iter().filter(|object| block_of(&object.key).is_none())
+    pub(crate) fn documents(&self) -> impl Iterator<Item = &IndexEntry> {
+        self.objects.iter().filter(|object| parse_block_key(&object.key).is_none())
     }
 }
 
-impl Object {
-    pub(crate) fn listed(ObjectEntry { key, bytes, last_modified_ms }: ObjectEntry) -> Self {
+impl IndexEntry {
+    pub(crate) fn from_listing(ObjectEntry { key, bytes, last_modified_ms }: ObjectEntry) -> Self {
         Self { key, bytes, sha256: String::new(), modified_ms: last_modified_ms }
     }
 
@@ -133,15 +137,19 @@ impl Object {
         Self { key: self.key.clone(), bytes, sha256, modified_ms: self.modified_ms }
     }
 
-    /// The content under `key`, which must have the object's checksum if that is known.
-    pub(crate) fn at<'a>(&'a self, bucket: &'a Bucket, key: &'a str) -> Source<'a> {
-        let expected = if self.sha256.is_empty() { Expected::Anything } else { Expected::Sha256(&self.sha256) };
-        Source { bucket, key, bytes: self.bytes, expected }
+    /// Returns a reader for the content under `key`. If this object's checksum is known, the reader verifies it.
+    pub(crate) fn source_at<'a>(&'a self, bucket: &'a Bucket, key: &'a str) -> SourceObject<'a> {
+        let expected =
+            if self.sha256.is_empty() { ExpectedContent::Anything } else { ExpectedContent::Sha256(&self.sha256) };
+        SourceObject { bucket, key, bytes: self.bytes, expected }
     }
 }
 
 pub(crate) async fn write_and_compare(bucket: &Bucket, key: &str, content: Bytes) -> anyhow::Result<()> {
     bucket.put(key, content.clone()).await?;
-    ensure!(bucket.get(key).await? == content, "{key} differs after it was written");
+    ensure!(
+        bucket.get(key).await? == content,
+        "verification failed: {key} does not contain the data that was just written"
+    );
     Ok(())
 }

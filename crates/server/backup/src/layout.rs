@@ -1,5 +1,5 @@
-//! Reads what a place has in the layout of a storage: the source of a backup, a plain copy, or a backup without manifests. The results are
-//! indexes whose documents have only been listed.
+//! Reads tenants and documents that are stored under their original keys: in a storage, a plain copy of it, or a backup without manifests.
+//! Documents are only listed, so the results have no checksums.
 
 use anyhow::{bail, ensure};
 use flamelake_admin::DirectoryCopy;
@@ -8,16 +8,16 @@ use flamelake_catalog::delete_objects::{self, EMPTIED, REMOVED};
 use flamelake_model::TenantId;
 use flamelake_object_storage::ObjectEntry;
 
-use crate::index::{Index, Object, OwnedObjects};
+use crate::index::{Index, IndexEntry, OwnedObjects};
 use crate::place::PlaceKind;
-use crate::{Place, Report};
+use crate::{Place, Reporter};
 
 pub(crate) const ADMIN: &str = "admin/";
-/// The folders of a tenant that are copied in another way, or that a compactor writes again. All others hold documents.
+/// The folders of a tenant that are not copied as documents, because they are handled separately or the compactor recreates them.
 const NOT_DOCUMENTS: [&str; 5] = ["blocks", "catalog", "deletes", "grace", "live"];
 /// The folders outside `tenants/` with an empty object for each tenant that has such documents.
 const INDEXES: [&str; 2] = ["findings", "recording-rules"];
-/// Maximum number of attempts while the source changes.
+/// Maximum number of attempts to read or copy data that servers are changing concurrently.
 pub(crate) const ATTEMPTS_MAX: u32 = 10;
 
 impl Place {
@@ -25,30 +25,30 @@ impl Place {
         OwnedObjects { bucket: &self.bucket, owner }
     }
 
-    /// Returns a tenant's catalog and documents. The objects of deletes are those that belong to that version of the catalog.
+    /// Returns a tenant's catalog and documents. The objects of its deletes are consistent with that version of the catalog.
     pub(crate) async fn read_tenant(
         &self,
         tenant: &TenantId,
         kind: PlaceKind,
-        report: Report<'_>,
-    ) -> anyhow::Result<(CatalogState, Vec<Object>)> {
-        // The blocks that an interrupted backup has left must not be adopted.
+        report: Reporter<'_>,
+    ) -> anyhow::Result<(CatalogState, Vec<IndexEntry>)> {
+        // In a backup, read the stored checkpoint. A catalog repair would adopt blocks that an interrupted run has left behind.
         let copy = if kind == PlaceKind::Storage { None } else { self.catalog.read_copy(tenant).await? };
         let (state, mut documents) = match copy {
             Some(state) => {
-                ensure!(state.version > 0, "its first backup has not been completed");
+                ensure!(state.version > 0, "the tenant's first backup has not been completed");
                 (state, self.list_deletes(tenant).await?)
             }
             None => self.read_catalog_and_deletes(tenant, report).await?,
         };
         documents.extend(self.list_documents(tenant).await?);
-        Ok((state, documents.into_iter().map(Object::listed).collect()))
+        Ok((state, documents.into_iter().map(IndexEntry::from_listing).collect()))
     }
 
     async fn read_catalog_and_deletes(
         &self,
         tenant: &TenantId,
-        report: Report<'_>,
+        report: Reporter<'_>,
     ) -> anyhow::Result<(CatalogState, Vec<ObjectEntry>)> {
         // The catalog and the deletes must be from the same moment. If a delete advanced between the two reads, it could claim to have
         // rewritten blocks that the catalog still lists. So list the deletes before and after, and compare.
@@ -62,12 +62,12 @@ impl Place {
             let deletes = self.list_deletes(tenant).await?;
             if count_steps(&before) == count_steps(&deletes) {
                 for (block, reason) in kept {
-                    report.note(format!("{tenant}: block {block} is not live, and is left out: {reason}"));
+                    report.note(format!("{tenant}: block {block} is not in the catalog, and is skipped: {reason}"));
                 }
                 return Ok((state.into_copy(), deletes));
             }
         }
-        bail!("its deletes changed each time that the catalog was read: try again")
+        bail!("cannot read a consistent state of the tenant, because its delete requests keep changing: try again")
     }
 
     pub(crate) async fn list_deletes(&self, tenant: &TenantId) -> anyhow::Result<Vec<ObjectEntry>> {
@@ -93,13 +93,13 @@ impl Place {
     pub(crate) async fn list_directory(&self, directory: &DirectoryCopy) -> anyhow::Result<Index> {
         let mut entries = self.bucket.list(ADMIN).await?;
         entries.retain(|entry| !directory.is_later_change(&entry.key));
-        let objects = entries.into_iter().map(Object::listed).collect();
+        let objects = entries.into_iter().map(IndexEntry::from_listing).collect();
         Ok(Index { state: serde_json::to_string(directory)?, objects, ..Index::default() })
     }
 }
 
-/// Returns the key that a tenant's document has for another tenant.
-pub(crate) fn key_for(key: &str, tenant: &TenantId) -> String {
+/// Replaces the tenant's name in the key of a document with `tenant`.
+pub(crate) fn key_for_tenant(key: &str, tenant: &TenantId) -> String {
     let mut words = Vec::from_iter(key.split('/'));
     if let Some(name) = words.get_mut(1) {
         *name = tenant.as_str();

@@ -1,7 +1,7 @@
-//! Keeps runs on the same backup out of each other's way (docs/design/backup.md#runs-at-the-same-time).
+//! Leases that coordinate concurrent runs on the same backup (docs/design/backup.md#runs-at-the-same-time).
 //!
-//! A run writes an object of its own, and then lists those of the others. Of two runs, at least one therefore sees the other. This needs
-//! no conditional puts, and compares only times of the store's own clock.
+//! Each run writes its own lease object, and then lists the lease objects of other runs. If two runs overlap, at least one of them
+//! therefore sees the other. This needs no conditional puts, and uses only the object store's clock.
 
 use std::time::Duration;
 
@@ -9,19 +9,20 @@ use anyhow::{Context as _, ensure};
 use bytes::Bytes;
 use futures::future::{Either, select};
 
-use crate::{Place, Report};
+use crate::{Place, Reporter};
 
 const RENEW_EVERY: Duration = Duration::from_secs(3);
-const TAKEN_OVER: &str = "this run has paused for so long that another one has taken over: run the command again";
+const TAKEN_OVER: &str =
+    "this run's lease on the backup expired, and another run has taken over: run the command again";
 
-/// What a run is doing to a backup.
+/// The kind of access to a backup for which a run holds a lease.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Activity {
     /// Only one run at a time may add to a backup.
     Writing,
-    /// A backup run removes old snapshots. It skips that while a restore is reading.
+    /// A backup run is removing old snapshots. It skips this step while a restore is reading.
     Removing,
-    /// A restore reads the backup, once no run is removing.
+    /// A restore is reading the backup. It first waits until no run is removing snapshots.
     Reading,
 }
 
@@ -40,13 +41,13 @@ impl Activity {
             // Keep this short, because other runs wait for these leases. It is safe: a run that was only slow checks its lease before it
             // removes anything.
             Self::Writing | Self::Removing => 15_000,
-            // A killed restore only postpones a removal, so a slow one gets more time.
+            // The lease of a killed restore only postpones the removal of old snapshots, so a long timeout does no harm.
             Self::Reading => 600_000,
         }
     }
 }
 
-/// An announced activity. It lasts for as long as its object is renewed.
+/// A lease on a backup. It is valid for as long as its object is rewritten regularly.
 #[derive(Debug)]
 pub(crate) struct Lease<'a> {
     place: &'a Place,
@@ -55,18 +56,18 @@ pub(crate) struct Lease<'a> {
 
 impl<'a> Lease<'a> {
     pub(crate) async fn announce(place: &'a Place, activity: Activity) -> anyhow::Result<Self> {
-        // Each lease has a new key, because some stores allow one change of a key per second.
+        // Use a new key for each lease, because some object stores allow only one write per key and second.
         let key = format!("{}{:032x}", activity.folder(), place.clock.random());
         place.bucket.put(&key, Bytes::new()).await?;
         Ok(Self { place, key })
     }
 
-    /// Waits for as long as another backup runs.
-    pub(crate) async fn take_for_writing(place: &'a Place, report: Report<'_>) -> anyhow::Result<Self> {
+    /// Acquires the lease for writing, and waits while another backup run holds it.
+    pub(crate) async fn take_for_writing(place: &'a Place, report: Reporter<'_>) -> anyhow::Result<Self> {
         let mut has_waited = false;
         loop {
             let lease = Self::announce(place, Activity::Writing).await?;
-            if !lease.sees(Activity::Writing).await? {
+            if !lease.is_held_by_another(Activity::Writing).await? {
                 return Ok(lease);
             }
             // Both runs may have seen each other. They withdraw, and try again after different pauses.
@@ -78,9 +79,9 @@ impl<'a> Lease<'a> {
         }
     }
 
-    /// Waits for as long as another run has this activity.
+    /// Waits until no other run holds a lease for `activity`.
     pub(crate) async fn wait_for_end(&self, activity: Activity) -> anyhow::Result<()> {
-        while self.sees(activity).await? {
+        while self.is_held_by_another(activity).await? {
             self.pause().await;
         }
         Ok(())
@@ -91,8 +92,8 @@ impl<'a> Lease<'a> {
         clock.sleep(Duration::from_millis(200 + clock.random() as u64 % 1000)).await;
     }
 
-    /// Whether another run has this activity. It deletes the objects of killed runs.
-    pub(crate) async fn sees(&self, activity: Activity) -> anyhow::Result<bool> {
+    /// Whether another run holds a lease for `activity`. If all such leases have expired, their objects are deleted.
+    pub(crate) async fn is_held_by_another(&self, activity: Activity) -> anyhow::Result<bool> {
         let bucket = &self.place.bucket;
         let mut others = bucket.list(activity.folder()).await?;
         others.retain(|other| other.key != self.key);
@@ -126,12 +127,12 @@ impl<'a> Lease<'a> {
             }
         };
         let (outcome, ()) = futures::join!(work, renew);
-        // If this fails, the lease counts as abandoned after a while.
+        // If the delete fails, the lease expires by itself.
         let _ = bucket.delete(&self.key).await;
         outcome
     }
 
-    /// Call this before writing a manifest or removing objects.
+    /// Fails if another run has deleted this lease as expired. Call it before writing a manifest or removing objects.
     pub(crate) async fn check(&self) -> anyhow::Result<()> {
         ensure!(self.place.bucket.head(&self.key).await?.is_some(), TAKEN_OVER);
         Ok(())

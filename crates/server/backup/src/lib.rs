@@ -1,6 +1,7 @@
-//! Backups and restores (docs/design/backup.md). A [`Backup`] adds a snapshot to a place, and a [`Restore`] brings one back.
+//! Backups and restores (docs/design/backup.md). A [`Backup`] adds a snapshot to a backup location, and a [`Restore`] copies a snapshot
+//! back into a storage.
 //!
-//! Each tenant has its own outcome in both. The decisions are pure functions with unit tests:
+//! In both operations, each tenant succeeds or fails independently. The decisions are pure functions with unit tests:
 //!
 //! | Question | Module |
 //! |---|---|
@@ -39,5 +40,5 @@ mod restore;
 pub use backup::{Backup, BackupOutcomes};
 pub use listing::{SnapshotSummary, list_snapshots};
 pub use place::Place;
-pub use progress::{Event, Progress, Report, show_time};
-pub use restore::{Restore, Restored, Undo};
+pub use progress::{Event, Progress, Reporter, format_timestamp};
+pub use restore::{Restore, RestoreCounts, Undo};

@@ -1,4 +1,4 @@
-//! The list of snapshots that an operator sees.
+//! Lists the snapshots of a backup for `flamelake admin snapshots`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,32 +10,32 @@ use serde::Serialize;
 use crate::history::History;
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
-use crate::{Place, Report, show_time};
+use crate::{Place, Reporter, format_timestamp};
 
 /// One line of the list of snapshots.
 #[derive(Debug, Serialize)]
 pub struct SnapshotSummary {
-    /// The snapshot has all that was acknowledged before this time, in Unix milliseconds. The exceptions are in `older`.
+    /// The snapshot contains all profiles that were acknowledged before this time, in Unix milliseconds, except for the tenants in `older`.
     pub at_ms: i64,
-    /// The storage of which it was taken. Empty if that is unknown.
+    /// The location of the storage that was backed up. Empty if it is unknown.
     pub source: String,
     /// The number of profiles of each tenant.
     pub profiles: BTreeMap<String, u64>,
-    /// The size of its blocks. Snapshots share most of them.
+    /// The total size of the snapshot's blocks. Most blocks are shared with other snapshots.
     pub bytes: u64,
-    /// Which use of its name each tenant is, from 0.
+    /// For each tenant, how many earlier tenants had the same name.
     pub lives: BTreeMap<String, u64>,
-    /// The tenants that its run did not copy, each with the time of the state that it has of them.
+    /// The tenants that this snapshot's run did not copy, each with the time of the older copy that the snapshot contains instead.
     pub older: BTreeMap<String, i64>,
-    /// What its run could not copy, and why.
+    /// The error for each tenant or other item that this snapshot's run could not copy.
     pub failures: BTreeMap<String, String>,
 }
 
-/// Lists the snapshots, the oldest first. With `tenants`, it shows only these, and only the runs that have copied one of them.
+/// Lists the snapshots, oldest first. If `tenants` is not empty, only these tenants are shown, and only the runs that copied one of them.
 pub fn list_snapshots<'a>(
     backup: &'a Place,
     tenants: &'a [TenantId],
-    report: Report<'a>,
+    report: Reporter<'a>,
 ) -> LocalBoxFuture<'a, anyhow::Result<Vec<SnapshotSummary>>> {
     Box::pin(async move {
         let history = History::read(backup, report).await?;
@@ -51,23 +51,23 @@ pub fn list_snapshots<'a>(
     })
 }
 
-/// Reports what the table does not show.
-fn report_peculiarities(history: &History<'_>, is_wanted: &dyn Fn(&str) -> bool, report: Report<'_>) {
+/// Reports damaged manifests, wrong snapshot times, failures of the last run, and tenant names that were reused.
+fn report_peculiarities(history: &History<'_>, is_wanted: &dyn Fn(&str) -> bool, report: Reporter<'_>) {
     for key in &history.damaged {
         report.fault(format!("the manifest {key} is damaged"));
     }
     for manifest in history.manifests.iter().filter(|manifest| manifest.is_misdated) {
-        let time = show_time(manifest.at_ms);
+        let time = format_timestamp(manifest.at_ms);
         report.note(format!("the time {time} is out of order, so the clock of that run was probably wrong"));
     }
     let failures = history.manifests.last().into_iter().flat_map(|newest| &newest.failures);
     for (owner, why) in failures.filter(|(owner, _)| is_wanted(owner)) {
-        report.note(format!("{owner}: the last run could not copy it: {why}"));
+        report.note(format!("{owner}: the last backup run could not copy it: {why}"));
     }
     let names = BTreeSet::from_iter(history.manifests.iter().flat_map(|manifest| manifest.tenants.keys()));
     for name in names.into_iter().filter(|name| is_wanted(name)) {
         if let Some(lives) = history.describe_lives(name) {
-            report.note(format!("{name}: {lives}. Without --at, a restore takes the last one"));
+            report.note(format!("{name}: {lives}. Without --at, a restore uses the most recent one"));
         }
     }
 }

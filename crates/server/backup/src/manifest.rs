@@ -1,5 +1,5 @@
-//! The stored form of a snapshot (docs/design/backup.md#format). A manifest has one part for each tenant and one for the directory. A
-//! part names an index, which names the objects. So no file grows with both the tenants and their blocks.
+//! The stored form of a snapshot (docs/design/backup.md#format). A manifest has one part for each tenant and one for the directory. Each
+//! part refers to an index, which lists the objects. Because of these two levels, no single file has to list the blocks of all tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,60 +12,61 @@ use flamelake_object_storage::{Bucket, ObjectEntry};
 use serde::{Deserialize, Serialize};
 
 use crate::index::write_and_compare;
-use crate::objects::Damage;
+use crate::objects::DamagedObject;
 
 const FORMAT: u32 = 1;
 pub(crate) const MANIFESTS: &str = "snapshots/";
-/// The owner of the part with the tenants, tokens and usage. No tenant can have this name.
+/// The name that identifies the directory of tenants, tokens and usage in a snapshot. It is not a valid tenant name.
 pub(crate) const DIRECTORY: &str = "@directory";
-/// Stands for the write-ahead logs among the failures of a run.
+/// The key under which failures to read the write-ahead logs are recorded in a manifest.
 pub(crate) const LOGS: &str = "@logs";
 
-/// One snapshot.
+/// The description of one snapshot, as it is stored in the backup.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Manifest {
     pub(crate) format: u32,
-    /// Orders the snapshots, whatever the clocks say.
+    /// The sequence number, which orders snapshots independently of clocks.
     pub(crate) number: u64,
-    /// When its run began, in Unix milliseconds.
+    /// When the backup run began, in Unix milliseconds.
     pub(crate) at_ms: i64,
-    /// The name of the storage.
+    /// The location of the storage that was backed up.
     pub(crate) source: String,
     /// A random id of the installation. It changes only when `--replace` lets a different installation overwrite the backup.
     pub(crate) installation: String,
-    /// The `--keep` for a new tenant in a run without that flag.
+    /// The retention of old snapshots that applies to a new tenant if a run has no `--keep` flag.
     pub(crate) keep_ms: u64,
     pub(crate) directory: Option<Part>,
     pub(crate) tenants: BTreeMap<String, Part>,
-    /// Why its run could not copy an owner. The part of that owner, if there is one, is that of an earlier run.
+    /// The error for each owner that the backup run could not copy. If such an owner has a part, an earlier run copied it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) failures: BTreeMap<String, String>,
-    /// The lives that were erased, by the name of their tenant. A backup of named tenants has no directory that would say so.
+    /// The life number of each erased tenant, by name. A backup of selected tenants needs this, because it does not include the directory.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) erased: BTreeMap<String, u64>,
-    /// The owners whose parts were taken out, because `--keep` no longer kept them.
+    /// The owners whose parts were removed from this snapshot because they were older than `--keep` allows.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) expired: BTreeSet<String>,
-    /// Whether its time is out of order with those of the other snapshots.
+    /// Whether `at_ms` is out of order with the times of the other snapshots, which indicates a wrong clock.
     #[serde(skip)]
     pub(crate) is_misdated: bool,
 }
 
-/// What a snapshot has of one owner.
+/// A manifest's entry for one tenant, or for the directory of tenants and tokens.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Part {
     /// The checksum of the [`Index`](crate::index::Index). Empty if the place has no manifests.
     pub(crate) index: String,
-    /// The part has all that was acknowledged before this time. It is earlier than the manifest's if an earlier run took the part.
+    /// The copy contains all profiles that were acknowledged before this time. If it is reused from an earlier run, this is before the
+    /// manifest's time.
     pub(crate) at_ms: i64,
-    /// An object that the store shows as modified before this time is unchanged since it was verified. It is the store's own time of the
-    /// first manifest with this part, so it is filled in when that manifest is read.
+    /// Objects that were last modified before this time have been verified. This is the modification time of the first manifest with this
+    /// part, by the object store's clock, so it is filled in when that manifest is read.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) verified_ms: Option<i64>,
-    /// The `--keep` of the run that took it. Release 0.3.0 had only that of the manifest, which is filled in when it is read.
+    /// The `--keep` of the run that made this copy. Release 0.3.0 did not record it, so it defaults to the manifest's value.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) keep_ms: Option<u64>,
-    /// The time of the tenant's last restore that the run saw, or 0 if it saw none. Release 0.3.0 did not record it.
+    /// When the tenant was last restored before this copy was made, or 0 if it never was. Release 0.3.0 did not record it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) restored_ms: Option<i64>,
     pub(crate) profiles: u64,
@@ -81,9 +82,14 @@ impl Manifest {
     pub(crate) async fn read(bucket: &Bucket, entry: &ObjectEntry) -> anyhow::Result<Self> {
         let key = &entry.key;
         let bytes = bucket.get(key).await?;
-        ensure!(check_checksum(&bytes) == Some(true), Damage(format!("{key}: checksum differs")));
+        ensure!(
+            check_checksum(&bytes) == Some(true),
+            DamagedObject(format!("{key}: the checksum differs from the recorded value"))
+        );
         let known = serde_json::from_slice::<Self>(&bytes).ok().filter(|manifest| manifest.format == FORMAT);
-        let mut manifest = known.with_context(|| format!("a later release has written {key}: use that release"))?;
+        let mut manifest = known.with_context(|| {
+            format!("the manifest {key} was written by a newer release of Flamelake: use that release")
+        })?;
         for part in manifest.tenants.values_mut().chain(&mut manifest.directory) {
             part.verified_ms.get_or_insert(entry.last_modified_ms);
             part.keep_ms.get_or_insert(manifest.keep_ms);
@@ -91,10 +97,14 @@ impl Manifest {
         Ok(manifest)
     }
 
-    /// The snapshot exists once this succeeds.
+    /// Stores a new manifest, which completes the snapshot. Fails if a manifest with the same number exists.
     pub(crate) async fn create(&mut self, bucket: &Bucket) -> anyhow::Result<()> {
         self.format = FORMAT;
-        ensure!(bucket.head(&self.key()).await?.is_none(), "another backup has written {} meanwhile", self.key());
+        ensure!(
+            bucket.head(&self.key()).await?.is_none(),
+            "another backup run has already written the manifest {}",
+            self.key()
+        );
         self.write(bucket).await
     }
 
@@ -126,7 +136,7 @@ impl Manifest {
 }
 
 impl Part {
-    /// Returns a part that has only the number of profiles and the bytes of a catalog.
+    /// Returns a part in which only the number of profiles and the size are set, both summed over the catalog's blocks.
     pub(crate) fn measure(state: &CatalogState) -> Self {
         Self {
             profiles: state.blocks.values().map(|meta| meta.profiles()).sum(),
@@ -135,7 +145,7 @@ impl Part {
         }
     }
 
-    /// Whether one run took both. A run that does not copy an owner repeats its last part.
+    /// Whether both parts describe the same copy. A run that does not copy an owner reuses that owner's last part.
     pub(crate) fn is_same_as(&self, other: &Self) -> bool {
         self.at_ms == other.at_ms && self.index == other.index
     }

@@ -7,34 +7,34 @@ use flamelake_block::reader::ReadError;
 use flamelake_block::verify::verify_piece;
 use flamelake_object_storage::{Bucket, StorageError, Upload};
 
-use crate::Report;
+use crate::Reporter;
 use crate::progress::count;
 
 const PIECE_BYTES: u64 = 8 << 20;
 
-/// An object differs from its checksum.
+/// The error for an object whose content does not match its checksum or size.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
-pub(crate) struct Damage(pub(crate) String);
+pub(crate) struct DamagedObject(pub(crate) String);
 
-/// An object to read.
+/// An object to read or copy, with its expected size and content.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Source<'a> {
+pub(crate) struct SourceObject<'a> {
     pub(crate) bucket: &'a Bucket,
     pub(crate) key: &'a str,
     pub(crate) bytes: u64,
-    pub(crate) expected: Expected<'a>,
+    pub(crate) expected: ExpectedContent<'a>,
 }
 
-/// What is known about the content of an object.
+/// The checksum against which the content of an object is verified, if one is known.
 #[derive(Clone, Copy, Debug)]
-pub(crate) enum Expected<'a> {
+pub(crate) enum ExpectedContent<'a> {
     Anything,
     Sha256(&'a str),
     BlockFile(&'a FileMeta),
 }
 
-/// The size and checksum of what was read.
+/// The size and SHA-256 checksum of an object's content.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Digest {
     pub(crate) bytes: u64,
@@ -42,18 +42,18 @@ pub(crate) struct Digest {
 }
 
 impl Digest {
-    pub(crate) fn of(content: &[u8]) -> Self {
+    pub(crate) fn from_content(content: &[u8]) -> Self {
         Self { bytes: content.len() as u64, sha256: hex::encode(digest(&SHA256, content)) }
     }
 }
 
-impl Source<'_> {
-    /// Reads the object, and compares it with what is expected.
+impl SourceObject<'_> {
+    /// Reads the object, and checks it against the expected size and checksum.
     pub(crate) async fn verify(self) -> anyhow::Result<Digest> {
         if self.bytes <= PIECE_BYTES { Ok(self.read_whole().await?.1) } else { self.read_pieces(None).await }
     }
 
-    pub(crate) async fn copy_to(self, bucket: &Bucket, key: &str, report: Report<'_>) -> anyhow::Result<Digest> {
+    pub(crate) async fn copy_to(self, bucket: &Bucket, key: &str, report: Reporter<'_>) -> anyhow::Result<Digest> {
         if self.bytes <= PIECE_BYTES {
             let (content, digest) = self.read_whole().await?;
             return put(bucket, key, content, report).await.map(|()| digest);
@@ -65,7 +65,7 @@ impl Source<'_> {
                 Ok(upload.finish().await.map(|()| digest)?)
             }
             Err(error) => {
-                // The first error is the one that explains the failure.
+                // Ignore a failed abort, because the original error explains the failure.
                 let _ = upload.abort().await;
                 Err(error)
             }
@@ -74,18 +74,20 @@ impl Source<'_> {
 
     pub(crate) async fn read_whole(self) -> anyhow::Result<(Bytes, Digest)> {
         let content = self.bucket.get(self.key).await?;
-        let digest = Digest::of(&content);
+        let digest = Digest::from_content(&content);
         self.check_whole(&digest)?;
         self.check_piece(0, &content)?;
         Ok((content, digest))
     }
 
-    async fn read_pieces(self, mut upload: Option<(&mut Upload, Report<'_>)>) -> anyhow::Result<Digest> {
-        // A range beyond the end would look like a failure of the store.
+    async fn read_pieces(self, mut upload: Option<(&mut Upload, Reporter<'_>)>) -> anyhow::Result<Digest> {
+        // Check the size first. Reading beyond the end of a truncated object would be reported as an error of the object store, not as
+        // damage.
         if let Some(found) = self.bucket.head(self.key).await?.filter(|found| found.bytes != self.bytes) {
             return Err(self.wrong_size(found.bytes).into());
         }
-        let chunk = if let Expected::BlockFile(file) = self.expected { file.checksum_chunk_bytes.max(1) } else { 1 };
+        let chunk =
+            if let ExpectedContent::BlockFile(file) = self.expected { file.checksum_chunk_bytes.max(1) } else { 1 };
         // A piece must consist of whole chunks, because each chunk has one checksum.
         let step = PIECE_BYTES.next_multiple_of(chunk);
         let mut context = Context::new(&SHA256);
@@ -103,34 +105,34 @@ impl Source<'_> {
         Ok(self.check_whole(&digest).map(|()| digest)?)
     }
 
-    fn check_piece(self, offset: u64, piece: &[u8]) -> Result<(), Damage> {
-        let Expected::BlockFile(file) = self.expected else { return Ok(()) };
-        verify_piece(file, offset, piece).map_or(Ok(()), |fault| Err(Damage(fault)))
+    fn check_piece(self, offset: u64, piece: &[u8]) -> Result<(), DamagedObject> {
+        let ExpectedContent::BlockFile(file) = self.expected else { return Ok(()) };
+        verify_piece(file, offset, piece).map_or(Ok(()), |fault| Err(DamagedObject(fault)))
     }
 
-    fn check_whole(self, digest: &Digest) -> Result<(), Damage> {
+    fn check_whole(self, digest: &Digest) -> Result<(), DamagedObject> {
         match self.expected {
-            Expected::Sha256(sha256) if sha256 != digest.sha256 => {
-                Err(Damage(format!("{}: checksum differs", self.key)))
+            ExpectedContent::Sha256(sha256) if sha256 != digest.sha256 => {
+                Err(DamagedObject(format!("{}: the checksum differs from the recorded value", self.key)))
             }
-            Expected::BlockFile(_) if self.bytes != digest.bytes => Err(self.wrong_size(digest.bytes)),
+            ExpectedContent::BlockFile(_) if self.bytes != digest.bytes => Err(self.wrong_size(digest.bytes)),
             _ => Ok(()),
         }
     }
 
-    fn wrong_size(self, found: u64) -> Damage {
-        Damage(format!("{} has {found} bytes instead of {}", self.key, self.bytes))
+    fn wrong_size(self, found: u64) -> DamagedObject {
+        DamagedObject(format!("{} has {found} bytes instead of {}", self.key, self.bytes))
     }
 }
 
-pub(crate) async fn put(bucket: &Bucket, key: &str, content: Bytes, report: Report<'_>) -> anyhow::Result<()> {
+pub(crate) async fn put(bucket: &Bucket, key: &str, content: Bytes, report: Reporter<'_>) -> anyhow::Result<()> {
     count(&report.progress.bytes, content.len() as u64);
     count(&report.progress.objects, 1);
     Ok(bucket.put(key, content).await?)
 }
 
 /// Whether an object was deleted before it could be read.
-pub(crate) fn is_gone(error: &anyhow::Error) -> bool {
+pub(crate) fn is_not_found(error: &anyhow::Error) -> bool {
     let storage_error = match error.downcast_ref() {
         Some(ReadError::Storage { source, .. }) => Some(source),
         _ => error.downcast_ref(),
@@ -139,6 +141,8 @@ pub(crate) fn is_gone(error: &anyhow::Error) -> bool {
 }
 
 /// Whether an object is missing or damaged, so that trying again would not help.
-pub(crate) fn is_lost(error: &anyhow::Error) -> bool {
-    is_gone(error) || error.is::<Damage>() || matches!(error.downcast_ref(), Some(ReadError::Damaged { .. }))
+pub(crate) fn is_missing_or_damaged(error: &anyhow::Error) -> bool {
+    is_not_found(error)
+        || error.is::<DamagedObject>()
+        || matches!(error.downcast_ref(), Some(ReadError::Damaged { .. }))
 }

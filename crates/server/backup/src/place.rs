@@ -1,4 +1,4 @@
-//! A storage or a backup, and the small objects that say which of the two it is.
+//! A location that holds a storage or a backup, and the marker objects that distinguish the two.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,37 +12,38 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tempfile::TempDir;
 
-/// This object says that `flamelake admin backup` may remove objects here. Release 0.2.0 left it empty.
+/// The marker object of a backup. Without it, `flamelake admin backup` removes nothing. Release 0.2.0 left the object empty.
 const BACKUP_MARK: &str = "flamelake-backup";
-/// Has the time of each tenant's last restore, and of each restore of a whole installation, in Unix milliseconds.
+/// The object that records the time of the last restore of each tenant and of each whole installation, in Unix milliseconds.
 const LAST_RESTORE: &str = "last-restore.json";
-const NO_ROOM: &str = "keep blocks in a temporary folder: set TMPDIR to a folder with room";
+const NO_ROOM: &str = "cannot write blocks to a temporary folder: set TMPDIR to a folder with free space";
 
-/// The storage of servers, or a backup.
+/// A folder or bucket that holds either the data of servers or a backup.
 #[derive(Clone, Debug)]
 pub struct Place {
-    /// Its folder, or its bucket and prefix.
+    /// The folder, or the bucket and prefix, as shown to the operator.
     pub(crate) name: String,
     pub(crate) bucket: Bucket,
     pub(crate) catalog: Arc<CatalogStore>,
     pub(crate) logs: Vec<Arc<dyn LogStore>>,
     pub(crate) clock: SharedClock,
-    /// A temporary place is deleted with its last clone.
+    /// The folder of a temporary place, which is deleted when the last clone is dropped.
     _folder: Option<Arc<TempDir>>,
 }
 
-/// What a place holds.
+/// The kind of data in a [`Place`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum PlaceKind {
-    /// The objects of servers, a plain copy of them, or nothing.
+    /// The data of servers, a plain copy of that data, or an empty location.
     Storage,
     /// A backup without manifests, which release 0.2.0 wrote.
     Mirror,
+    /// A backup with manifests.
     Snapshots,
 }
 
 impl Place {
-    /// `name` tells people where it is. `logs` are the write-ahead logs that belong to it.
+    /// `name` describes the location in messages. `logs` are the write-ahead logs that belong to the data in `bucket`.
     pub fn new(
         name: String,
         bucket: Bucket,
@@ -86,7 +87,8 @@ impl Place {
         Ok(self.bucket.list_folders("").await?.iter().any(|folder| folder == "log" || folder == "server"))
     }
 
-    /// Returns a log in the bucket that has not been sealed. Logs on a disk are left to the caller, who can take the lock of their folder.
+    /// Returns the name of a write-ahead log in the bucket that is not sealed, if there is one. For logs on a disk, the caller must check
+    /// the folder's lock.
     pub(crate) async fn find_open_log(&self) -> anyhow::Result<Option<String>> {
         let entries = self.bucket.list("log/").await?;
         let segments = entries.iter().filter_map(|entry| entry.key.rsplit_once('/'));

@@ -1,67 +1,67 @@
-//! What a running backup or restore reports.
+//! Progress counters and events of a running backup or restore.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use chrono::{DateTime, SecondsFormat};
 use flamelake_model::TenantId;
 
-/// Where a run reports its progress and events.
+/// The receiver of a run's progress and events.
 #[derive(Clone, Copy)]
-pub struct Report<'a> {
+pub struct Reporter<'a> {
     /// Counters that the run updates continuously.
     pub progress: &'a Progress,
-    /// Gets the events as they happen.
+    /// Called for each event as it happens.
     pub listener: &'a dyn Fn(Event),
 }
 
-/// Counts that rise during a run.
+/// Counters that show the progress of a backup or restore.
 #[derive(Debug, Default)]
 pub struct Progress {
-    /// The segments of logs that were read.
+    /// The number of write-ahead log segments that were read.
     pub segments: AtomicU64,
-    /// The bytes of the blocks that the target lacked, in the tenants that have begun.
+    /// The total size of the blocks that must be copied. It grows as the run starts on further tenants.
     pub bytes_planned: AtomicU64,
     /// The bytes that were written.
     pub bytes: AtomicU64,
-    /// The files of blocks and the documents that were written.
+    /// The number of block files and documents that were written.
     pub objects: AtomicU64,
-    /// The files of blocks and the documents that were removed.
+    /// The number of block files and documents that were removed.
     pub removed: AtomicU64,
 }
 
-/// Something that the operator should be told.
+/// An event of a backup or restore that is shown to the operator.
 #[derive(Debug)]
 pub enum Event {
     /// A backup has copied the tenant.
     Copied {
         /// The tenant.
         tenant: TenantId,
-        /// The number of its blocks in the copy.
+        /// The number of the tenant's blocks in the snapshot.
         blocks: usize,
         /// The number of profiles in these blocks.
         profiles: u64,
     },
-    /// A restore has counted the profiles of one snapshot in their target.
+    /// A restore has checked how many profiles of a snapshot are now in the storage.
     Counted {
         /// The tenant in the storage.
         tenant: TenantId,
         /// The time of the snapshot, in Unix milliseconds.
         snapshot_ms: i64,
-        /// The number of profiles that the tenant must have of this snapshot.
+        /// The number of the snapshot's profiles that the tenant should have.
         expected: u64,
-        /// How many of these it has.
+        /// The number of expected profiles that were found.
         found: u64,
     },
-    /// A decision that the operator should know.
+    /// An informational message, for example about a decision that the run has made.
     Note(String),
-    /// The target lacks something that it should have. The run goes on with the other tenants, and then fails.
+    /// Something could not be copied or restored. The run continues with the other tenants, and fails at the end.
     Fault(String),
 }
 
-impl Report<'_> {
+impl Reporter<'_> {
     /// Returns a report that discards all events, for temporary copies. Their counts go to `progress`.
-    pub(crate) fn silent(progress: &Progress) -> Report<'_> {
-        Report { progress, listener: &|_| () }
+    pub(crate) fn silent(progress: &Progress) -> Reporter<'_> {
+        Reporter { progress, listener: &|_| () }
     }
 
     pub(crate) fn note(self, text: String) {
@@ -73,7 +73,7 @@ impl Report<'_> {
     }
 }
 
-impl std::fmt::Debug for Report<'_> {
+impl std::fmt::Debug for Reporter<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         self.progress.fmt(f)
     }
@@ -83,7 +83,7 @@ pub(crate) fn count(counter: &AtomicU64, more: u64) {
     counter.fetch_add(more, Ordering::Relaxed);
 }
 
-/// Formats Unix milliseconds exactly, so that the text selects the same snapshot when it is given back.
-pub fn show_time(ms: i64) -> String {
+/// Formats Unix milliseconds as RFC 3339 without rounding, so that passing the text to `--at` selects the same snapshot.
+pub fn format_timestamp(ms: i64) -> String {
     DateTime::from_timestamp_millis(ms).unwrap_or_default().to_rfc3339_opts(SecondsFormat::Millis, true)
 }

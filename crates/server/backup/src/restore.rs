@@ -1,9 +1,9 @@
 //! One run of a restore (docs/design/backup.md#restoring).
 //!
-//! For each tenant, it works out which profiles the target must hold, adds those that are missing, and counts the result. Nothing but the
-//! stored profiles says what is left to do, so a restore can be interrupted at any time, and run again.
+//! For each tenant, a restore determines which profiles the storage must hold, adds the missing ones, and counts the result. The remaining
+//! work is derived only from the stored profiles, so it is safe to interrupt a restore at any time and to repeat it.
 //!
-//! No row is made live before the later deletes have been applied to it (promise P10).
+//! Deletes that were requested after the snapshot are applied before any restored row becomes visible (promise P10 in ARCHITECTURE.md).
 
 mod undo;
 mod named;
@@ -35,68 +35,68 @@ use crate::lease::{Activity, Lease};
 use crate::manifest::Manifest;
 use crate::place::PlaceKind;
 use crate::spool::Spool;
-use crate::{Place, Progress, Report};
+use crate::{Place, Progress, Reporter};
 
 const TENANTS_AT_ONCE: usize = 4;
 /// Maximum number of blocks or documents of one tenant that are read or copied at the same time.
 const OBJECTS_AT_ONCE: usize = 4;
 
-/// A request to bring a snapshot back.
+/// The parameters of a restore, which copies a snapshot from a backup into a storage.
 #[derive(Debug)]
 pub struct Restore<'a> {
     /// A backup, or a plain copy of a storage.
     pub backup: &'a Place,
-    /// The place that is written.
+    /// The storage to restore into.
     pub storage: &'a Place,
     /// The tenants to restore. If the set is empty, all tenants and the directory are restored.
     pub tenants: BTreeSet<TenantId>,
     /// The flag `--as`: restore the tenant under this name. `tenants` must then have exactly one entry.
     pub new_name: Option<TenantId>,
-    /// Selects the newest snapshot up to this time. `None`: the newest that has what is asked for.
+    /// The flag `--at`: use the newest snapshot up to this time. With `None`, the newest snapshot that contains the requested data is used.
     pub at_ms: Option<i64>,
     /// The flag `--undo`: later deletes, revocations and removals that the restore must not apply.
     pub undo: Undo,
     /// Set if the caller has found that servers use the storage. The text describes the evidence, for error messages.
-    pub sign_of_use: Option<String>,
+    pub evidence_of_use: Option<String>,
     /// Receives progress and events.
-    pub report: Report<'a>,
+    pub report: Reporter<'a>,
 }
 
-/// The count with which a restore ends.
+/// The result of a restore's final check: how many profiles were expected, and how many were found.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Restored {
-    /// The number of profiles that the storage must have of the snapshots.
+pub struct RestoreCounts {
+    /// The number of profiles from the snapshots that the storage should contain.
     pub expected: u64,
-    /// How many of these were found in its blocks afterwards.
+    /// The number of expected profiles that were found in the storage after the restore.
     pub found: u64,
 }
 
-/// What the steps of one run share.
+/// The state that all steps of one restore share.
 #[derive(Debug)]
 struct Run<'a> {
     request: &'a Restore<'a>,
     history: &'a History<'a>,
-    /// The rows in the logs of a plain copy.
+    /// The rows in the write-ahead logs of the source, if it is a plain copy of a storage.
     backup_logs: Spool,
-    /// The rows in the logs of the storage. They count as stored.
+    /// The rows in the storage's write-ahead logs. The restore treats them as already present.
     storage_logs: Spool,
-    /// Says why servers seem to use the storage, if they do.
-    sign_of_use: Option<String>,
-    /// The names in the storage's record of restores.
+    /// The evidence that servers are using the storage, or `None` if no evidence was found.
+    evidence_of_use: Option<String>,
+    /// The tenants and installations that were restored into this storage before.
     earlier_restores: BTreeSet<String>,
 }
 
-/// How the restore of one tenant has ended.
+/// The result of restoring one tenant.
 #[derive(Debug)]
 struct TenantOutcome {
     target: TenantId,
-    /// `None` if it has failed. The cause has been reported.
-    restored: Option<Restored>,
+    /// `None` if the restore failed. The cause has already been reported.
+    restored: Option<RestoreCounts>,
 }
 
 impl<'a> Restore<'a> {
-    /// Restores all that it can. It fails unless every tenant has all expected profiles and documents.
-    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<Restored>> {
+    /// Restores as much as possible. Fails at the end unless every tenant has all expected profiles and documents.
+    pub fn run(self) -> LocalBoxFuture<'a, anyhow::Result<RestoreCounts>> {
         Box::pin(async move {
             ensure!(
                 self.storage.kind().await? == PlaceKind::Storage,
@@ -115,16 +115,15 @@ impl<'a> Restore<'a> {
                     lease.hold(work).await
                 }
                 Err(error) => {
-                    let advice =
-                        "Do not let a backup run to that place meanwhile, because it could remove the snapshot";
-                    self.report.note(format!("this restore cannot announce itself in the backup: {error:#}. {advice}"));
+                    let advice = "Do not run a backup to this location until the restore has finished, because it could remove the snapshot";
+                    self.report.note(format!("cannot write this restore's lease to the backup: {error:#}. {advice}"));
                     Box::pin(self.restore()).await
                 }
             }
         })
     }
 
-    async fn restore(&self) -> anyhow::Result<Restored> {
+    async fn restore(&self) -> anyhow::Result<RestoreCounts> {
         let backup_logs = Spool::read_logs(self.backup, &self.tenants, self.report).await?;
         backup_logs.damage.iter().for_each(|damage| self.report.fault(damage.clone()));
         let mut history = History::read(self.backup, self.report).await?;
@@ -135,14 +134,14 @@ impl<'a> Restore<'a> {
 
         // As in a backup, the logs are read before any catalog.
         let targets = self.tenants.iter().map(|tenant| self.target_of(tenant).clone()).collect();
-        let storage_logs = Spool::read_logs(self.storage, &targets, Report::silent(&Progress::default())).await?;
-        let open_log = self.storage.find_open_log().await?.map(|log| format!("{log} is open"));
+        let storage_logs = Spool::read_logs(self.storage, &targets, Reporter::silent(&Progress::default())).await?;
+        let open_log = self.storage.find_open_log().await?.map(|log| format!("the write-ahead log {log} is open"));
         let run = Run {
             request: self,
             history: &history,
             backup_logs,
             storage_logs,
-            sign_of_use: self.sign_of_use.clone().or(open_log),
+            evidence_of_use: self.evidence_of_use.clone().or(open_log),
             earlier_restores: self.storage.read_restore_times().await?.into_keys().collect(),
         };
         if self.tenants.is_empty() {
@@ -175,47 +174,47 @@ impl<'a> Restore<'a> {
 }
 
 impl Run<'_> {
-    /// Whether the storage is the installation of which the snapshot was taken, or was restored as a whole from its backup.
+    /// Whether the storage is the installation that the snapshot was taken from, or a full restore of that installation.
     fn is_storage_of(&self, snapshot: &Manifest) -> bool {
         let manifests = self.history.manifests.iter();
         let mut same_installation = manifests.filter(|manifest| manifest.installation == snapshot.installation);
         same_installation.any(|manifest| manifest.source == self.request.storage.name)
-            || self.earlier_restores.contains(&name_installation(snapshot))
+            || self.earlier_restores.contains(&installation_key(snapshot))
     }
 
-    /// Adds up the outcomes, and fails if any tenant has.
-    fn conclude(&self, outcomes: &[TenantOutcome]) -> anyhow::Result<Restored> {
+    /// Adds up the counts of all tenants. Fails if the restore of any tenant has failed.
+    fn conclude(&self, outcomes: &[TenantOutcome]) -> anyhow::Result<RestoreCounts> {
         let failed = outcomes.iter().filter(|outcome| outcome.restored.is_none());
         let failed = BTreeSet::from_iter(failed.map(|outcome| outcome.target.as_str()));
         ensure!(
             failed.is_empty(),
-            "the restore of {} is incomplete: correct what the lines with FAILED name, and run the command again",
+            "the restore of {} is incomplete: fix the errors in the lines marked FAILED, and run the command again",
             Vec::from_iter(failed).join(", ")
         );
         ensure!(
             self.backup_logs.damage.is_empty(),
-            "the profiles in the damaged segments of the logs are not restored"
+            "the profiles in damaged segments of the write-ahead logs are not restored"
         );
-        let mut sum = Restored::default();
+        let mut sum = RestoreCounts::default();
         outcomes.iter().filter_map(|outcome| outcome.restored).for_each(|restored| sum.add(restored));
         Ok(sum)
     }
 
-    /// Tells the next backup that the catalogs of these tenants differ from their last snapshots on purpose.
+    /// Records which tenants were restored, so that the next backup run accepts that their catalogs differ from the previous snapshot.
     async fn record_restores(&self, outcomes: impl Iterator<Item = &TenantOutcome>) -> anyhow::Result<()> {
         let restored = outcomes.filter(|outcome| outcome.restored.is_some());
         self.request.storage.record_restore(restored.map(|outcome| outcome.target.to_string()).collect()).await
     }
 }
 
-impl Restored {
+impl RestoreCounts {
     fn add(&mut self, more: Self) {
         self.expected += more.expected;
         self.found += more.found;
     }
 }
 
-/// The name under which a storage records that it got a whole snapshot of this backup. No tenant can have it.
-fn name_installation(snapshot: &Manifest) -> String {
+/// Returns the key under which a storage records a full restore of the snapshot's installation. It is not a valid tenant name.
+fn installation_key(snapshot: &Manifest) -> String {
     format!("@installation/{}", snapshot.installation)
 }

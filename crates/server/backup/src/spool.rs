@@ -1,7 +1,7 @@
-//! Keeps the frames of all logs in a temporary file until their tenant is copied.
+//! Buffers the profile frames of all write-ahead logs in a temporary file until their tenant is copied.
 //!
-//! The logs are read before any catalog. A segment is deleted only when blocks cover it, so each acknowledged row is then either here or in
-//! a block of the catalog.
+//! The logs are read before any catalog. A segment is deleted only when blocks cover it, so each acknowledged row is then either in this
+//! file or in a block of the catalog.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -21,22 +21,22 @@ use futures::StreamExt as _;
 
 use crate::objects::put;
 use crate::progress::count;
-use crate::{Place, Report};
+use crate::{Place, Reporter};
 
-const NO_ROOM: &str = "keep the logs in a temporary file: set TMPDIR to a folder with room";
-/// Logged rows become a block when they take this much memory.
+const NO_ROOM: &str = "cannot copy the write-ahead logs to a temporary file: set TMPDIR to a folder with free space";
+/// Maximum memory for buffered log rows. Above it, the rows are written as a block.
 const BUILDER_BYTES_MAX: u64 = 32 << 20;
 
-/// Where the frames of one tenant are in the file, by log and segment.
+/// The byte ranges of one tenant's profile frames in the file, by log and segment.
 type LoggedFrames = BTreeMap<String, BTreeMap<u64, Vec<Range<u64>>>>;
 
-/// The file has no name, so it disappears however the process ends.
+/// A temporary copy of the profile frames in the write-ahead logs. Its file is unlinked, so it disappears even if the process is killed.
 #[derive(Debug)]
 pub(crate) struct Spool {
     file: File,
     end: u64,
     tenants: BTreeMap<TenantId, LoggedFrames>,
-    /// Describes each damaged segment. It is unknown whose rows it held.
+    /// An error message for each damaged segment. It is unknown which tenants had rows in these segments.
     pub(crate) damage: Vec<String>,
 }
 
@@ -45,7 +45,7 @@ impl Spool {
     pub(crate) async fn read_logs(
         place: &Place,
         wanted: &BTreeSet<TenantId>,
-        report: Report<'_>,
+        report: Reporter<'_>,
     ) -> anyhow::Result<Self> {
         let file = tempfile::tempfile().context(NO_ROOM)?;
         let mut spool = Self { file, end: 0, tenants: BTreeMap::new(), damage: Vec::new() };
@@ -66,7 +66,7 @@ impl Spool {
         &mut self,
         epoch: &OldEpoch,
         wanted: &BTreeSet<TenantId>,
-        report: Report<'_>,
+        report: Reporter<'_>,
     ) -> anyhow::Result<()> {
         let log = epoch.log_name();
         let mut segments = epoch.segments(0).await?;
@@ -115,7 +115,7 @@ impl Spool {
         self.tenants.get(tenant).is_some_and(|logs| logs.contains_key(log))
     }
 
-    /// Whether the tenant has rows that the blocks of `state` lack.
+    /// Whether the write-ahead logs have rows of the tenant that the blocks of `state` do not cover.
     pub(crate) fn has_rows_above(&self, tenant: &TenantId, state: &CatalogState) -> bool {
         let mut logs = self.tenants.get(tenant).into_iter().flatten();
         logs.any(|(log, segments)| segments.range(state.watermark(log) + 1..).next().is_some())
@@ -127,7 +127,7 @@ impl Spool {
         tenant: &TenantId,
         state: &mut CatalogState,
         target: &Place,
-        report: Report<'_>,
+        report: Reporter<'_>,
     ) -> anyhow::Result<()> {
         let store = async |builder: &BlockBuilder, state: &mut CatalogState| {
             for block in builder.take_blocks(&target.catalog, state)? {

@@ -1,4 +1,4 @@
-//! Verifies and copies whole blocks. `block.json` has the checksums of the other files, and a block is complete once it exists.
+//! Verifies and copies whole blocks. `block.json` has the checksums of the other files, and marks the block as complete.
 
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, FileMeta, LogRange, META_FILE, Ulid, with_checksum};
@@ -7,8 +7,8 @@ use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
 use serde_json::{Map, Value, json};
 
-use crate::Report;
-use crate::objects::{Damage, Digest, Expected, Source, put};
+use crate::Reporter;
+use crate::objects::{DamagedObject, Digest, ExpectedContent, SourceObject, put};
 
 /// A block in a bucket, with its whole `block.json`.
 #[derive(Clone, Debug)]
@@ -20,7 +20,7 @@ pub(crate) struct StoredBlock {
     pub(crate) description: Bytes,
 }
 
-/// Where a block is, or is to be.
+/// The location of a block: its bucket, tenant and id.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct BlockAddress<'a> {
     pub(crate) bucket: &'a Bucket,
@@ -30,9 +30,9 @@ pub(crate) struct BlockAddress<'a> {
 
 impl StoredBlock {
     pub(crate) async fn open(bucket: &Bucket, tenant: &TenantId, block: Ulid) -> anyhow::Result<Self> {
-        let key = description_key(tenant, block);
+        let key = block_json_key(tenant, block);
         let description = bucket.get(&key).await?;
-        let meta = BlockMeta::from_json(&description).map_err(|error| Damage(format!("{key}: {error}")))?;
+        let meta = BlockMeta::from_json(&description).map_err(|error| DamagedObject(format!("{key}: {error}")))?;
         Ok(Self { bucket: bucket.clone(), folder: block_folder(tenant, block), meta, description })
     }
 
@@ -41,17 +41,17 @@ impl StoredBlock {
         for file in &self.meta.files {
             self.source(&format!("{}{}", self.folder, file.name), file).verify().await?;
         }
-        Ok(Digest::of(&self.description))
+        Ok(Digest::from_content(&self.description))
     }
 
-    /// Copies it under the same keys, `block.json` last.
-    pub(crate) async fn copy_to(&self, bucket: &Bucket, report: Report<'_>) -> anyhow::Result<()> {
+    /// Copies the block to the same keys in `bucket`. `block.json` is written last.
+    pub(crate) async fn copy_to(&self, bucket: &Bucket, report: Reporter<'_>) -> anyhow::Result<()> {
         self.copy_tables(bucket, &self.folder, report).await?;
         put(bucket, &format!("{}{META_FILE}", self.folder), self.description.clone(), report).await
     }
 
     /// Copies all files but `block.json` into `folder`.
-    pub(crate) async fn copy_tables(&self, bucket: &Bucket, folder: &str, report: Report<'_>) -> anyhow::Result<()> {
+    pub(crate) async fn copy_tables(&self, bucket: &Bucket, folder: &str, report: Reporter<'_>) -> anyhow::Result<()> {
         for file in &self.meta.files {
             let from = format!("{}{}", self.folder, file.name);
             let to = format!("{folder}{}", file.name);
@@ -60,9 +60,9 @@ impl StoredBlock {
         Ok(())
     }
 
-    /// Describes the same rows as the flush of one `range`, at another address. Nothing is written.
+    /// Returns this block with new metadata, as if an ingester had flushed the log segments in `range` to `address`. Nothing is written.
     pub(crate) fn to_flush(&self, address: BlockAddress<'_>, range: LogRange) -> anyhow::Result<Self> {
-        // It is edited as plain JSON, because `BlockMeta` lacks the copies of the footers.
+        // Edit the metadata as plain JSON, because `BlockMeta` would drop the copies of the Parquet footers.
         let mut fields: Map<String, Value> = serde_json::from_slice(&self.description)?;
         fields.retain(|name, _| name != "crc32c" && name != "is_split");
         fields.insert("ulid".to_owned(), json!(address.id));
@@ -75,12 +75,12 @@ impl StoredBlock {
         Ok(Self { bucket: address.bucket.clone(), folder, meta, description })
     }
 
-    fn source<'a>(&'a self, key: &'a str, file: &'a FileMeta) -> Source<'a> {
-        Source { bucket: &self.bucket, key, bytes: file.bytes, expected: Expected::BlockFile(file) }
+    fn source<'a>(&'a self, key: &'a str, file: &'a FileMeta) -> SourceObject<'a> {
+        SourceObject { bucket: &self.bucket, key, bytes: file.bytes, expected: ExpectedContent::BlockFile(file) }
     }
 }
 
-pub(crate) fn description_key(tenant: &TenantId, block: Ulid) -> String {
+pub(crate) fn block_json_key(tenant: &TenantId, block: Ulid) -> String {
     format!("{}{META_FILE}", block_folder(tenant, block))
 }
 
@@ -89,7 +89,7 @@ pub(crate) fn blocks_folder(tenant: &TenantId) -> String {
 }
 
 /// Returns the block that a key belongs to.
-pub(crate) fn block_of(key: &str) -> Option<Ulid> {
+pub(crate) fn parse_block_key(key: &str) -> Option<Ulid> {
     let ["tenants", _, "blocks", block, ..] = Vec::from_iter(key.split('/'))[..] else { return None };
     block.parse().ok()
 }

@@ -1,18 +1,18 @@
-//! Tells the right times of snapshots from those that a wrong clock has given them. It does no I/O.
+//! Detects snapshots whose time came from a wrong clock. It does no I/O.
 //!
-//! The numbers of the manifests give the true order. One run with a clock that is a year ahead must neither make all other snapshots look
-//! old, nor look young itself for a year.
+//! The sequence numbers of the manifests give the true order. If one run's clock is a year ahead, the other snapshots must not expire
+//! early, and that run's snapshot must not be retained for an extra year.
 
 use flamelake_model::DAY_MS;
 
-/// A shorter pause before the newest run is never doubted.
+/// A gap of up to this length before the newest run is never treated as a clock error.
 const PAUSE_DOUBTED_MS: i64 = 2 * DAY_MS;
 
-/// Says for each of the `times`, which are in the order of the runs, whether it is out of order.
+/// Returns for each time whether it is out of order. `times` must be in the order of the runs.
 ///
-/// The right times are the longest sequence that never falls. Of equally long ones, that with the later runs wins.
+/// The longest non-decreasing subsequence is taken to be correct. If several are equally long, the one with the later runs is chosen.
 pub(crate) fn find_misdated(times: &[i64]) -> Vec<bool> {
-    // For each run, the length of the longest such sequence that ends with it.
+    // For each run, the length of the longest non-decreasing subsequence that ends with that run.
     let mut lengths: Vec<usize> = Vec::new();
     for &time in times {
         let earlier = lengths.iter().zip(times).filter(|(_, earlier)| **earlier <= time);
@@ -34,19 +34,19 @@ pub(crate) fn find_misdated(times: &[i64]) -> Vec<bool> {
 
 /// The ages of the snapshots when the newest was taken.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) struct Ages {
-    /// In the order of the runs. Where times are in doubt, a snapshot counts as younger.
+pub(crate) struct SnapshotAges {
+    /// The age of each snapshot, in the order of the runs. If a time is unreliable, the age is underestimated.
     pub(crate) ages_ms: Vec<u64>,
-    /// Whether the time of the newest run was not used, because no earlier run supports it.
-    pub(crate) doubts_clock: bool,
+    /// Whether the time of the newest run was ignored, because it is inconsistent with the earlier runs.
+    pub(crate) is_clock_suspect: bool,
 }
 
-pub(crate) fn measure_ages(times: &[i64]) -> Ages {
+pub(crate) fn measure_ages(times: &[i64]) -> SnapshotAges {
     let is_misdated = find_misdated(times);
     let right =
         Vec::from_iter(times.iter().zip(&is_misdated).filter(|(_, is_wrong)| !**is_wrong).map(|(time, _)| *time));
     let mut now_ms = right.last().copied().unwrap_or_default();
-    // After an unusual pause, only the next run can show whether the job has been down or the clock has jumped.
+    // After an unusually long gap, ignore the newest time. Only the next run can show whether backups were paused or the clock has jumped.
     if let [.., before_last, last, newest] = right[..]
         && newest - last > PAUSE_DOUBTED_MS.max(2 * (last - before_last))
     {
@@ -56,26 +56,27 @@ pub(crate) fn measure_ages(times: &[i64]) -> Ages {
     let mut ages_ms = vec![0; times.len()];
     let mut next_right_ms = now_ms;
     for run in (0..times.len()).rev() {
-        // A misdated snapshot was taken no later than the next one with a right time.
+        // A snapshot with a wrong time was taken no later than the next snapshot with a correct time.
         if !is_misdated[run] {
             next_right_ms = times[run].min(now_ms);
         }
         ages_ms[run] = now_ms.abs_diff(next_right_ms);
     }
-    Ages { ages_ms, doubts_clock: times.last().is_some_and(|newest| *newest != now_ms) }
+    SnapshotAges { ages_ms, is_clock_suspect: times.last().is_some_and(|newest| *newest != now_ms) }
 }
 
-/// The time of a snapshot, as `--at` compares it.
+/// The time of a snapshot, and whether that time is known to be wrong.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Date {
+pub(crate) struct SnapshotTime {
     pub(crate) at_ms: i64,
     pub(crate) is_misdated: bool,
 }
 
-/// Returns the position of the newest snapshot up to `at_ms`. A misdated one is selected only by its own time, as the list shows it.
-pub(crate) fn select(dates: &[Date], at_ms: i64) -> Option<usize> {
-    let is_named = |date: &Date| date.is_misdated && (0..1000).contains(&at_ms.saturating_sub(date.at_ms));
-    let is_early_enough = |date: &Date| !date.is_misdated && date.at_ms <= at_ms;
+/// Returns the index of the newest snapshot up to `at_ms`. A snapshot with a wrong time is selected only if `at_ms` is within a second
+/// after that time.
+pub(crate) fn select(dates: &[SnapshotTime], at_ms: i64) -> Option<usize> {
+    let is_named = |date: &SnapshotTime| date.is_misdated && (0..1000).contains(&at_ms.saturating_sub(date.at_ms));
+    let is_early_enough = |date: &SnapshotTime| !date.is_misdated && date.at_ms <= at_ms;
     dates.iter().rposition(is_named).or_else(|| dates.iter().rposition(is_early_enough))
 }
 
@@ -84,10 +85,10 @@ mod tests {
     use super::*;
 
     #[track_caller]
-    fn check(days: &[i64], ages_days: &[u64], doubts_clock: bool) {
+    fn check(days: &[i64], ages_days: &[u64], is_clock_suspect: bool) {
         let times = Vec::from_iter(days.iter().map(|day| day * DAY_MS));
         let ages_ms = ages_days.iter().map(|days| days * DAY_MS as u64).collect();
-        assert_eq!(measure_ages(&times), Ages { ages_ms, doubts_clock });
+        assert_eq!(measure_ages(&times), SnapshotAges { ages_ms, is_clock_suspect });
     }
 
     #[test]
@@ -116,7 +117,7 @@ mod tests {
     fn a_misdated_snapshot_is_selected_only_by_its_own_time() {
         let times = [10_000, 20_000, -5_000, 30_000, 900_000, 40_000];
         let dated = times.iter().zip(find_misdated(&times));
-        let dates = Vec::from_iter(dated.map(|(&at_ms, is_misdated)| Date { at_ms, is_misdated }));
+        let dates = Vec::from_iter(dated.map(|(&at_ms, is_misdated)| SnapshotTime { at_ms, is_misdated }));
         let selected = [5_000, 25_000, -5_000, 900_000, 950_000].map(|at_ms| select(&dates, at_ms));
         assert_eq!(selected, [None, Some(1), Some(2), Some(4), Some(5)]);
     }

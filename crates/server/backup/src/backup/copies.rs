@@ -1,4 +1,4 @@
-//! Makes sure that the backup has an intact copy of a document or block, with as few requests as its last snapshot allows.
+//! Ensures that the backup has an intact copy of each document and block. Checksums in the previous snapshot are used to avoid requests.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -9,24 +9,24 @@ use flamelake_object_storage::{Bucket, ObjectEntry};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::Backup;
-use crate::index::{Object, OwnedObjects};
+use crate::index::{IndexEntry, OwnedObjects};
 use crate::manifest::Part;
-use crate::objects::{Digest, Expected, Source, is_lost};
-use crate::stored_block::{StoredBlock, block_of, description_key};
-use crate::{Progress, Report};
+use crate::objects::{Digest, ExpectedContent, SourceObject, is_missing_or_damaged};
+use crate::stored_block::{StoredBlock, block_json_key, parse_block_key};
+use crate::{Progress, Reporter};
 
 /// Maximum number of documents or blocks of one tenant that are copied at the same time.
 pub(super) const OBJECTS_AT_ONCE: usize = 4;
 /// Documents with an embedded checksum are never larger than this. The limit avoids reading a huge object into memory.
 const SELF_CHECKED_BYTES_MAX: u64 = 8 << 20;
 
-/// The objects that the backup has of one part.
+/// The backup's existing objects for one tenant, or for the directory of tenants and tokens.
 #[derive(Debug)]
-pub(super) struct Copies<'a> {
+pub(super) struct BackupObjects<'a> {
     request: &'a Backup<'a>,
     owner: &'a str,
     /// The objects of the last snapshot, by key.
-    earlier: HashMap<&'a str, &'a Object>,
+    earlier: HashMap<&'a str, &'a IndexEntry>,
     /// The objects that are in the backup now, by key.
     present: BTreeMap<String, ObjectEntry>,
     /// For each block, when its newest file was modified.
@@ -35,11 +35,11 @@ pub(super) struct Copies<'a> {
     verified_ms: i64,
 }
 
-impl<'a> Copies<'a> {
-    /// `listed` are the owner's objects in the layout of the backup.
+impl<'a> BackupObjects<'a> {
+    /// `listed` is the listing of the objects that the backup currently stores for `owner`.
     pub(super) fn new(request: &'a Backup<'a>, owner: &'a str, listed: Vec<ObjectEntry>) -> Self {
         let mut blocks_modified_ms = HashMap::<Ulid, i64>::new();
-        for (block, entry) in listed.iter().filter_map(|entry| Some((block_of(&entry.key)?, entry))) {
+        for (block, entry) in listed.iter().filter_map(|entry| Some((parse_block_key(&entry.key)?, entry))) {
             let newest = blocks_modified_ms.entry(block).or_insert(i64::MIN);
             *newest = entry.last_modified_ms.max(*newest);
         }
@@ -53,10 +53,10 @@ impl<'a> Copies<'a> {
         }
     }
 
-    /// Relies on what the run that took `part` has verified, unless `--verify` is set.
-    pub(super) fn continue_from(&mut self, part: &Part, objects: &'a [Object]) {
+    /// Trusts the objects that were verified when `part` was copied, so that they are not read again. With `--verify`, they are still read.
+    pub(super) fn continue_from(&mut self, part: &Part, objects: &'a [IndexEntry]) {
         self.earlier = objects.iter().map(|object| (object.key.as_str(), object)).collect();
-        self.verified_ms = part.verified_ms.filter(|_| !self.request.verifies).unwrap_or(i64::MIN);
+        self.verified_ms = part.verified_ms.filter(|_| !self.request.verify_all).unwrap_or(i64::MIN);
     }
 
     /// Forces the selected objects to be verified again, whatever their modification times.
@@ -66,29 +66,29 @@ impl<'a> Copies<'a> {
         }
     }
 
-    /// Copies those of the storage's `documents` that the backup lacks, and returns all with their checksums.
-    pub(super) async fn store_documents(&self, documents: &[Object]) -> anyhow::Result<Vec<Object>> {
+    /// Copies the `documents` that are missing or outdated in the backup. Returns all documents with their checksums.
+    pub(super) async fn store_documents(&self, documents: &[IndexEntry]) -> anyhow::Result<Vec<IndexEntry>> {
         let copies = stream::iter(documents).map(|document| Box::pin(self.store_document(document)));
         copies.buffer_unordered(OBJECTS_AT_ONCE).try_collect().await
     }
 
-    async fn store_document(&self, document: &Object) -> anyhow::Result<Object> {
+    async fn store_document(&self, document: &IndexEntry) -> anyhow::Result<IndexEntry> {
         let Backup { storage, backup, report, .. } = self.request;
         let key = document.key.as_str();
         let held = self.read_digest(key).await?;
-        let is_intact = |earlier: &&Object| held.as_ref().is_some_and(|held| held.sha256 == earlier.sha256);
+        let is_intact = |earlier: &&IndexEntry| held.as_ref().is_some_and(|held| held.sha256 == earlier.sha256);
         if let Some(earlier) = self.earlier.get(key).copied().filter(is_intact) {
             if earlier.bytes == document.bytes && earlier.modified_ms == document.modified_ms {
                 return Ok(earlier.clone());
             }
             if is_damaged(&storage.bucket, document).await? {
-                report.note(format!("{key} is damaged in the storage, so its last copy stays"));
+                report.note(format!("{key} is damaged in the storage, so the backup keeps its previous copy"));
                 return Ok(earlier.clone());
             }
         }
         if let Some(held) = held {
             // The content can be equal although the modification time differs, for example after a restore or an interrupted run.
-            if document.at(&storage.bucket, key).verify().await? == held {
+            if document.source_at(&storage.bucket, key).verify().await? == held {
                 return Ok(document.with_digest(held));
             }
             // Older snapshots still need the content that is about to be overwritten.
@@ -106,27 +106,27 @@ impl<'a> Copies<'a> {
             }
             _ => {
                 let bucket = &self.request.backup.bucket;
-                Source { bucket, key, bytes: *bytes, expected: Expected::Anything }.verify().await?
+                SourceObject { bucket, key, bytes: *bytes, expected: ExpectedContent::Anything }.verify().await?
             }
         }))
     }
 
-    /// Fails unless the backup has this document of the last snapshot.
-    pub(super) async fn verify_document(&self, document: &Object) -> anyhow::Result<()> {
+    /// Fails unless the backup has an intact copy of this document of the previous snapshot.
+    pub(super) async fn verify_document(&self, document: &IndexEntry) -> anyhow::Result<()> {
         if self.read_digest(&document.key).await?.is_none_or(|held| held.sha256 != document.sha256) {
             self.request.backup.objects_of(self.owner).verify(document).await?;
         }
         Ok(())
     }
 
-    /// Returns the entry of a block of which the backup has all files, or `None` if it is damaged.
-    pub(super) async fn find_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<Option<Object>> {
+    /// Returns the index entry of a block whose files are all in the backup, or `None` if the block is damaged.
+    pub(super) async fn find_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<Option<IndexEntry>> {
         let is_unchanged = self.blocks_modified_ms.get(&block).is_some_and(|at_ms| *at_ms < self.verified_ms);
-        if let Some(earlier) = self.earlier.get(description_key(tenant, block).as_str()).filter(|_| is_unchanged) {
+        if let Some(earlier) = self.earlier.get(block_json_key(tenant, block).as_str()).filter(|_| is_unchanged) {
             return Ok(Some((*earlier).clone()));
         }
         match self.verify_block(tenant, block).await {
-            Err(error) if is_lost(&error) => {
+            Err(error) if is_missing_or_damaged(&error) => {
                 self.request.report.note(format!("{tenant}: block {block} is damaged in the backup: {error:#}"));
                 Ok(None)
             }
@@ -134,26 +134,31 @@ impl<'a> Copies<'a> {
         }
     }
 
-    pub(super) async fn copy_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<Object> {
+    pub(super) async fn copy_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<IndexEntry> {
         let Backup { storage, backup, report, .. } = self.request;
         StoredBlock::open(&storage.bucket, tenant, block).await?.copy_to(&backup.bucket, *report).await?;
-        self.verify_block(tenant, block).await.context("read the copy back")
+        self.verify_block(tenant, block).await.context("verify the written copy")
     }
 
-    async fn verify_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<Object> {
+    async fn verify_block(&self, tenant: &TenantId, block: Ulid) -> anyhow::Result<IndexEntry> {
         let digest = StoredBlock::open(&self.request.backup.bucket, tenant, block).await?.verify().await?;
-        Ok(Object { key: description_key(tenant, block), bytes: digest.bytes, sha256: digest.sha256, modified_ms: 0 })
+        Ok(IndexEntry {
+            key: block_json_key(tenant, block),
+            bytes: digest.bytes,
+            sha256: digest.sha256,
+            modified_ms: 0,
+        })
     }
 }
 
-/// Copies a document to the key of its checksum, where older snapshots find it after its own key was overwritten or deleted.
-pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &Object) -> anyhow::Result<()> {
+/// Copies a document to a key derived from its checksum. Older snapshots read it there after the original key was overwritten or deleted.
+pub(super) async fn keep_by_checksum(objects: OwnedObjects<'_>, document: &IndexEntry) -> anyhow::Result<()> {
     let key = objects.checksum_key(&document.sha256);
-    objects.copy(document, objects.bucket, &key, Report::silent(&Progress::default())).await.map(drop)
+    objects.copy(document, objects.bucket, &key, Reporter::silent(&Progress::default())).await.map(drop)
 }
 
-/// Whether a document fails its embedded checksum. Only changes of the directory and the objects of deletes have one.
-async fn is_damaged(bucket: &Bucket, document: &Object) -> anyhow::Result<bool> {
+/// Whether a document does not match its embedded checksum. Only directory changes and the objects of delete requests embed a checksum.
+async fn is_damaged(bucket: &Bucket, document: &IndexEntry) -> anyhow::Result<bool> {
     let has_checksum = document.key.starts_with("admin/changes/") || document.key.split('/').nth(2) == Some("deletes");
     Ok(has_checksum
         && document.bytes <= SELF_CHECKED_BYTES_MAX

@@ -1,31 +1,31 @@
-//! Copies what belongs to all tenants: the directory of tenants and tokens, and the usage (docs/design/admin.md).
+//! Backs up the data that all tenants share: the directory of tenants and tokens, and the usage records (docs/design/admin.md).
 
 use std::collections::BTreeSet;
 
 use flamelake_admin::DirectoryCopy;
 
-use super::copies::Copies;
+use super::copies::BackupObjects;
 use super::{Backup, Run};
-use crate::index::Object;
+use crate::index::IndexEntry;
 use crate::layout::{ADMIN, ATTEMPTS_MAX};
 use crate::manifest::{DIRECTORY, Part};
-use crate::objects::{is_gone, is_lost};
+use crate::objects::{is_missing_or_damaged, is_not_found};
 
-/// The newest directory that the backup can read.
+/// The newest readable copy of the tenants and tokens in the backup.
 #[derive(Debug)]
 pub(super) struct LastDirectory<'a> {
     part: &'a Part,
     pub(super) directory: DirectoryCopy,
-    documents: Vec<Object>,
+    documents: Vec<IndexEntry>,
 }
 
 impl Run<'_> {
-    /// Skips damaged indexes, because the best remedy for one is a new snapshot.
+    /// Reads the newest intact copy of the directory in the backup. Damaged copies are skipped, so that they cannot prevent a new snapshot.
     pub(super) async fn read_last_directory(&self) -> anyhow::Result<Option<LastDirectory<'_>>> {
         for part in self.list_earlier_parts(DIRECTORY) {
             match self.history.read_directory(part).await {
                 Ok((directory, documents)) => return Ok(Some(LastDirectory { part, directory, documents })),
-                Err(error) if is_lost(&error) => {}
+                Err(error) if is_missing_or_damaged(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -37,7 +37,7 @@ impl Run<'_> {
         for _ in 1..ATTEMPTS_MAX {
             match self.copy_admin_folder(directory, last.as_ref()).await {
                 // Servers keep deleting outdated usage records, so a listed object can vanish before it is copied. List again.
-                Err(error) if is_gone(&error) => {}
+                Err(error) if is_not_found(&error) => {}
                 outcome => return outcome,
             }
         }
@@ -50,7 +50,7 @@ impl Run<'_> {
         last: Option<&LastDirectory<'_>>,
     ) -> anyhow::Result<Part> {
         let Backup { storage, backup, .. } = self.request;
-        let mut copies = Copies::new(self.request, DIRECTORY, backup.bucket.list(ADMIN).await?);
+        let mut copies = BackupObjects::new(self.request, DIRECTORY, backup.bucket.list(ADMIN).await?);
         if let Some(last) = last {
             copies.continue_from(last.part, &last.documents);
         }
@@ -63,7 +63,7 @@ impl Run<'_> {
         for lost in list_lost(earlier, &index.objects) {
             match copies.verify_document(lost).await {
                 Ok(()) => index.objects.push(lost.clone()),
-                Err(error) if is_lost(&error) => {}
+                Err(error) if is_missing_or_damaged(&error) => {}
                 Err(error) => return Err(error),
             }
         }
@@ -77,9 +77,9 @@ impl Run<'_> {
 
 /// Returns the objects of the last snapshot that the storage has lost. Servers never delete a change of the directory, nor the last usage
 /// statement of a month. If the storage lacks one, the backup has the only copy and must keep it.
-fn list_lost<'a>(earlier: &'a [Object], now: &[Object]) -> Vec<&'a Object> {
+fn list_lost<'a>(earlier: &'a [IndexEntry], now: &[IndexEntry]) -> Vec<&'a IndexEntry> {
     // A change is identified by its key. A statement is identified by its folder, because a newer one in that folder replaces it.
-    let lasting_name = |object: &Object| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
+    let lasting_name = |object: &IndexEntry| match object.key.strip_prefix(ADMIN)?.split('/').next()? {
         "changes" => Some(object.key.clone()),
         "usage" => Some(object.key.rsplit_once('/')?.0.to_owned()),
         _ => None,

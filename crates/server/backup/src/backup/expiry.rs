@@ -1,30 +1,31 @@
 //! Decides which parts and snapshots a run removes (docs/design/backup.md#how-long-a-snapshot-stays). It does no I/O.
 //!
-//! A part stays until the part that has replaced it is as old as its owner's `--keep`. So every moment of that period can be restored,
-//! and the last good part of a tenant outlasts any number of failed runs.
+//! A part is one copy of a tenant or of the directory. It is retained until the part that replaced it is older than `--keep`. So every
+//! moment of that period can be restored, and a tenant's last good copy survives any number of failed runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::manifest::Manifest;
 
-/// What becomes of one snapshot.
+/// Whether a snapshot is retained or removed.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Fate {
-    /// It stays, without the parts of these owners.
+pub(super) enum SnapshotDecision {
+    /// The snapshot is retained, but the expired parts of these owners are removed from it.
     Kept(BTreeSet<String>),
     Removed,
 }
 
-/// The fate of all snapshots.
+/// The retention decisions for all snapshots of a backup.
 #[derive(Debug)]
 pub(super) struct Expiry {
-    /// In the order of the manifests.
-    pub(super) fates: Vec<Fate>,
+    /// The decision for each snapshot, in the order of the manifests.
+    pub(super) fates: Vec<SnapshotDecision>,
     /// The owners for which at least one part has expired.
     pub(super) shortened: BTreeSet<String>,
 }
 
-/// `ages_ms` are in the order of the `manifests`, the oldest first. An owner that is not in `keeps_ms` loses nothing.
+/// Decides which parts have expired. `manifests` and `ages_ms` are ordered from oldest to newest. Parts of an owner that is not in
+/// `keeps_ms` never expire.
 pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<String, u64>) -> Expiry {
     let mut expired = vec![BTreeSet::new(); manifests.len()];
     let mut is_needed = vec![false; manifests.len()];
@@ -36,7 +37,7 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
                 first += 1;
                 continue;
             };
-            // The snapshots from `first` up to `successor` have this part. In `successor`, another one or none has replaced it.
+            // The snapshots in `first..successor` contain this part. The snapshot `successor` has a newer part for the owner, or no part.
             let repeats = |manifest: &&Manifest| manifest.part(owner).is_some_and(|other| other.is_same_as(part));
             let successor = first + manifests[first..].iter().take_while(repeats).count();
             let is_old = ages_ms.get(successor).zip(keeps_ms.get(owner)).is_some_and(|(age, keep)| age >= keep);
@@ -55,7 +56,8 @@ pub(super) fn plan(manifests: &[Manifest], ages_ms: &[u64], keeps_ms: &BTreeMap<
     }
     // The newest snapshot always stays.
     is_needed.last_mut().into_iter().for_each(|is_needed| *is_needed = true);
-    let decide = |(owners, is_needed)| if is_needed { Fate::Kept(owners) } else { Fate::Removed };
+    let decide =
+        |(owners, is_needed)| if is_needed { SnapshotDecision::Kept(owners) } else { SnapshotDecision::Removed };
     Expiry { fates: expired.into_iter().zip(is_needed).map(decide).collect(), shortened }
 }
 
@@ -64,8 +66,8 @@ mod tests {
     use super::*;
     use crate::manifest::Part;
 
-    /// Each word of `nights` is one snapshot. `A` means that the tenant `a` was copied in that night, and `a` that its part is repeated.
-    /// In the result, a removed snapshot is `-`.
+    /// Each word of `nights` is one snapshot. `A` means that the tenant `a` was copied that night, and `a` that its previous copy was
+    /// reused. In `expected`, `-` is a removed snapshot.
     #[track_caller]
     fn check(nights: &str, keeps: &[(&str, u64)], expected: &str) {
         let mut manifests: Vec<Manifest> = Vec::new();
@@ -81,9 +83,9 @@ mod tests {
         }
         let ages = Vec::from_iter((0..manifests.len() as u64).rev());
         let keeps = keeps.iter().map(|(owner, keep)| ((*owner).to_owned(), *keep)).collect();
-        let describe = |(letters, fate): (&str, &Fate)| match fate {
-            Fate::Removed => "-".to_owned(),
-            Fate::Kept(gone) => {
+        let describe = |(letters, fate): (&str, &SnapshotDecision)| match fate {
+            SnapshotDecision::Removed => "-".to_owned(),
+            SnapshotDecision::Kept(gone) => {
                 letters.chars().filter(|it| !gone.contains(&it.to_ascii_lowercase().to_string())).collect()
             }
         };

@@ -1,4 +1,4 @@
-//! Checks that keep a run from replacing a good backup with a storage that has lost data (docs/design/backup.md#what-a-run-refuses).
+//! Checks that prevent a good backup from being overwritten by a storage that has lost data (docs/design/backup.md#what-a-run-refuses).
 
 use std::collections::BTreeSet;
 
@@ -19,7 +19,7 @@ impl Backup<'_> {
         let folders = self.storage.bucket.list_folders("").await?;
         ensure!(
             folders.iter().any(|folder| ["tenants", "admin", "log", "server"].contains(&folder.as_str())),
-            "no server has written to {}: check the flags --storage.…, and that the volume is mounted",
+            "no server has written to {}: check the --storage.* flags, and that the volume is mounted",
             self.storage.name
         );
         Ok(())
@@ -27,26 +27,27 @@ impl Backup<'_> {
 }
 
 impl Run<'_> {
-    /// Refuses a storage that does not continue the last snapshot. With `--replace`, such a storage begins a new history.
+    /// Fails if the storage is not the installation that the previous snapshot was taken from, or has lost its tenants. With `--replace`,
+    /// the run continues and starts a new series of snapshots.
     pub(super) async fn check_installation(&mut self, stored: &BTreeSet<TenantId>) -> anyhow::Result<()> {
-        let Backup { storage, tenants: named, replaces, .. } = self.request;
+        let Backup { storage, tenants: named, force_replace, .. } = self.request;
         let backed_up = self.read_last_directory().await?.map(|last| last.directory).unwrap_or_default();
-        // A restore of an earlier snapshot leaves out the profiles of later tenants on purpose.
+        // If an earlier snapshot was restored, tenants that were created after it are expected to have no profiles.
         let is_expected = |tenant: &TenantId| {
             let settings = &self.earlier.tenants[tenant.as_str()].settings;
-            !self.directory.has_ended(tenant, settings) && !self.was_restored(tenant)
+            !self.directory.was_erased_since(tenant, settings) && !self.was_restored(tenant)
         };
         let expected = Vec::from_iter(self.earlier.tenant_ids().filter(is_expected));
         let lacks_all = !expected.is_empty() && !expected.iter().any(|tenant| stored.contains(tenant));
 
-        let why = if !backed_up.is_continued_by(&self.directory, &storage.bucket).await? {
-            "its tenants and tokens do not continue those of the backup"
+        let why = if !backed_up.is_ancestor_of(&self.directory, &storage.bucket).await? {
+            "its history of tenant and token changes differs from the backup's"
         } else if named.is_empty() && lacks_all {
             "it has none of the backup's tenants"
         } else {
             return Ok(());
         };
-        ensure!(*replaces, self.describe_other_installation(why));
+        ensure!(*force_replace, self.describe_other_installation(why));
         self.is_foreign = true;
         // Replacing some tenants must not drop the others.
         if named.is_empty() {
@@ -66,7 +67,7 @@ impl Run<'_> {
         let has_failed = |tenant: &TenantId| manifest.failures.contains_key(tenant.as_str());
         ensure!(
             self.has_same_source() || shared.is_empty() || !shared.iter().all(has_failed),
-            self.describe_other_installation("none of its tenants continues its backup")
+            self.describe_other_installation("none of the tenants that it shares with the backup could be copied")
         );
         Ok(())
     }
@@ -81,7 +82,7 @@ impl Run<'_> {
             source => format!("The backup of {source}"),
         };
         let storage = &self.request.storage.name;
-        format!("{storage} is another installation, or has lost data: {why}. {backup} stays as it is. {ADVICE}")
+        format!("{storage} is another installation, or has lost data: {why}. {backup} was not changed. {ADVICE}")
     }
 
     /// Compares a tenant's catalog with the one in its last snapshot, before anything is copied.
@@ -95,7 +96,7 @@ impl Run<'_> {
         if self.was_restored(tenant) {
             return Ok(());
         }
-        if self.directory.has_ended(tenant, &last.part.settings) {
+        if self.directory.was_erased_since(tenant, &last.part.settings) {
             return self.check_drop(tenant, 0, last.count_lasting());
         }
         let spool = &self.spool;
@@ -105,20 +106,22 @@ impl Run<'_> {
         } else {
             state.break_from(&last.state, &is_logged)
         };
-        if let Some(why) = found.filter(|_| !self.request.replaces) {
+        if let Some(why) = found.filter(|_| !self.request.force_replace) {
             bail!("{why}. {ADVICE}");
         }
         Ok(())
     }
 
-    /// Compares the numbers of profiles. `state` must include the rows of the logs.
+    /// Fails if too many of the previously backed-up profiles are missing from the storage. `state` must include the rows of the
+    /// write-ahead logs.
     pub(super) fn check_profiles(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         last: &LastCopy<'_>,
     ) -> anyhow::Result<()> {
-        // New profiles must not hide the loss of old ones. Restored ones are in new logs, so after a restore all of them count.
+        // Count only old profiles, so that new ones cannot hide a loss. A restore gives profiles new log positions, so after a restore,
+        // count all profiles.
         let is_restored = self.was_restored(tenant);
         let is_old_range = |range: &LogRange| range.from < last.state.watermark(&range.log);
         let is_old = |meta: &BlockMeta| meta.log_ranges.is_empty() || meta.log_ranges.iter().any(is_old_range);
@@ -130,14 +133,15 @@ impl Run<'_> {
     pub(super) fn was_restored(&self, tenant: &TenantId) -> bool {
         let Some(&restored_ms) = self.restore_times.get(tenant.as_str()) else { return false };
         let Some(part) = self.earlier.tenants.get(tenant.as_str()) else { return false };
-        // Only for a part of release 0.3.0 does this depend on two clocks.
+        // Snapshots of release 0.3.0 do not record the restore time. For these, compare it with the snapshot's time, although two clocks
+        // are involved.
         part.restored_ms.map_or(restored_ms > part.at_ms, |seen_ms| seen_ms != restored_ms)
     }
 
     /// Fails if this run would destroy the last copy of most of a tenant's profiles.
     pub(super) fn check_drop(&self, tenant: &TenantId, left: u64, before: u64) -> anyhow::Result<()> {
         ensure!(
-            self.keep_ms_of(tenant.as_str()) > 0 || self.request.replaces || left >= before.div_ceil(2),
+            self.keep_ms_of(tenant.as_str()) > 0 || self.request.force_replace || left >= before.div_ceil(2),
             "this run would drop {} of the {before} profiles in the backup. If they were deleted by mistake, restore them. \
              Otherwise use --keep 7d, which keeps the old snapshot for a week, or --replace, which drops them now",
             before - left

@@ -1,14 +1,15 @@
-//! Gives a backup of release 0.2.0 its first manifest, so that it counts as a snapshot like any other. No object is copied or moved.
+//! Upgrades a backup of release 0.2.0 by writing its first manifest, which turns it into an ordinary snapshot. No object is copied or
+//! moved.
 
 use flamelake_admin::DirectoryCopy;
 use flamelake_model::{ErrorCode, TenantId};
 
 use super::Backup;
 use crate::history::History;
-use crate::index::{Index, Object};
+use crate::index::{Index, IndexEntry};
 use crate::manifest::{DIRECTORY, MANIFESTS, Manifest, Part};
 use crate::place::PlaceKind;
-use crate::stored_block::description_key;
+use crate::stored_block::block_json_key;
 
 impl Backup<'_> {
     pub(super) async fn adopt_mirror(&self) -> anyhow::Result<()> {
@@ -24,13 +25,16 @@ impl Backup<'_> {
         manifest.installation = format!("{:032x}", self.backup.clock.random());
         for (name, part) in std::mem::take(&mut manifest.tenants) {
             if let Some(index) = self.index_tenant(&TenantId::parse(&name)?).await? {
-                // Its blocks have not been verified yet.
+                // Release 0.2.0 did not verify blocks, so make the next run verify all of them.
                 manifest.tenants.insert(name, Part { index, verified_ms: Some(i64::MIN), ..part });
             }
         }
         match DirectoryCopy::read(&self.backup.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
-                self.report.note(format!("the tenants and tokens in the backup are copied again: {}", error.message));
+                self.report.note(format!(
+                    "the tenants and tokens in the backup are damaged, and will be copied again: {}",
+                    error.message
+                ));
                 manifest.directory = None;
             }
             read => {
@@ -41,7 +45,7 @@ impl Backup<'_> {
         Ok(manifest)
     }
 
-    /// Returns `None` if the first backup of the tenant was interrupted.
+    /// Writes the index of a tenant, and returns its checksum. Returns `None` if the tenant's first backup was interrupted.
     async fn index_tenant(&self, tenant: &TenantId) -> anyhow::Result<Option<String>> {
         let Self { backup, report, .. } = self;
         if backup.catalog.read_copy(tenant).await?.is_some_and(|state| state.version == 0) {
@@ -49,7 +53,7 @@ impl Backup<'_> {
         }
         let (state, mut objects) = backup.read_tenant(tenant, PlaceKind::Mirror, *report).await?;
         for &block in state.blocks.keys() {
-            objects.extend(backup.bucket.head(&description_key(tenant, block)).await?.map(Object::listed));
+            objects.extend(backup.bucket.head(&block_json_key(tenant, block)).await?.map(IndexEntry::from_listing));
         }
         let index = Index { state: String::from_utf8(state.to_checkpoint())?, objects, ..Index::default() };
         self.write_listed_index(tenant.as_str(), index).await.map(Some)
@@ -58,9 +62,9 @@ impl Backup<'_> {
     /// Reads the checksums of the objects, and stores the index.
     async fn write_listed_index(&self, owner: &str, mut index: Index) -> anyhow::Result<String> {
         for object in &mut index.objects {
-            let digest = object.at(&self.backup.bucket, &object.key).verify().await?;
-            // The listed time is that of the copy, and says nothing about the storage.
-            *object = Object { modified_ms: 0, ..object.with_digest(digest) };
+            let digest = object.source_at(&self.backup.bucket, &object.key).verify().await?;
+            // The listing gives the modification time of the copy, not that of the original, so discard it.
+            *object = IndexEntry { modified_ms: 0, ..object.with_digest(digest) };
         }
         self.backup.objects_of(owner).write_index(index, None).await
     }

@@ -1,6 +1,7 @@
-//! Removes old parts and snapshots, and then the objects that no kept snapshot names. This is how deletes reach a backup.
+//! Removes expired snapshots, and then the objects that no retained snapshot refers to. This is how deleted data eventually leaves a
+//! backup.
 //!
-//! If a manifest or an index cannot be read, the objects that it may name stay (promise P9).
+//! If a manifest or an index cannot be read, the objects that it might refer to are not removed (promise P9 in ARCHITECTURE.md).
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
@@ -12,23 +13,23 @@ use flamelake_object_storage::ObjectEntry;
 use futures::stream::{self, StreamExt as _};
 
 use super::copies::keep_by_checksum;
-use super::expiry::{self, Fate};
+use super::expiry::{self, SnapshotDecision};
 use super::{Backup, BackupOutcomes, TENANTS_AT_ONCE};
+use crate::format_timestamp;
 use crate::history::History;
-use crate::index::{BY_CHECKSUM, Index, Object};
+use crate::index::{BY_CHECKSUM, Index, IndexEntry};
 use crate::layout::ADMIN;
 use crate::lease::{Activity, Lease};
 use crate::manifest::{DIRECTORY, Manifest};
-use crate::objects::is_lost;
+use crate::objects::is_missing_or_damaged;
 use crate::progress::count;
-use crate::show_time;
-use crate::stored_block::{block_of, blocks_folder};
+use crate::stored_block::{blocks_folder, parse_block_key};
 use crate::timeline::measure_ages;
 
-/// What the kept snapshots name of one owner.
+/// The objects of one tenant, or of the directory, that the retained snapshots refer to.
 #[derive(Debug, Default)]
 struct NamedObjects {
-    /// The index in the newest snapshot, if that has the owner.
+    /// The owner's index in the newest snapshot, or `None` if that snapshot does not contain the owner.
     newest: Option<Index>,
     blocks: BTreeSet<Ulid>,
     /// The keys of documents.
@@ -52,14 +53,14 @@ impl Leases<'_> {
 }
 
 impl Backup<'_> {
-    /// The last manifest of `history` is that of this run.
+    /// Removes expired snapshots and their objects. The last manifest of `history` must be the one that this run has written.
     pub(super) async fn prune(
         &self,
         history: History<'_>,
         writing: &Lease<'_>,
         outcomes: &mut BackupOutcomes,
     ) -> anyhow::Result<()> {
-        if !history.damaged.is_empty() && !self.replaces {
+        if !history.damaged.is_empty() && !self.force_replace {
             for key in &history.damaged {
                 self.report.fault(format!(
                     "no snapshot is removed while the manifest {key} is damaged: remove it with --replace"
@@ -70,7 +71,7 @@ impl Backup<'_> {
         }
         let removing = Lease::announce(self.backup, Activity::Removing).await?;
         let work = async {
-            if removing.sees(Activity::Reading).await? {
+            if removing.is_held_by_another(Activity::Reading).await? {
                 let note =
                     "a restore is reading this backup, or was just killed: a later run removes the old snapshots";
                 self.report.note(note.to_owned());
@@ -91,8 +92,8 @@ impl Backup<'_> {
         let times = Vec::from_iter(manifests.iter().map(|manifest| manifest.at_ms));
         let ages = measure_ages(&times);
         let keeps_ms = self.list_keeps(&manifests);
-        if ages.doubts_clock && keeps_ms.values().any(|keep_ms| *keep_ms > 0) {
-            let note = "the time of this run does not fit those of the last ones, so it does not count for --keep: check the clock";
+        if ages.is_clock_suspect && keeps_ms.values().any(|keep_ms| *keep_ms > 0) {
+            let note = "the current time is inconsistent with the times of earlier snapshots, so it is ignored for --keep: check the clock";
             self.report.note(note.to_owned());
         }
         let expiry = expiry::plan(&manifests, &ages.ages_ms, &keeps_ms);
@@ -119,7 +120,8 @@ impl Backup<'_> {
         Ok(())
     }
 
-    /// Returns the `--keep` of each owner that this run may take parts from: those that it is for, and those that have left the backup.
+    /// Returns the `--keep` of each owner whose old copies this run may remove: the owners that it backs up, and those that are missing
+    /// from the newest snapshot.
     fn list_keeps(&self, manifests: &[Manifest]) -> BTreeMap<String, u64> {
         let Some(newest) = manifests.last() else { return BTreeMap::new() };
         let mut keeps_ms = BTreeMap::new();
@@ -142,21 +144,25 @@ impl Backup<'_> {
         keeps_ms
     }
 
-    /// Returns the manifests that stay.
-    async fn apply_fates(&self, manifests: Vec<Manifest>, fates: Vec<Fate>) -> anyhow::Result<Vec<Manifest>> {
+    /// Deletes or rewrites each manifest according to `fates`, and returns the manifests that remain.
+    async fn apply_fates(
+        &self,
+        manifests: Vec<Manifest>,
+        fates: Vec<SnapshotDecision>,
+    ) -> anyhow::Result<Vec<Manifest>> {
         let bucket = &self.backup.bucket;
         // With `--keep 0`, every run removes the previous snapshot, which is not worth a note.
         let has_history = manifests.last().is_some_and(|newest| newest.keep_ms > 0);
         let mut kept = Vec::new();
         for (mut manifest, fate) in manifests.into_iter().zip(fates) {
             match fate {
-                Fate::Removed => {
+                SnapshotDecision::Removed => {
                     bucket.delete(&manifest.key()).await?;
                     if has_history {
-                        self.report.note(format!("the snapshot of {} is removed", show_time(manifest.at_ms)));
+                        self.report.note(format!("the snapshot of {} is removed", format_timestamp(manifest.at_ms)));
                     }
                 }
-                Fate::Kept(expired) => {
+                SnapshotDecision::Kept(expired) => {
                     if !expired.is_empty() {
                         expired.iter().for_each(|owner| manifest.expire_part(owner));
                         manifest.write(bucket).await?;
@@ -168,7 +174,7 @@ impl Backup<'_> {
         Ok(kept)
     }
 
-    /// Lists the owners that have objects in the backup. An interrupted run can have left some that no manifest names.
+    /// Lists the owners that have objects in the backup, including leftovers of interrupted runs that no manifest refers to.
     async fn list_stored_owners(&self) -> anyhow::Result<Vec<String>> {
         let mut owners = self.backup.bucket.list_folders(BY_CHECKSUM).await?;
         owners.extend(self.backup.catalog.tenants().await?.iter().map(TenantId::to_string));
@@ -177,12 +183,12 @@ impl Backup<'_> {
 
     async fn remove_objects(&self, owner: &str, kept: &[Manifest], leases: Leases<'_>) -> anyhow::Result<()> {
         let backup = self.backup;
-        // A run for some tenants leaves the others alone, unless they have left the backup.
+        // A run for selected tenants does not touch other tenants, unless the newest snapshot no longer contains them.
         if !self.covers(owner) && kept.last().is_some_and(|newest| newest.part(owner).is_some()) {
             return Ok(());
         }
         let named = match self.read_named_objects(owner, kept).await {
-            Err(error) if is_lost(&error) => {
+            Err(error) if is_missing_or_damaged(&error) => {
                 self.report.note(format!("{owner}: nothing is removed while a kept snapshot is damaged: {error:#}"));
                 return Ok(());
             }
@@ -194,7 +200,8 @@ impl Backup<'_> {
             None if owner == DIRECTORY => backup.bucket.list(ADMIN).await?,
             None => return Ok(()),
         };
-        // The layout has only the documents of the newest snapshot. Those of older ones move to the keys of their checksums.
+        // Only documents of the newest snapshot stay under their original keys. Documents of older snapshots move to keys derived from
+        // their checksums.
         let current =
             HashSet::<&String>::from_iter(named.newest.iter().flat_map(Index::documents).map(|document| &document.key));
         outdated.retain(|entry| !current.contains(&entry.key));
@@ -236,8 +243,8 @@ impl Backup<'_> {
     }
 
     async fn keep_if_named(&self, owner: &str, entry: &ObjectEntry, named: &NamedObjects) -> anyhow::Result<()> {
-        let listed = Object::listed(entry.clone());
-        let document = listed.with_digest(listed.at(&self.backup.bucket, &listed.key).verify().await?);
+        let listed = IndexEntry::from_listing(entry.clone());
+        let document = listed.with_digest(listed.source_at(&self.backup.bucket, &listed.key).verify().await?);
         if named.checksums.contains(&document.sha256) {
             keep_by_checksum(self.backup.objects_of(owner), &document).await?;
         }
@@ -251,7 +258,7 @@ impl Backup<'_> {
     async fn list_outdated_blocks(&self, tenant: &TenantId, named: &NamedObjects) -> anyhow::Result<Vec<ObjectEntry>> {
         let backup = self.backup;
         let mut files = backup.bucket.list(&blocks_folder(tenant)).await?;
-        // No snapshot has the tenant any more.
+        // No retained snapshot contains the tenant, so all its blocks and its catalog are removed.
         if named.checksums.is_empty() {
             files.extend(backup.bucket.list(&format!("tenants/{tenant}/catalog/")).await?);
             return Ok(files);
@@ -265,7 +272,7 @@ impl Backup<'_> {
         if backup.catalog.read_copy(tenant).await?.as_ref() != Some(&state) {
             backup.catalog.write_copy(tenant, &state).await?;
         }
-        files.retain(|entry| block_of(&entry.key).is_some_and(|block| !named.blocks.contains(&block)));
+        files.retain(|entry| parse_block_key(&entry.key).is_some_and(|block| !named.blocks.contains(&block)));
         Ok(files)
     }
 }

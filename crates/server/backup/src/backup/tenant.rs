@@ -1,4 +1,5 @@
-//! Copies one tenant. The order keeps the layout usable as a storage after each step, for tools that know no manifests.
+//! Backs up one tenant. Objects are written in an order that keeps the backup usable as a plain storage after every step, so that it can
+//! also be read without its manifests.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,21 +10,21 @@ use flamelake_catalog::delete_objects::{RECEIPT, REWRITTEN};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::copies::{Copies, OBJECTS_AT_ONCE};
+use super::copies::{BackupObjects, OBJECTS_AT_ONCE};
 use super::{Backup, Run};
 use crate::Event;
-use crate::index::{Index, Object};
+use crate::index::{Index, IndexEntry};
 use crate::layout::ATTEMPTS_MAX;
 use crate::manifest::Part;
-use crate::objects::{is_gone, is_lost};
+use crate::objects::{is_missing_or_damaged, is_not_found};
 use crate::place::PlaceKind;
 use crate::progress::count;
 use crate::stored_block::blocks_folder;
 
-/// The entries of blocks for an index.
-type BlockEntries = BTreeMap<Ulid, Object>;
+/// The index entries of a tenant's blocks, by block id.
+type BlockEntries = BTreeMap<Ulid, IndexEntry>;
 
-/// The newest state of a tenant that the backup can read.
+/// The newest readable copy of a tenant in the backup.
 #[derive(Debug)]
 pub(super) struct LastCopy<'a> {
     pub(super) part: &'a Part,
@@ -32,7 +33,7 @@ pub(super) struct LastCopy<'a> {
 }
 
 impl LastCopy<'_> {
-    /// Counts its profiles, without those that were about to expire.
+    /// Counts the profiles in this copy, except for those in blocks that were about to reach their retention.
     pub(super) fn count_lasting(&self) -> u64 {
         let lasting = self.state.blocks.values().filter(|meta| !self.index.expiring.contains(&meta.ulid));
         lasting.map(|meta| meta.profiles()).sum()
@@ -46,33 +47,38 @@ impl Run<'_> {
             "a server has used the backup as its storage: back up to another place"
         );
         if self.directory.settings_of(tenant).has_unfinished_restore() {
-            self.request.report.note(format!("{tenant}: a restore into it has not ended: run that restore again"));
+            self.request
+                .report
+                .note(format!("{tenant}: a restore into this tenant has not finished: run that restore again"));
         }
         let last = self.read_last_copy(tenant).await?;
         for _ in 1..ATTEMPTS_MAX {
             match self.copy_current_state(tenant, last.as_ref()).await {
-                // A block was merged and destroyed during a long copy, or a document was replaced.
-                Err(error) if is_gone(&error) => {}
+                // A block was merged and deleted during a long copy, or a document was replaced. Start again from the current catalog.
+                Err(error) if is_not_found(&error) => {}
                 outcome => return outcome,
             }
         }
         self.copy_current_state(tenant, last.as_ref()).await
     }
 
-    /// Skips damaged indexes, because the best remedy for one is a new snapshot.
+    /// Reads the tenant's newest intact copy in the backup. Damaged copies are skipped, so that they cannot prevent a new snapshot.
     async fn read_last_copy(&self, tenant: &TenantId) -> anyhow::Result<Option<LastCopy<'_>>> {
         let Backup { backup, report, .. } = self.request;
         for part in self.list_earlier_parts(tenant.as_str()) {
             match backup.objects_of(tenant.as_str()).read_index(&part.index).await {
                 Ok(index) => return Ok(Some(LastCopy { part, state: index.catalog()?, index })),
-                Err(error) if is_lost(&error) => report.note(format!("{tenant}: a snapshot is damaged: {error:#}")),
+                Err(error) if is_missing_or_damaged(&error) => {
+                    report.note(format!("{tenant}: a snapshot is damaged: {error:#}"))
+                }
                 Err(error) => return Err(error),
             }
         }
         Ok(None)
     }
 
-    /// Lists the parts that this run continues, the newest first. The list is empty unless the last snapshot has the owner.
+    /// Lists the earlier copies of `owner` from the same installation, newest first. The list is empty if the previous snapshot does not
+    /// contain `owner`.
     pub(super) fn list_earlier_parts(&self, owner: &str) -> Vec<&Part> {
         if self.earlier.part(owner).is_none() {
             return Vec::new();
@@ -90,7 +96,7 @@ impl Run<'_> {
         let mut blocks = BlockEntries::new();
         if let Some(last) = last {
             self.check_catalog(tenant, &state, last).await?;
-            if !self.directory.has_ended(tenant, &last.part.settings) {
+            if !self.directory.was_erased_since(tenant, &last.part.settings) {
                 blocks = self.reuse_logged_rows(tenant, &mut state, &last.state, &copies).await?;
             }
         }
@@ -99,12 +105,13 @@ impl Run<'_> {
         if let Some(last) = last {
             self.check_profiles(tenant, &state, last)?;
         }
-        // This reads back the blocks that were just made of logged rows.
+        // Verify the blocks that were just built from the write-ahead logs, and add their index entries.
         self.store_blocks(tenant, &state, &copies, &mut blocks).await?;
 
         // Copy the objects that mark a delete as finished only after the catalog. Until then the backup has the previous catalog, whose
         // blocks still hold the deleted rows.
-        let is_end_of_delete = |document: &Object| document.key.ends_with(REWRITTEN) || document.key.ends_with(RECEIPT);
+        let is_end_of_delete =
+            |document: &IndexEntry| document.key.ends_with(REWRITTEN) || document.key.ends_with(RECEIPT);
         let (ends_of_deletes, documents): (Vec<_>, Vec<_>) = documents.into_iter().partition(is_end_of_delete);
         let mut objects = copies.store_documents(&documents).await?;
         if backup.catalog.read_copy(tenant).await?.map(CatalogState::into_copy).as_ref() != Some(&state) {
@@ -136,12 +143,12 @@ impl Run<'_> {
         &'a self,
         tenant: &'a TenantId,
         last: Option<(&Part, &'a Index)>,
-    ) -> anyhow::Result<Copies<'a>> {
+    ) -> anyhow::Result<BackupObjects<'a>> {
         let backup = self.request.backup;
         let mut listed = backup.bucket.list(&blocks_folder(tenant)).await?;
         listed.extend(backup.list_documents(tenant).await?);
         listed.extend(backup.list_deletes(tenant).await?);
-        let mut copies = Copies::new(self.request, tenant.as_str(), listed);
+        let mut copies = BackupObjects::new(self.request, tenant.as_str(), listed);
         if let Some((part, index)) = last {
             copies.continue_from(part, &index.objects);
         }
@@ -153,7 +160,7 @@ impl Run<'_> {
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-        copies: &Copies<'_>,
+        copies: &BackupObjects<'_>,
         stored: &mut BlockEntries,
     ) -> anyhow::Result<()> {
         let Backup { backup, report, .. } = self.request;
@@ -176,14 +183,14 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Adds to `state` the blocks that an `earlier` run has made of rows which are still only in the logs, and returns their entries. No
-    /// delete can have removed such a row, because a delete first has the logs flushed.
+    /// Reuses the blocks that an earlier run built from rows which are still only in the write-ahead logs. Adds these blocks to `state`,
+    /// and returns their index entries. Such rows cannot have been deleted in the meantime, because a delete flushes the logs first.
     async fn reuse_logged_rows(
         &self,
         tenant: &TenantId,
         state: &mut CatalogState,
         earlier: &CatalogState,
-        copies: &Copies<'_>,
+        copies: &BackupObjects<'_>,
     ) -> anyhow::Result<BlockEntries> {
         let mut entries = BlockEntries::new();
         // Do not reuse blocks if the storage has lost data, because they would hide the loss. After a restore, they would bring back rows
@@ -199,7 +206,7 @@ impl Run<'_> {
                 && state.accepts_flush(meta)
                 && meta.log_ranges.iter().all(|range| is_known(&range.log))
         };
-        // Each block moves a watermark, which can make the next block fit.
+        // Each added block advances a watermark, after which the next block of that log can be added.
         let mut tried: BTreeSet<Ulid> = self.request.backup.catalog.incomplete_blocks(tenant, earlier).await?;
         while let Some(meta) =
             earlier.blocks.values().find(|meta| !tried.contains(&meta.ulid) && continues(state, meta))
@@ -213,7 +220,7 @@ impl Run<'_> {
         Ok(entries)
     }
 
-    /// Fails unless the backup has all objects of a part that the storage can no longer supply.
+    /// Fails unless all objects of `part` are intact in the backup. It is used for tenants that the storage no longer has.
     pub(super) async fn verify_part(&self, tenant: &TenantId, part: &Part) -> anyhow::Result<()> {
         let backup = self.request.backup;
         let index = backup.objects_of(tenant.as_str()).read_index(&part.index).await?;
@@ -222,7 +229,10 @@ impl Run<'_> {
         let missing = backup.catalog.incomplete_blocks(tenant, &state).await?;
         for &block in state.blocks.keys() {
             let is_intact = !missing.contains(&block) && copies.find_block(tenant, block).await?.is_some();
-            ensure!(is_intact, "its block {block} is damaged: restore the rest, or drop the tenant with --replace");
+            ensure!(
+                is_intact,
+                "block {block} is damaged in the backup: restore the rest, or drop the tenant with --replace"
+            );
         }
         for document in index.documents() {
             copies.verify_document(document).await?;

@@ -19,20 +19,20 @@ use flamelake_catalog::{Commit, CommitOutcome};
 use futures::stream::{self, StreamExt as _};
 
 use super::census::Census;
-use super::deletes::{delete_key, delete_of};
+use super::deletes::{delete_key, parse_delete_key};
 use super::plan::Scope;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use super::{OBJECTS_AT_ONCE, Restore};
-use crate::objects::{is_lost, put};
+use crate::objects::{is_missing_or_damaged, put};
 use crate::progress::count;
-use crate::stored_block::{BlockAddress, StoredBlock, description_key};
+use crate::stored_block::{BlockAddress, StoredBlock, block_json_key};
 
-/// Begins the names of the logs of restores, also of those of release 0.3.0. No ingester can have a name with `@`.
+/// The prefix of the log names that restores use, including restores by release 0.3.0. Ingester names cannot contain `@`.
 const LOG_PREFIX: &str = "@restore";
 const RIVAL: &str = "another restore of this tenant is running: run the command again when it has ended";
 
-/// A block whose tables are in the storage, while its `block.json` is not.
+/// A block whose Parquet files have been copied to the storage, but whose `block.json` has not been written yet.
 #[derive(Debug)]
 struct Upload {
     source: LocatedBlock,
@@ -89,9 +89,10 @@ impl Transfer<'_> {
         Ok(())
     }
 
-    /// The deletes that the target had when the restore was planned, and those that it gets from the snapshot.
+    /// Returns the deletes that the target had when the restore was planned, together with those that are restored from the snapshot.
     fn list_expected_deletes(&self) -> BTreeSet<Ulid> {
-        let of_snapshot = self.plan.snapshot.documents.iter().filter_map(|document| Some(delete_of(&document.key)?.0));
+        let of_snapshot =
+            self.plan.snapshot.documents.iter().filter_map(|document| Some(parse_delete_key(&document.key)?.0));
         of_snapshot.chain(self.plan.target.deletes.iter().copied()).collect()
     }
 
@@ -115,7 +116,7 @@ impl Transfer<'_> {
         };
         let mut uploads = stream::iter(census.list_blocks()).map(upload).buffered(OBJECTS_AT_ONCE);
 
-        let mut credit = self.open_credit();
+        let mut credit = self.new_restore_credit();
         let mut watermark = first;
         while let Some((source, outcome)) = uploads.next().await {
             match outcome {
@@ -124,14 +125,14 @@ impl Transfer<'_> {
                     watermark += 1;
                 }
                 Ok(None) => {}
-                Err(error) if is_lost(&error) => self.faults.add_block(source, &error),
+                Err(error) if is_missing_or_damaged(&error) => self.faults.add_block(source, &error),
                 Err(error) => return Err(error),
             }
         }
         Ok(())
     }
 
-    /// Returns `None` if the target lacks no row of the block.
+    /// Uploads a block with the rows of `block` that the target lacks. Returns `None` if the target already has all of them.
     async fn upload_missing_rows(
         &self,
         block: &LocatedBlock,
@@ -140,7 +141,8 @@ impl Transfer<'_> {
     ) -> anyhow::Result<Option<Upload>> {
         let Restore { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
-        // If the catalog still lists this very block, its files are repaired. A second block would leave the damaged one in every answer.
+        // If the catalog still lists this block, repair its files in place. With a new block, queries would keep reading the damaged one
+        // too.
         let state = storage.catalog.load(target).await?;
         if *target == block.tenant && state.blocks.contains_key(&block.meta.ulid) {
             self.copy_under_own_id(block).await?;
@@ -159,11 +161,11 @@ impl Transfer<'_> {
         let stored = source.open().await?;
         let id = storage.catalog.next_block_id(&state);
         stored.copy_tables(&storage.bucket, &block_folder(target, id), *report).await?;
-        // Only the tables are read, so the range does not matter.
+        // Only the Parquet files are verified here, so any log range will do.
         let address = BlockAddress { bucket: &storage.bucket, tenant: target, id };
         let written = stored.to_flush(address, LogRange::new("", 0, 0))?;
-        // A bad write is worth another run, so it must not count as damage in the backup.
-        written.verify().await.map_err(|error| anyhow!("read the copy back: {error:#}"))?;
+        // Convert the error to plain text, so that it is not treated as damage in the backup: a failed write can succeed in the next run.
+        written.verify().await.map_err(|error| anyhow!("verify the written copy: {error:#}"))?;
         Ok(Some(Upload { source, stored, id }))
     }
 
@@ -182,8 +184,8 @@ impl Transfer<'_> {
         credit.announce(&source.place.bucket, &source.tenant, &source.meta, &state).await?;
         let covered = [(range.log.clone(), (range.from, range.to))].into();
         let flush = stored.to_flush(BlockAddress { bucket: &storage.bucket, tenant: target, id }, range)?;
-        // From here on, the sweeper would commit the block if this run ended.
-        put(&storage.bucket, &description_key(target, id), flush.description, *report).await?;
+        // Once `block.json` exists, the sweeper commits the block if this run is interrupted.
+        put(&storage.bucket, &block_json_key(target, id), flush.description, *report).await?;
         let commit = Commit { add: vec![Arc::new(flush.meta)], covered, ..Commit::default() };
         let outcome = storage.catalog.commit(target, commit).await?;
         let is_listed = outcome.state().blocks.contains_key(&id) || outcome.state().removed.contains_key(&id);
@@ -192,7 +194,7 @@ impl Transfer<'_> {
         }
 
         // Without its `block.json`, the block is an unfinished upload, which the sweeper destroys.
-        storage.bucket.delete(&description_key(target, id)).await?;
+        storage.bucket.delete(&block_json_key(target, id)).await?;
         match outcome {
             CommitOutcome::Invalid { why, .. } => bail!("{why}. Run the command again"),
             _ => bail!(RIVAL),
@@ -204,9 +206,9 @@ impl Transfer<'_> {
     async fn check_no_new_delete(&self) -> anyhow::Result<()> {
         let expected = self.list_expected_deletes();
         for entry in self.run.request.storage.list_deletes(&self.target.tenant).await? {
-            if let Some((id, REQUEST)) = delete_of(&entry.key).filter(|(id, _)| !expected.contains(id)) {
+            if let Some((id, REQUEST)) = parse_delete_key(&entry.key).filter(|(id, _)| !expected.contains(id)) {
                 bail!(
-                    "delete {id} was accepted during the restore, and may have missed restored profiles: repeat it, and then this command"
+                    "delete {id} was accepted during the restore, and may have missed restored profiles: request the delete again, and then repeat this command"
                 );
             }
         }

@@ -1,6 +1,6 @@
-//! Reads which profiles a snapshot's block has and which the target has, so that they can be compared. It reads no samples.
+//! Reads the profile rows of a snapshot's blocks and of the target tenant, so that they can be compared. Samples are not read.
 //!
-//! The same comparison first says what to add, and afterwards counts the result.
+//! The comparison runs twice: first to find the profiles to add, and afterwards to verify the result.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -13,13 +13,13 @@ use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
 use futures::stream::{self, StreamExt as _};
 
 use super::OBJECTS_AT_ONCE;
-use super::comparison::{Comparison, Purpose, Row, Rows, Sides, Tally};
+use super::comparison::{ComparedRows, Comparison, Purpose, Row, Rows, Tally};
 use super::deletes::Delete;
 use super::plan::Scope;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use crate::layout::ATTEMPTS_MAX;
-use crate::objects::is_lost;
+use crate::objects::is_missing_or_damaged;
 
 /// The services of a block are compared in groups of about this many profiles, which bounds the memory. A larger service is one group.
 const GROUP_PROFILES: u64 = 250_000;
@@ -29,25 +29,25 @@ const HOUR_NS: i64 = HOUR_MS * 1_000_000;
 #[derive(Debug)]
 pub(super) struct Census<'a> {
     transfer: &'a Transfer<'a>,
-    /// The rows that the target has only in the logs of its ingesters.
+    /// Temporary blocks with the target's rows that are still only in write-ahead logs.
     logged: Vec<LocatedBlock>,
     /// The live blocks of the target that are incomplete or damaged. Their profiles do not count as stored.
     unreadable: RefCell<BTreeSet<Ulid>>,
-    /// Earlier rows are past the target's retention, in Unix nanoseconds.
+    /// Rows before this time are older than the target's retention period, in Unix nanoseconds.
     retained_from_ns: i64,
 }
 
-/// The rows that are read of each block for one comparison.
+/// The services and the time period to read from each block for one comparison.
 #[derive(Clone, Copy, Debug)]
 struct Window<'a> {
     services: &'a BTreeSet<String>,
     period: Period,
 }
 
-/// A live block of the target has been destroyed after a merge, so its rows are in another one.
+/// The error for a block of the target that was merged and deleted while it was being read. The comparison is then retried.
 #[derive(Debug, thiserror::Error)]
-#[error("its blocks changed each time that they were read: run the command again")]
-struct Moved;
+#[error("the tenant's blocks kept changing while they were compared with the snapshot: run the command again")]
+struct BlockMoved;
 
 impl<'a> Census<'a> {
     /// `damaged` are blocks of the target that are known to be unusable.
@@ -62,12 +62,12 @@ impl<'a> Census<'a> {
         Ok(Self { transfer, logged, unreadable: RefCell::new(damaged), retained_from_ns })
     }
 
-    /// Says that a block of the target has been verified or repaired.
+    /// Marks a block of the target as readable, after it has been verified or repaired.
     pub(super) fn trust(&self, block: Ulid) {
         self.unreadable.borrow_mut().remove(&block);
     }
 
-    /// Lists the blocks of the snapshot that can have wanted rows.
+    /// Lists the blocks of the snapshot that may contain rows to restore.
     pub(super) fn list_blocks(&self) -> Vec<&'a LocatedBlock> {
         let plan = self.transfer.plan;
         let may_match = |block: &LocatedBlock| {
@@ -76,7 +76,7 @@ impl<'a> Census<'a> {
         plan.snapshot.blocks.iter().filter(|block| plan.scope == Scope::All || may_match(block)).collect()
     }
 
-    /// Counts the wanted profiles of the snapshot, and how many of them the target has.
+    /// Counts the snapshot's profiles that the target should have, and how many of them it has.
     pub(super) async fn count(&self) -> anyhow::Result<Tally> {
         let compare = async |block: &'a LocatedBlock| (block, Box::pin(self.compare(block, None)).await);
         let mut comparisons = stream::iter(self.list_blocks()).map(compare).buffer_unordered(OBJECTS_AT_ONCE);
@@ -85,7 +85,7 @@ impl<'a> Census<'a> {
             match outcome {
                 Ok(comparison) => tally.add(&comparison.tally),
                 // The block cannot be read, so take its number of profiles from the catalog. They count as expected and not found.
-                Err(error) if is_lost(&error) => {
+                Err(error) if is_missing_or_damaged(&error) => {
                     self.transfer.faults.add_block(block.meta.ulid, &error);
                     tally.expected += block.meta.profiles();
                 }
@@ -102,14 +102,14 @@ impl<'a> Census<'a> {
         let state = request.storage.catalog.load(target).await?;
         for block in self.unreadable.borrow().iter().filter(|block| state.blocks.contains_key(block)) {
             request.report.note(format!(
-                "{target}: its block {block} is damaged in the storage, and was not counted: see docs/runbooks/storage.md#flamelakeblockdamaged"
+                "{target}: block {block} is damaged in the storage, and was not counted: see docs/runbooks/storage.md#flamelakeblockdamaged"
             ));
         }
         Ok(())
     }
 
-    /// Compares one block of the snapshot with the target. Blocks that were made only of `own_flushes` are left out: they hold rows of
-    /// other blocks of the snapshot, which the compactor may already have turned into hourly sums.
+    /// Compares one block of the snapshot with the target. Hourly sums that were built only from `own_flushes`, the blocks that this
+    /// restore has added, are ignored, because their rows come from other blocks of the snapshot.
     pub(super) async fn compare(
         &self,
         block: &LocatedBlock,
@@ -120,14 +120,14 @@ impl<'a> Census<'a> {
         'groups: for services in group_services(&description) {
             for _ in 0..ATTEMPTS_MAX {
                 match Box::pin(self.read_sides(block, &services, own_flushes)).await {
-                    Err(error) if error.is::<Moved>() => {}
+                    Err(error) if error.is::<BlockMoved>() => {}
                     sides => {
                         comparison.add(&sides?);
                         continue 'groups;
                     }
                 }
             }
-            bail!(Moved);
+            bail!(BlockMoved);
         }
         Ok(comparison)
     }
@@ -137,7 +137,7 @@ impl<'a> Census<'a> {
         block: &LocatedBlock,
         services: &BTreeSet<String>,
         own_flushes: Option<&LogRange>,
-    ) -> anyhow::Result<Sides> {
+    ) -> anyhow::Result<ComparedRows> {
         let exact = Period { first_ns: block.meta.min_time_ns, last_ns: block.meta.max_time_ns };
         let hours = to_whole_hours(exact);
         let is_near =
@@ -148,7 +148,7 @@ impl<'a> Census<'a> {
         let has_sums = block.meta.is_hourly || stored_blocks.iter().any(|stored| stored.meta.is_hourly);
         let window = Window { services, period: if has_sums { hours } else { exact } };
 
-        let mut sides = Sides::default();
+        let mut sides = ComparedRows::default();
         self.read_snapshot_rows(block, window, &mut sides.block).await?;
         for stored in stored_blocks.into_iter().filter(|stored| overlaps(&stored.meta, window.period)) {
             let is_needed = |series: &Labels| has_sums || sides.block.contains_key(series);
@@ -162,7 +162,7 @@ impl<'a> Census<'a> {
             for neighbour in others.filter(is_near) {
                 match self.read_snapshot_rows(neighbour, window, &mut sides.neighbours).await {
                     // The damage is reported when that neighbour itself is compared.
-                    Err(error) if is_lost(&error) => {}
+                    Err(error) if is_missing_or_damaged(&error) => {}
                     read => read?,
                 }
             }
@@ -192,10 +192,10 @@ impl<'a> Census<'a> {
         is_needed: &dyn Fn(&Labels) -> bool,
     ) -> anyhow::Result<Vec<(Labels, Vec<ProfileRow>)>> {
         match read_rows(block, window, is_needed).await {
-            Err(error) if is_lost(&error) => {
+            Err(error) if is_missing_or_damaged(&error) => {
                 let state = block.place.catalog.load(&block.tenant).await?;
                 if !state.blocks.contains_key(&block.meta.ulid) {
-                    bail!(Moved);
+                    bail!(BlockMoved);
                 }
                 self.unreadable.borrow_mut().insert(block.meta.ulid);
                 Ok(Vec::new())

@@ -11,24 +11,24 @@ use flamelake_catalog::CatalogState;
 use flamelake_catalog::delete_objects::Fence;
 use futures::stream::{self, StreamExt as _};
 
-use super::deletes::delete_of;
+use super::deletes::parse_delete_key;
 use super::plan::restoring_key;
-use super::rewrite::Rest;
+use super::rewrite::DeleteResult;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
 use super::{OBJECTS_AT_ONCE, Restore};
-use crate::index::Object;
+use crate::index::IndexEntry;
 use crate::manifest::Part;
-use crate::objects::{is_lost, put};
+use crate::objects::{is_missing_or_damaged, put};
 use crate::progress::count;
-use crate::stored_block::{StoredBlock, block_of, blocks_folder};
+use crate::stored_block::{StoredBlock, blocks_folder, parse_block_key};
 
-/// What the storage has got for one block of the snapshot.
+/// The result of copying one block of the snapshot into the storage.
 #[derive(Debug, Default)]
-struct Stored {
-    /// The entry for the catalog. `None` if no row is left.
+struct CopiedBlock {
+    /// The block's catalog entry, or `None` if deletes have removed all of its rows.
     meta: Option<Arc<BlockMeta>>,
-    /// What the deletes have recorded for their receipts, by key.
+    /// The objects, by key, in which the applied deletes have recorded what they removed. The receipts of the deletes are built from them.
     records: Vec<(String, Bytes)>,
     is_damaged: bool,
 }
@@ -39,18 +39,18 @@ impl Transfer<'_> {
         let Restore { storage, report, .. } = self.run.request;
         let snapshot = &self.plan.snapshot;
         let tenant = &snapshot.tenant;
-        // If this run is interrupted, the marker tells the next one that it may overwrite what it finds of this tenant.
+        // The marker allows the next restore to overwrite this tenant's objects if this run is interrupted.
         storage.bucket.put(&restoring_key(tenant), Bytes::new()).await?;
         count(&report.progress.bytes_planned, Part::measure(&snapshot.catalog).bytes);
 
         let mut catalog = snapshot.catalog.clone();
         let mut damaged = BTreeSet::new();
         let mut written = BTreeSet::new();
-        let mut credit = self.open_credit();
+        let mut credit = self.new_restore_credit();
         let store = async |block: &LocatedBlock| (block.meta.ulid, Box::pin(self.store_block(block)).await);
         let mut blocks = stream::iter(&snapshot.blocks).map(store).buffered(OBJECTS_AT_ONCE);
         while let Some((source, outcome)) = blocks.next().await {
-            let Stored { meta, records, is_damaged } = outcome?;
+            let CopiedBlock { meta, records, is_damaged } = outcome?;
             if meta.as_ref().is_none_or(|meta| meta.ulid != source) {
                 catalog.replace_block(source, meta.as_ref());
             }
@@ -68,47 +68,54 @@ impl Transfer<'_> {
 
         storage.catalog.write_copy(tenant, &catalog).await?;
         let stored = storage.catalog.read_copy(tenant).await?;
-        ensure!(stored.as_ref() == Some(&catalog), "its catalog differs after it was written");
+        ensure!(
+            stored.as_ref() == Some(&catalog),
+            "verification failed: the tenant's catalog does not match what was just written"
+        );
         self.remove_leftovers(&catalog, &written).await?;
         Ok(damaged)
     }
 
-    async fn store_block(&self, block: &LocatedBlock) -> anyhow::Result<Stored> {
+    async fn store_block(&self, block: &LocatedBlock) -> anyhow::Result<CopiedBlock> {
         let Restore { storage, report, .. } = self.run.request;
         let id = block.meta.ulid;
         let error = match self.copy_without_deleted_rows(block).await {
-            Err(error) if is_lost(&error) => error,
+            Err(error) if is_missing_or_damaged(&error) => error,
             outcome => return outcome.with_context(|| format!("block {id}")),
         };
         if self.list_deletes_of(&block.meta).next().is_some() {
-            self.faults.add_block(id, &error.context("it is left out, because deleted rows cannot be taken out of it"));
-            return Ok(Stored::default());
+            self.faults.add_block(
+                id,
+                &error
+                    .context("the block is left out, because it is damaged and a later delete cannot be applied to it"),
+            );
+            return Ok(CopiedBlock::default());
         }
         // Copy whatever is left of the damaged block. Queries then report the damage and name the block.
         self.faults.add_block(id, &error);
         let bucket = &block.place.bucket;
-        for file in bucket.list(&block_folder(&block.tenant, id)).await?.into_iter().map(Object::listed) {
-            file.at(bucket, &file.key).copy_to(&storage.bucket, &file.key, *report).await?;
+        for file in bucket.list(&block_folder(&block.tenant, id)).await?.into_iter().map(IndexEntry::from_listing) {
+            file.source_at(bucket, &file.key).copy_to(&storage.bucket, &file.key, *report).await?;
         }
-        Ok(Stored { meta: Some(Arc::clone(&block.meta)), records: Vec::new(), is_damaged: true })
+        Ok(CopiedBlock { meta: Some(Arc::clone(&block.meta)), records: Vec::new(), is_damaged: true })
     }
 
-    async fn copy_without_deleted_rows(&self, block: &LocatedBlock) -> anyhow::Result<Stored> {
-        let Rest { block, records } = self.apply_deletes(block).await?;
+    async fn copy_without_deleted_rows(&self, block: &LocatedBlock) -> anyhow::Result<CopiedBlock> {
+        let DeleteResult { block, records } = self.apply_deletes(block).await?;
         if let Some(block) = &block {
             self.copy_under_own_id(block).await?;
         }
-        Ok(Stored { meta: block.map(|block| block.meta), records, is_damaged: false })
+        Ok(CopiedBlock { meta: block.map(|block| block.meta), records, is_damaged: false })
     }
 
-    /// Makes sure that the storage has every byte of the block. It may have some or all of them already.
+    /// Copies the block to the storage under the same id, unless an intact copy is already there.
     pub(super) async fn copy_under_own_id(&self, block: &LocatedBlock) -> anyhow::Result<()> {
         let Restore { storage, report, .. } = self.run.request;
         let verify = async || StoredBlock::open(&storage.bucket, &block.tenant, block.meta.ulid).await?.verify().await;
         match verify().await {
-            Err(error) if is_lost(&error) => {
+            Err(error) if is_missing_or_damaged(&error) => {
                 block.open().await?.copy_to(&storage.bucket, *report).await?;
-                verify().await.map(drop).context("read the copy back")
+                verify().await.map(drop).context("verify the written copy")
             }
             verified => verified.map(drop),
         }
@@ -119,7 +126,7 @@ impl Transfer<'_> {
         let deletes = &self.plan.deletes;
         let is_undone = |id: Ulid| deletes.iter().any(|delete| delete.id == id && !delete.is_applied());
         let mut documents = Vec::from_iter(&self.plan.snapshot.documents);
-        documents.retain(|document| delete_of(&document.key).is_none_or(|(id, _)| !is_undone(id)));
+        documents.retain(|document| parse_delete_key(&document.key).is_none_or(|(id, _)| !is_undone(id)));
         self.copy_documents(&documents).await?;
 
         let mut keys = Vec::from_iter(documents.iter().map(|document| document.key.clone()));
@@ -139,7 +146,7 @@ impl Transfer<'_> {
         left.retain(|entry| !written.contains(&entry.key));
         let files = storage.bucket.list(&blocks_folder(tenant)).await?.into_iter();
         left.extend(
-            files.filter(|entry| block_of(&entry.key).is_some_and(|block| !catalog.blocks.contains_key(&block))),
+            files.filter(|entry| parse_block_key(&entry.key).is_some_and(|block| !catalog.blocks.contains_key(&block))),
         );
         count(&report.progress.removed, left.len() as u64);
         Ok(storage.bucket.delete_all(&Vec::from_iter(left.into_iter().map(|entry| entry.key))).await?)

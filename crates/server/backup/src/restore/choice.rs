@@ -1,7 +1,7 @@
 //! Chooses the snapshots from which a named tenant is restored (docs/design/backup.md#which-snapshot). It does no I/O.
 //!
-//! One snapshot is usually enough. But the newest can lack profiles that the operator wants back, and an older one can lack later pushes.
-//! A restore adds only what is missing, so it can simply read both.
+//! One snapshot is usually enough. But the newest snapshot can lack deleted profiles that the operator wants back, and an older one lacks
+//! later pushes. A restore adds only missing profiles, so it can safely read both.
 
 use std::collections::BTreeSet;
 
@@ -11,60 +11,64 @@ use flamelake_block::meta::Ulid;
 use flamelake_model::{TenantId, TenantLife};
 
 use super::deletes::KnownDeletes;
-use crate::show_time;
-use crate::timeline::{Date, select};
+use crate::format_timestamp;
+use crate::timeline::{SnapshotTime, select};
 
-/// One state of the tenant in the backup.
+/// One copy of the tenant in the backup, which a restore could read.
 #[derive(Debug)]
 pub(super) struct Candidate<'a> {
-    pub(super) date: Date,
+    pub(super) date: SnapshotTime,
     pub(super) settings: &'a TenantSettings,
     pub(super) deletes: KnownDeletes,
 }
 
-/// What the operator has asked for.
+/// The inputs that determine which snapshots are chosen.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Wish<'a> {
+pub(super) struct SnapshotCriteria<'a> {
     pub(super) tenant: &'a TenantId,
     pub(super) at_ms: Option<i64>,
     /// The deletes that `--undo` names. Some can belong to other tenants.
     pub(super) undo: &'a BTreeSet<Ulid>,
-    /// The deletes that the storage has.
+    /// The deletes that are recorded in the storage.
     pub(super) stored: &'a KnownDeletes,
 }
 
-/// Returns positions in `candidates`, which begin with the oldest. The result begins with the newest.
-pub(super) fn choose(candidates: &[Candidate<'_>], wish: Wish<'_>) -> anyhow::Result<Vec<usize>> {
-    let oldest = candidates.first().context("none of its snapshots can be read")?;
-    if let Some(at_ms) = wish.at_ms {
+/// Returns the indexes of the chosen snapshots, newest first. `candidates` must be ordered from oldest to newest.
+pub(super) fn choose(candidates: &[Candidate<'_>], criteria: SnapshotCriteria<'_>) -> anyhow::Result<Vec<usize>> {
+    let oldest = candidates.first().context("no snapshot of this tenant can be read")?;
+    if let Some(at_ms) = criteria.at_ms {
         let dates = Vec::from_iter(candidates.iter().map(|candidate| candidate.date));
         let position = select(&dates, at_ms).with_context(|| describe_too_early(at_ms, oldest.date.at_ms))?;
         return Ok(vec![position]);
     }
 
     let mut chosen = BTreeSet::new();
-    for &delete in wish.undo {
+    for &delete in criteria.undo {
         if candidates.iter().any(|candidate| candidate.deletes.requested.contains(&delete)) {
-            let before = find_last_before(candidates, wish.tenant, delete);
+            let before = find_last_before(candidates, criteria.tenant, delete);
             chosen.insert(before.with_context(|| format!("the backup has no snapshot from before delete {delete}"))?);
-        } else if wish.stored.requested.contains(&delete) {
+        } else if criteria.stored.requested.contains(&delete) {
             chosen.insert(candidates.len() - 1);
         }
     }
     if chosen.is_empty() {
         chosen.insert(candidates.len() - 1);
     } else {
-        add_snapshots_before_undone_deletes(candidates, wish, &mut chosen);
+        add_snapshots_before_undone_deletes(candidates, criteria, &mut chosen);
     }
-    add_sources_of_unfinished_restores(candidates, wish.tenant, &mut chosen);
+    add_sources_of_unfinished_restores(candidates, criteria.tenant, &mut chosen);
     Ok(chosen.into_iter().rev().collect())
 }
 
 pub(super) fn describe_too_early(at_ms: i64, oldest_ms: i64) -> String {
-    format!("the backup has no snapshot up to {}: its oldest is of {}", show_time(at_ms), show_time(oldest_ms))
+    format!(
+        "the backup has no snapshot up to {}: the oldest snapshot is from {}",
+        format_timestamp(at_ms),
+        format_timestamp(oldest_ms)
+    )
 }
 
-/// Returns the last snapshot that still has the profiles of a delete. It must not be one of an earlier customer of the same name.
+/// Returns the last snapshot taken before `delete`, unless that snapshot belongs to an earlier customer with the same tenant name.
 fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Ulid) -> Option<usize> {
     let first_after = candidates.iter().position(|candidate| candidate.deletes.requested.contains(&delete))?;
     let before = first_after.checked_sub(1)?;
@@ -73,28 +77,33 @@ fn find_last_before(candidates: &[Candidate<'_>], tenant: &TenantId, delete: Uli
     (after.life() == life_before.number || after.find_origin(&life_before).is_some()).then_some(before)
 }
 
-/// Adds the snapshot from before each delete that was undone earlier, if a chosen snapshot was taken between that delete and its undoing.
-/// The chosen one lacks the profiles that came back, and the delete that is undone now may have removed them again.
-fn add_snapshots_before_undone_deletes(candidates: &[Candidate<'_>], wish: Wish<'_>, chosen: &mut BTreeSet<usize>) {
-    let undone = candidates.iter().flat_map(|candidate| &candidate.deletes.undone).chain(&wish.stored.undone);
+/// Handles profiles that were deleted, restored, and deleted again. A chosen snapshot from between the first delete and its undoing lacks
+/// these profiles, so the snapshot from before the first delete is added.
+fn add_snapshots_before_undone_deletes(
+    candidates: &[Candidate<'_>],
+    criteria: SnapshotCriteria<'_>,
+    chosen: &mut BTreeSet<usize>,
+) {
+    let undone = candidates.iter().flat_map(|candidate| &candidate.deletes.undone).chain(&criteria.stored.undone);
     for delete in BTreeSet::from_iter(undone) {
         let lacks_its_profiles = |position: &usize| {
             let known = &candidates[*position].deletes;
             known.requested.contains(delete) && !known.undone.contains(delete)
         };
         if chosen.iter().any(lacks_its_profiles) {
-            chosen.extend(find_last_before(candidates, wish.tenant, *delete));
+            chosen.extend(find_last_before(candidates, criteria.tenant, *delete));
         }
     }
 }
 
-/// If a chosen snapshot was taken while a restore was unfinished, adds the snapshot from which that restore read. The chosen one has only
-/// some of its profiles.
+/// If a chosen snapshot was taken during an unfinished restore, it has only some of the restored profiles. Adds the snapshot that was the
+/// source of that restore.
 fn add_sources_of_unfinished_restores(candidates: &[Candidate<'_>], tenant: &TenantId, chosen: &mut BTreeSet<usize>) {
     for position in chosen.clone() {
         let origins = candidates[position].settings.list_origins();
         for (life, _) in origins.filter(|(life, origin)| life.tenant == *tenant && !origin.is_complete) {
-            // A life can be restored into itself. Its snapshots from before that are those without this origin.
+            // A tenant can be restored from its own snapshot. The snapshots from before that restore do not list it as an unfinished
+            // origin.
             let is_source = |candidate: &Candidate<'_>| {
                 let origin = candidate.settings.find_origin(&life);
                 candidate.settings.life() == life.number && origin.is_none_or(|origin| origin.is_complete)
@@ -127,11 +136,12 @@ mod tests {
     ) -> Result<Vec<usize>, String> {
         let mut candidates = Vec::new();
         for (night, (settings, deletes)) in (1..).zip(snapshots) {
-            let date = Date { at_ms: night * 10_000, is_misdated: false };
+            let date = SnapshotTime { at_ms: night * 10_000, is_misdated: false };
             candidates.push(Candidate { date, settings, deletes: deletes.clone() });
         }
         let tenant = TenantId::parse("acme").unwrap();
-        choose(&candidates, Wish { tenant: &tenant, at_ms, undo: &to_ids(undo), stored }).map_err(|it| it.to_string())
+        choose(&candidates, SnapshotCriteria { tenant: &tenant, at_ms, undo: &to_ids(undo), stored })
+            .map_err(|it| it.to_string())
     }
 
     fn of_one_life(deletes: &[(&str, &str)]) -> Vec<(TenantSettings, KnownDeletes)> {
@@ -143,7 +153,7 @@ mod tests {
         let snapshots = of_one_life(&[("", ""), ("", ""), ("1", "")]);
         let at = |at_ms| play(&snapshots, &known("1", ""), "", at_ms);
         assert_eq!([at(None), at(Some(25_000))], [Ok(vec![2]), Ok(vec![1])]);
-        assert!(at(Some(5_000)).unwrap_err().contains("its oldest is of"));
+        assert!(at(Some(5_000)).unwrap_err().contains("the oldest snapshot is from"));
     }
 
     #[test]

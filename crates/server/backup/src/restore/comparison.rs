@@ -1,7 +1,7 @@
-//! Decides for each profile of a snapshot whether its target has it (docs/design/backup.md#counting). It does no I/O.
+//! Decides for each profile of a snapshot whether the target tenant already has it (docs/design/backup.md#counting). It does no I/O.
 //!
-//! A profile keeps its series and its id through every merge, so it is found by these. Only hourly sums lose them. But a sum keeps the
-//! total of its profiles exactly, so the totals of a service, type and hour show whether both sides have the same profiles.
+//! Merges preserve a profile's series and id, so profiles are matched by these. Hourly sums do not preserve them, but they preserve the
+//! exact total of their values. Where there are sums, the totals per service, profile type and hour are compared instead.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -12,53 +12,53 @@ use flamelake_model::{HOUR_MS, Labels, ProfileId, TimestampNs, empty_profile, ho
 pub(super) struct Row {
     pub(super) id: ProfileId,
     pub(super) time_ns: i64,
-    /// The sum of its values.
+    /// The sum of the row's sample values.
     pub(super) total: i64,
-    /// The number of profiles that it stands for.
+    /// The number of profiles in the row: 1, or more for an hourly sum.
     pub(super) profiles: u64,
     pub(super) purpose: Purpose,
 }
 
-/// What a restore has to do about a row of the snapshot.
+/// How a restore must treat a row of the snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The target must have it.
+    /// The row must be in the target after the restore.
     Wanted,
-    /// The restore only undoes a delete, and that delete does not match the row. So it does not matter whether the target has it.
+    /// The restore only undoes a delete, which does not match this row. It does not matter whether the target has the row.
     Unaffected,
-    /// An applied delete matches it.
+    /// The row is not restored, because a later delete matches it.
     Deleted,
-    /// An applied delete matches it, although an undone one does too.
+    /// A delete that is being undone matches the row, but it is not restored, because another delete matches it too.
     Withheld,
 }
 
 /// Rows by the labels of their series.
 pub(super) type Rows = BTreeMap<Labels, Vec<Row>>;
 
-/// The rows of some services in the period of one block.
+/// The rows to compare, for a group of services in the time range of one block.
 #[derive(Debug, Default)]
-pub(super) struct Sides {
-    /// Those of the snapshot's block.
+pub(super) struct ComparedRows {
+    /// The rows of the snapshot's block.
     pub(super) block: Rows,
-    /// Those of the snapshot's other blocks in the same hours. They are only needed if there are hourly sums.
+    /// The rows of the snapshot's other blocks in the same hours. They are needed only if there are hourly sums.
     pub(super) neighbours: Rows,
-    /// Those of the target.
+    /// The rows that the target tenant has.
     pub(super) stored: Rows,
 }
 
-/// Numbers of profiles.
+/// The profile counts that result from comparing a snapshot with the target tenant.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     pub(super) expected: u64,
-    /// Expected, and in the target.
+    /// The number of expected profiles that the target has.
     pub(super) found: u64,
-    /// Expected, but the target's hourly sums may or may not contain them.
+    /// The number of expected profiles that may or may not be contained in the target's hourly sums.
     pub(super) uncertain: u64,
-    /// Those of [`Purpose::Withheld`].
+    /// The number of profiles that stay deleted because a second delete matches them ([`Purpose::Withheld`]).
     pub(super) withheld: u64,
-    /// Found, although they are older than the target's retention.
+    /// The number of found profiles that are older than the target's retention period.
     pub(super) past_retention: u64,
-    /// Not found, and not expected either, because they are older than the target's retention.
+    /// The number of absent profiles that are not expected, because they are older than the target's retention period.
     pub(super) expired: u64,
 }
 
@@ -73,13 +73,13 @@ impl Tally {
     }
 }
 
-/// The result for one block of the snapshot.
+/// The result of comparing one block of the snapshot with the target tenant.
 #[derive(Debug)]
 pub(super) struct Comparison {
     pub(super) tally: Tally,
-    /// The wanted rows that the target certainly lacks.
+    /// The ids of the rows that must be restored and are certainly absent from the target, by series.
     pub(super) missing: BTreeMap<Labels, Vec<ProfileId>>,
-    /// Whether these are all rows of the block, so that it can be copied as it is.
+    /// Whether every row of the block is missing, so that the block can be copied unchanged.
     pub(super) are_all_missing: bool,
     retained_from_ns: i64,
 }
@@ -96,8 +96,8 @@ impl Comparison {
         Self { tally: Tally::default(), missing: BTreeMap::new(), are_all_missing: true, retained_from_ns }
     }
 
-    /// Adds the rows of some more services.
-    pub(super) fn add(&mut self, sides: &Sides) {
+    /// Compares the rows of one group of services, and adds the result.
+    pub(super) fn add(&mut self, sides: &ComparedRows) {
         let hours = balance_hours(sides);
         for (series, rows) in &sides.block {
             let stored = list_ids(series, &[&sides.stored]);
@@ -137,13 +137,13 @@ impl Comparison {
     }
 }
 
-/// The profiles that can end up in the same hourly sum.
+/// The key of an hourly sum: profiles with equal keys can be added into the same sum.
 #[derive(Debug, PartialEq, Eq, Hash)]
 struct Hour<'a> {
     service: &'a str,
     profile_type: Option<&'a str>,
     is_empty: bool,
-    /// Counted from 1970.
+    /// The number of hours since the Unix epoch.
     hour: i64,
 }
 
@@ -158,8 +158,8 @@ impl<'a> Hour<'a> {
     }
 }
 
-/// The totals of one hour's rows that could not be matched by id. `stored` is that of the target. The others are those of the snapshot, by
-/// [`Purpose`].
+/// The value totals of one hour's rows that could not be matched by id. `stored` is the total in the target. `wanted`, `unaffected` and
+/// `deleted` are the totals in the snapshot for each [`Purpose`].
 #[derive(Debug, Default)]
 struct Balance {
     stored: i64,
@@ -170,12 +170,12 @@ struct Balance {
 }
 
 impl Balance {
-    /// Decides about a wanted row of this hour whose id the target does not have.
+    /// Decides from the totals whether the target contains a wanted row that was not found by its id.
     fn judge(&self, series: &Labels) -> Presence {
         if !self.has_stored_sums && !hourly::is_hourly(series) {
             return Presence::Missing;
         }
-        // A delete cannot divide a sum, so the target may still have the deleted rows.
+        // A delete cannot remove single profiles from an hourly sum, so the target's total may still include deleted rows.
         let is_stored = |total: i64| self.stored == total || self.stored == total.wrapping_add(self.deleted);
         // Totals can prove only that all wanted rows are there, or that none is. Any other total leaves open which ones are missing.
         if is_stored(self.unaffected.wrapping_add(self.wanted)) {
@@ -188,13 +188,14 @@ impl Balance {
     }
 }
 
-/// Returns the hours in which the target has rows that the snapshot does not have by their ids. Without sums, none is needed.
-fn balance_hours(sides: &Sides) -> HashMap<Hour<'_>, Balance> {
+/// Returns the totals for each hour in which the target has rows whose ids are not in the snapshot. The result is empty if there are no
+/// hourly sums.
+fn balance_hours(sides: &ComparedRows) -> HashMap<Hour<'_>, Balance> {
     let mut hours = HashMap::<Hour<'_>, Balance>::new();
     if !sides.block.keys().chain(sides.stored.keys()).any(hourly::is_hourly) {
         return hours;
     }
-    // Each row is added to the set of ids as it is counted, so that one which two blocks share counts once.
+    // Add each id to the set when its row is counted, so that a row that is in two blocks counts only once.
     for (series, rows) in &sides.stored {
         let mut known = list_ids(series, &[&sides.block, &sides.neighbours]);
         for row in rows.iter().filter(|row| known.insert(row.id)) {
@@ -257,7 +258,7 @@ mod tests {
 
     fn compare(block: &str, neighbours: &str, stored: &str, retained_from_ns: i64) -> Comparison {
         let mut comparison = Comparison::new(retained_from_ns);
-        comparison.add(&Sides { block: parse(block), neighbours: parse(neighbours), stored: parse(stored) });
+        comparison.add(&ComparedRows { block: parse(block), neighbours: parse(neighbours), stored: parse(stored) });
         comparison
     }
 

@@ -1,7 +1,7 @@
 //! Finds the deletes that a snapshot's blocks do not reflect yet (docs/design/backup.md#later-deletes).
 //!
-//! They can be in the snapshot itself, in newer ones, and in the storage. A delete belongs to a customer's profiles, not to a life, so
-//! those of the lives that have got these profiles by a restore count too.
+//! Such deletes can be recorded in the snapshot itself, in newer snapshots, and in the storage. A delete applies to a customer's profiles
+//! wherever they are, so the deletes of tenants that received these profiles through a restore apply too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,13 +15,13 @@ use serde::de::DeserializeOwned;
 use super::permission::{Kinship, Life};
 use super::snapshot::TenantSnapshot;
 use super::{Restore, Run};
-use crate::history::Version;
-use crate::index::Object;
-use crate::objects::is_lost;
-use crate::{Place, show_time};
+use crate::history::PartVersion;
+use crate::index::IndexEntry;
+use crate::objects::is_missing_or_damaged;
+use crate::{Place, format_timestamp};
 
 /// The objects of one delete, by name.
-type Folder = BTreeMap<String, Object>;
+type Folder = BTreeMap<String, IndexEntry>;
 pub(super) type Folders = BTreeMap<Ulid, Folder>;
 
 /// A delete that had not rewritten all blocks when the snapshot was taken.
@@ -30,12 +30,12 @@ pub(super) struct Delete {
     pub(super) id: Ulid,
     pub(super) request: Request,
     pub(super) predicate: DeletePredicate,
-    /// The log positions up to which the delete applies, if the snapshot has them. Otherwise the delete began after the snapshot, and
-    /// applies to all of its rows.
+    /// The log positions up to which the delete applies, if the snapshot records them. With `None`, the delete began after the snapshot,
+    /// and applies to all rows of the snapshot.
     pub(super) fence: Option<Fence>,
-    /// Whether an operator has undone it in an earlier restore.
+    /// Whether an earlier restore has undone this delete.
     pub(super) is_undone: bool,
-    /// Whether `--undo` names it.
+    /// Whether the operator has passed this delete to `--undo`.
     pub(super) is_named: bool,
 }
 
@@ -44,22 +44,23 @@ impl Delete {
         !self.is_named && !self.is_undone
     }
 
-    /// Whether the block can have rows from before the delete.
+    /// Whether the block may contain rows that were pushed before the delete.
     pub(super) fn reaches(&self, block: &BlockMeta) -> bool {
         self.fence.as_ref().is_none_or(|fence| fence.holds(&block.log_ranges))
     }
 
     pub(super) fn describe(&self) -> String {
-        // Debug quotes the selector, which is a user's text.
-        format!("delete {} of {}, for {:?},", self.id, show_time(self.request.at_ms), self.request.selector)
+        // Format the selector with `Debug` to quote and escape it, because it is user input.
+        format!("delete {} of {}, for {:?},", self.id, format_timestamp(self.request.at_ms), self.request.selector)
     }
 }
 
-/// The ids of the deletes in some folders.
+/// The ids of the deletes that are recorded in a snapshot or in the storage.
 #[derive(Clone, Debug, Default)]
 pub(super) struct KnownDeletes {
     pub(super) requested: BTreeSet<Ulid>,
-    /// A restore into another storage or name stores only the fact that it has undone a delete, so these need not be among the requested.
+    /// The deletes that a restore has undone. They need not be in `requested`, because a restore into another storage or tenant name does
+    /// not copy their requests.
     pub(super) undone: BTreeSet<Ulid>,
 }
 
@@ -87,12 +88,12 @@ struct DeleteSource<'a> {
 }
 
 impl<'a> DeleteSource<'a> {
-    fn new(place: &'a Place, tenant: &TenantId, documents: impl IntoIterator<Item = Object>) -> Self {
+    fn new(place: &'a Place, tenant: &TenantId, documents: impl IntoIterator<Item = IndexEntry>) -> Self {
         Self { place, tenant: tenant.clone(), folders: group_by_delete(documents) }
     }
 
     async fn list(place: &'a Place, tenant: &TenantId) -> anyhow::Result<Self> {
-        Ok(Self::new(place, tenant, place.list_deletes(tenant).await?.into_iter().map(Object::listed)))
+        Ok(Self::new(place, tenant, place.list_deletes(tenant).await?.into_iter().map(IndexEntry::from_listing)))
     }
 
     fn without(mut self, ignored: &BTreeSet<Ulid>) -> Self {
@@ -115,7 +116,7 @@ impl Run<'_> {
     pub(super) async fn read_deletes(
         &self,
         snapshot: &TenantSnapshot,
-        version: Version<'_>,
+        version: PartVersion<'_>,
         stored: &[StoredDeletes],
     ) -> anyhow::Result<Vec<Delete>> {
         let Restore { storage, backup, undo, .. } = self.request;
@@ -140,7 +141,7 @@ impl Run<'_> {
                 is_named: undo.deletes.contains(&id),
             });
         }
-        // The snapshot has already lost some rows of such a delete, so it cannot undo it.
+        // A delete that began before the snapshot has already removed rows from it, so this snapshot cannot undo that delete.
         deletes.retain(|delete| !(delete.is_named && own.has(delete.id, REQUEST)));
         Ok(deletes)
     }
@@ -149,12 +150,12 @@ impl Run<'_> {
     async fn list_newer_sources(
         &self,
         snapshot: &TenantSnapshot,
-        version: Version<'_>,
+        version: PartVersion<'_>,
     ) -> anyhow::Result<Vec<DeleteSource<'_>>> {
         let Restore { backup, report, .. } = self.request;
         let tenant = &snapshot.tenant;
         let versions = self.history.list_versions(tenant.as_str());
-        let is_newer = |other: &&Version<'_>| {
+        let is_newer = |other: &&PartVersion<'_>| {
             other.manifest.number > version.manifest.number
                 && other.manifest.installation == version.manifest.installation
         };
@@ -163,9 +164,10 @@ impl Run<'_> {
         let newer = Vec::from_iter(versions.iter().filter(is_newer));
         for (position, other) in newer.iter().enumerate() {
             let (catalog, documents) = match self.history.read_tenant(tenant, other.part).await {
-                // A tenant keeps the objects of its deletes, so each snapshot has those of the ones before it.
-                Err(error) if is_lost(&error) => {
-                    report.note(format!("{tenant}: its snapshot of {} is damaged", show_time(other.date().at_ms)));
+                // The objects of deletes are never removed, so a later snapshot also has the deletes of this damaged one.
+                Err(error) if is_missing_or_damaged(&error) => {
+                    report
+                        .note(format!("{tenant}: the snapshot of {} is damaged", format_timestamp(other.date().at_ms)));
                     is_newest_damaged |= position + 1 == newer.len();
                     continue;
                 }
@@ -178,7 +180,8 @@ impl Run<'_> {
                 Kinship::Unrelated => {}
             }
         }
-        // The layout has the deletes of the newest snapshot, and each of their objects has its own checksum.
+        // Read the deletes of the newest snapshot from their original keys. That is safe without an index, because each object embeds a
+        // checksum.
         if is_newest_damaged {
             sources.push(DeleteSource::list(backup, tenant).await?);
         }
@@ -186,7 +189,7 @@ impl Run<'_> {
     }
 }
 
-/// Takes the request from the last source in which it can be read.
+/// Reads the request of a delete from the last of the `sources` that has a readable copy.
 async fn read_request(sources: &[&DeleteSource<'_>], id: Ulid) -> anyhow::Result<Request> {
     let mut outcome = Ok(None);
     for source in sources.iter().rev().filter(|source| source.has(id, REQUEST)) {
@@ -203,15 +206,15 @@ pub(super) fn delete_key(tenant: &TenantId, delete: Ulid, name: &str) -> String 
 }
 
 /// Returns the delete that a key belongs to, and the name of the object.
-pub(super) fn delete_of(key: &str) -> Option<(Ulid, &str)> {
+pub(super) fn parse_delete_key(key: &str) -> Option<(Ulid, &str)> {
     let ["tenants", _, "deletes", id, name] = Vec::from_iter(key.split('/'))[..] else { return None };
     Some((id.parse().ok()?, name))
 }
 
-pub(super) fn group_by_delete(objects: impl IntoIterator<Item = Object>) -> Folders {
+pub(super) fn group_by_delete(objects: impl IntoIterator<Item = IndexEntry>) -> Folders {
     let mut folders = Folders::new();
     for object in objects {
-        if let Some((id, name)) = delete_of(&object.key) {
+        if let Some((id, name)) = parse_delete_key(&object.key) {
             folders.entry(id).or_default().insert(name.to_owned(), object.clone());
         }
     }

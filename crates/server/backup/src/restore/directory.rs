@@ -1,39 +1,39 @@
-//! Reads the tenants, tokens and usage that a whole restore brings back, and writes them (docs/design/backup.md#the-directory).
+//! Restores the tenants, tokens and usage records as part of a full restore (docs/design/backup.md#the-directory).
 
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, bail};
-use flamelake_admin::{DirectoryCopy, Rewind};
+use flamelake_admin::{DirectoryCopy, DirectoryRewind};
 use flamelake_model::{ErrorCode, TenantId};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
 use super::{Restore, Run};
-use crate::index::Object;
+use crate::format_timestamp;
+use crate::index::IndexEntry;
 use crate::manifest::{DIRECTORY, Manifest, Part};
-use crate::objects::is_lost;
-use crate::show_time;
+use crate::objects::is_missing_or_damaged;
 
 const CHANGES: &str = "admin/changes/";
 const DOCUMENTS_AT_ONCE: usize = 16;
 
-/// The directory that the storage is to have.
+/// The tenants, tokens and usage records that a full restore writes to the storage.
 #[derive(Debug)]
 pub(super) struct WantedDirectory {
     pub(super) records: DirectoryCopy,
-    /// The usage of the chosen snapshot, and the audit trail of the newest.
-    pub(super) documents: Vec<Object>,
-    /// Whether no directory of the backup can be read. The records then have only the settings of the tenants.
+    /// The usage records of the chosen snapshot, and the audit trail of the newest snapshot.
+    pub(super) documents: Vec<IndexEntry>,
+    /// Whether every copy of the directory in the backup is damaged. `records` then contains only the settings of the tenants.
     pub(super) is_damaged: bool,
 }
 
-/// A directory as one snapshot has it.
+/// The directory as it is stored in one snapshot.
 #[derive(Clone, Debug, Default)]
-struct BackedUp {
+struct DirectorySnapshot {
     records: DirectoryCopy,
-    documents: Vec<Object>,
+    documents: Vec<IndexEntry>,
 }
 
-fn is_change(document: &Object) -> bool {
+fn is_change(document: &IndexEntry) -> bool {
     document.key.starts_with(CHANGES)
 }
 
@@ -53,12 +53,12 @@ impl Run<'_> {
         let mut now = now.unwrap_or_default();
         let mut then = match &chosen.directory {
             Some(part) => self.read_directory_if_intact(part).await?.unwrap_or_else(|| now.clone()),
-            None => BackedUp::default(),
+            None => DirectorySnapshot::default(),
         };
         add_named_tenants(&mut then.records, chosen);
         add_named_tenants(&mut now.records, newest);
 
-        let rewind = Rewind {
+        let rewind = DirectoryRewind {
             then: &then.records,
             now: &now.records,
             tenants: &chosen.tenant_ids().collect(),
@@ -71,13 +71,13 @@ impl Run<'_> {
         Ok(WantedDirectory { records, documents, is_damaged })
     }
 
-    /// Returns the newest directory that can be read, because only that knows all revocations.
-    async fn read_newest_directory(&self, newest: &Manifest) -> anyhow::Result<Option<BackedUp>> {
-        let Some(newest_part) = &newest.directory else { return Ok(Some(BackedUp::default())) };
+    /// Returns the newest readable directory in the backup, which has the most complete list of revocations.
+    async fn read_newest_directory(&self, newest: &Manifest) -> anyhow::Result<Option<DirectorySnapshot>> {
+        let Some(newest_part) = &newest.directory else { return Ok(Some(DirectorySnapshot::default())) };
         let versions = self.history.list_versions(DIRECTORY).into_iter().rev();
         let versions = versions.filter(|version| version.manifest.installation == newest.installation);
         let mut parts = Vec::from_iter(versions.map(|version| version.part));
-        // The layout has the directory of the last run, and each of its changes has its own checksum.
+        // The last run's directory can also be read from its original keys without an index, because each change embeds a checksum.
         let layout = Part::default();
         let is_last_installation = self.history.manifests.last().is_some_and(|last| last.number == newest.number);
         if is_last_installation && !newest_part.index.is_empty() {
@@ -86,20 +86,20 @@ impl Run<'_> {
         for (position, part) in parts.into_iter().enumerate() {
             let Some(directory) = self.read_directory_if_intact(part).await? else { continue };
             if position > 0 && !part.index.is_empty() {
-                let time = show_time(part.at_ms);
-                self.request
-                    .report
-                    .note(format!("revocations, suspensions and removals after {time} are unknown: repeat them"));
+                let time = format_timestamp(part.at_ms);
+                self.request.report.note(format!(
+                    "revocations, suspensions and removals after {time} are not in the backup: repeat them"
+                ));
             }
             return Ok(Some(directory));
         }
         Ok(None)
     }
 
-    async fn read_directory_if_intact(&self, part: &Part) -> anyhow::Result<Option<BackedUp>> {
+    async fn read_directory_if_intact(&self, part: &Part) -> anyhow::Result<Option<DirectorySnapshot>> {
         match self.history.read_directory(part).await {
-            Ok((records, documents)) => Ok(Some(BackedUp { records, documents })),
-            Err(error) if is_lost(&error) => {
+            Ok((records, documents)) => Ok(Some(DirectorySnapshot { records, documents })),
+            Err(error) if is_missing_or_damaged(&error) => {
                 self.request.report.note(format!("a copy of the tenants and tokens is damaged: {error:#}"));
                 Ok(None)
             }
@@ -107,8 +107,13 @@ impl Run<'_> {
         }
     }
 
-    /// Continues the documents of the chosen snapshot with the later changes, unless one of these is damaged.
-    async fn choose_documents(&self, mut then: Vec<Object>, now: Vec<Object>) -> anyhow::Result<Vec<Object>> {
+    /// Returns the documents of the chosen snapshot plus the later directory changes. If a later change is damaged, no later change is
+    /// added.
+    async fn choose_documents(
+        &self,
+        mut then: Vec<IndexEntry>,
+        now: Vec<IndexEntry>,
+    ) -> anyhow::Result<Vec<IndexEntry>> {
         let objects = self.request.backup.objects_of(DIRECTORY);
         let known = BTreeSet::from_iter(then.iter().map(|document| &document.key));
         let later = now.iter().filter(|document| is_change(document) && !known.contains(&document.key));
@@ -118,15 +123,15 @@ impl Run<'_> {
                 then.retain(|document| !is_change(document));
                 then.extend(now.into_iter().filter(is_change));
             }
-            Err(error) if is_lost(&error) => self.request.report.note(format!(
-                "the audit trail ends at the snapshot, so the next backup needs another place or --replace: {error:#}"
+            Err(error) if is_missing_or_damaged(&error) => self.request.report.note(format!(
+                "the audit trail after this snapshot is damaged and is not restored, so the next backup needs another location or --replace: {error:#}"
             )),
             Err(error) => return Err(error),
         }
         Ok(then)
     }
 
-    /// Returns the storage's directory if it has one that neither this backup nor an interrupted restore has written.
+    /// Returns the storage's existing directory, unless that came from this backup or from an interrupted restore.
     pub(super) async fn read_own_directory(&self, wanted: &WantedDirectory) -> anyhow::Result<Option<DirectoryCopy>> {
         let Restore { storage, backup, .. } = self.request;
         let Some(last) = storage.bucket.list(CHANGES).await?.pop() else { return Ok(None) };
@@ -137,26 +142,29 @@ impl Run<'_> {
         }
         match DirectoryCopy::read(&storage.bucket).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
-                bail!("the storage has damaged tenants and tokens of its own: restore into an empty storage")
+                bail!(
+                    "the storage already has a list of tenants and tokens, which is damaged: restore into an empty storage"
+                )
             }
-            read => Ok(Some(read?).filter(|own| !own.has_records_of(&wanted.records))),
+            read => Ok(Some(read?).filter(|own| !own.has_same_records(&wanted.records))),
         }
     }
 
     pub(super) async fn write_directory(&self, chosen: &Manifest, wanted: &WantedDirectory) -> anyhow::Result<()> {
         let Restore { storage, backup, report, .. } = self.request;
         let objects = backup.objects_of(DIRECTORY);
-        let copy = async |document: &Object| {
+        let copy = async |document: &IndexEntry| {
             Box::pin(objects.copy(document, &storage.bucket, &document.key, *report)).await.map(drop)
         };
         let copies = stream::iter(&wanted.documents).map(copy).buffer_unordered(DOCUMENTS_AT_ONCE);
         copies.try_collect::<()>().await.context("restore the tenants, tokens and usage")?;
-        let action = format!("restore the snapshot of {}", show_time(chosen.at_ms));
+        let action = format!("restore the snapshot of {}", format_timestamp(chosen.at_ms));
         Ok(wanted.records.store(&storage.bucket, &storage.clock, &action).await?)
     }
 }
 
-/// A run for named tenants has their settings but not the directory, which may thus be older or absent.
+/// Adds the tenant settings from `manifest` to `records`. A backup of selected tenants does not copy the directory, so the directory may be
+/// older or absent.
 fn add_named_tenants(records: &mut DirectoryCopy, manifest: &Manifest) {
     for tenant in manifest.tenant_ids() {
         let part = &manifest.tenants[tenant.as_str()];

@@ -1,26 +1,26 @@
-//! Restores what a tenant has besides its blocks: settings, rules, findings, uploaded files, and the objects of its deletes.
+//! Restores a tenant's objects other than blocks: settings, rules, findings, uploaded files, and the records of deletes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_catalog::delete_objects::{EMPTIED, FENCE, Fence, REQUEST, Request, encode};
 use futures::stream::{self, StreamExt as _, TryStreamExt as _};
 
-use super::deletes::{delete_key, delete_of};
+use super::deletes::{delete_key, parse_delete_key};
 use super::transfer::Transfer;
 use super::{OBJECTS_AT_ONCE, Restore};
-use crate::index::Object;
-use crate::layout::key_for;
-use crate::objects::{is_lost, put};
+use crate::index::IndexEntry;
+use crate::layout::key_for_tenant;
+use crate::objects::{is_missing_or_damaged, put};
 
 impl Transfer<'_> {
-    /// A damaged document is reported, and the others are restored all the same.
-    pub(super) async fn copy_documents(&self, documents: &[&Object]) -> anyhow::Result<()> {
+    /// Copies documents to the storage. A damaged document is reported and skipped.
+    pub(super) async fn copy_documents(&self, documents: &[&IndexEntry]) -> anyhow::Result<()> {
         let Restore { storage, backup, report, .. } = self.run.request;
         let objects = backup.objects_of(self.plan.snapshot.tenant.as_str());
-        let copy = async |document: &Object| {
-            let key = key_for(&document.key, &self.target.tenant);
+        let copy = async |document: &IndexEntry| {
+            let key = key_for_tenant(&document.key, &self.target.tenant);
             match objects.copy(document, &storage.bucket, &key, *report).await {
-                Err(error) if is_lost(&error) => self.faults.add(&key, &format!("{error:#}")),
+                Err(error) if is_missing_or_damaged(&error) => self.faults.add(&key, &format!("{error:#}")),
                 copied => drop(copied?),
             }
             anyhow::Ok(())
@@ -43,7 +43,7 @@ impl Transfer<'_> {
         Ok([fence_key, request_key])
     }
 
-    /// Adds the documents that the target lacks, while servers may use it.
+    /// Adds the documents that the target tenant lacks. It is safe to call while servers are running.
     pub(super) async fn add_documents(&self) -> anyhow::Result<()> {
         let Restore { storage, report, .. } = self.run.request;
         let target = &self.target.tenant;
@@ -54,16 +54,16 @@ impl Transfer<'_> {
         let mut documents = Vec::new();
         let mut requests = Vec::new();
         for document in &self.plan.snapshot.documents {
-            if present.contains(&key_for(&document.key, target)) {
+            if present.contains(&key_for_tenant(&document.key, target)) {
                 continue;
             }
-            match delete_of(&document.key) {
+            match parse_delete_key(&document.key) {
                 None if folder_of(&document.key).is_some_and(|folder| own_folders.contains(folder)) => {}
                 None => documents.push(document),
                 // Unfinished deletes are stored after the blocks.
                 Some((id, _)) if self.plan.target.deletes.contains(&id) => {}
                 Some((id, _)) if self.plan.deletes.iter().any(|delete| delete.id == id) => {}
-                // These name segments of logs, which mean other rows in the target.
+                // Skip these objects, because they refer to log segments, and the same positions mean different rows in the target.
                 Some((_, name)) if name == FENCE || name.starts_with(EMPTIED) => {}
                 Some((id, REQUEST)) => requests.push((id, document)),
                 Some(_) => documents.push(document),
@@ -71,7 +71,7 @@ impl Transfer<'_> {
         }
         self.copy_documents(&documents).await?;
 
-        // The compactor begins to work on a delete once it has a request, so that comes last.
+        // Write each request last, because the compactor starts a delete as soon as its request exists.
         for (id, request) in requests {
             let fence = Fence::new(id.timestamp_ms() as i64, 0, BTreeMap::new());
             put(&storage.bucket, &delete_key(target, id, FENCE), encode(&fence).into(), *report).await?;
@@ -84,21 +84,24 @@ impl Transfer<'_> {
     /// documents are numbered versions, and two histories must not be mixed.
     fn list_own_folders<'k>(&self, present: &'k BTreeSet<String>) -> BTreeSet<&'k str> {
         let target = &self.target.tenant;
-        let wanted =
-            BTreeSet::from_iter(self.plan.snapshot.documents.iter().map(|document| key_for(&document.key, target)));
+        let wanted = BTreeSet::from_iter(
+            self.plan.snapshot.documents.iter().map(|document| key_for_tenant(&document.key, target)),
+        );
         let own =
             BTreeSet::from_iter(present.iter().filter(|key| !wanted.contains(*key)).filter_map(|key| folder_of(key)));
         let left_out =
             wanted.difference(present).filter_map(|key| folder_of(key)).filter(|folder| own.contains(folder));
         for folder in BTreeSet::from_iter(left_out) {
-            let note = format!("{target}: it has its own documents in {folder}/, so those of the backup are left out");
+            let note =
+                format!("{target}: the tenant has its own documents in {folder}/, so this folder is not restored");
             self.run.request.report.note(note);
         }
         own
     }
 }
 
-/// Returns `settings` for `tenants/acme/settings/…`. Each delete has a folder of its own, so `deletes` does not count.
+/// Returns the tenant's subfolder in a key, such as `settings` for `tenants/acme/settings/…`. Returns `None` for `deletes`, where each
+/// delete is independent.
 fn folder_of(key: &str) -> Option<&str> {
     key.split('/').nth(2).filter(|folder| *folder != "deletes")
 }

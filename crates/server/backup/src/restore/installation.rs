@@ -1,7 +1,8 @@
-//! Restores a whole snapshot: first the directory, so that a tenant never lacks its retention, and then the tenants.
+//! Restores a whole installation. The directory is written before the tenants' data, so that each tenant's retention is known before its
+//! blocks appear.
 //!
-//! The first run requires a storage that no server uses and that has none of the tenants. It marks the storage, so that the same command
-//! can finish the job later, whatever has happened to the storage meanwhile.
+//! The first run requires a storage that no server uses and that has none of the tenants. It records itself in the storage, so that the
+//! same command can finish an interrupted restore later, even if servers have been started in the meantime.
 
 use anyhow::{Context as _, bail, ensure};
 use flamelake_admin::{DirectoryCopy, TargetDirectory};
@@ -10,23 +11,23 @@ use futures::stream::{self, StreamExt as _};
 
 use super::choice::describe_too_early;
 use super::directory::WantedDirectory;
-use super::plan::Manner;
+use super::plan::RestoreMode;
 use super::tenant::RestoredDirectory;
-use super::{Restore, Restored, Run, TENANTS_AT_ONCE, name_installation};
-use crate::history::Version;
+use super::{Restore, RestoreCounts, Run, TENANTS_AT_ONCE, installation_key};
+use crate::format_timestamp;
+use crate::history::PartVersion;
 use crate::manifest::{DIRECTORY, Manifest};
-use crate::show_time;
-use crate::timeline::{Date, select};
+use crate::timeline::{SnapshotTime, select};
 
 impl Run<'_> {
-    pub(super) async fn restore_installation(&self) -> anyhow::Result<Restored> {
+    pub(super) async fn restore_installation(&self) -> anyhow::Result<RestoreCounts> {
         let Restore { storage, report, .. } = self.request;
         let chosen = self.choose_manifest()?;
-        let is_repeated = self.earlier_restores.contains(&name_installation(chosen));
+        let is_repeated = self.earlier_restores.contains(&installation_key(chosen));
         if !is_repeated {
             self.check_no_server()?;
         }
-        report.note(format!("restoring the snapshot of {}", show_time(chosen.at_ms)));
+        report.note(format!("restoring the snapshot of {}", format_timestamp(chosen.at_ms)));
         let manifests = &self.history.manifests;
         let newest = manifests.iter().rfind(|manifest| manifest.installation == chosen.installation).unwrap_or(chosen);
         let wanted = self.rewind_directory(chosen, newest).await?;
@@ -44,10 +45,10 @@ impl Run<'_> {
                 "the storage is in use: it already has data of tenant {tenant}. Restore into an empty storage, or name other tenants"
             );
         }
-        self.check_undone_deletes(&tenants, records, Manner::Installation).await?;
+        self.check_undone_deletes(&tenants, records, RestoreMode::Installation).await?;
         self.report_gaps(chosen, newest, records);
 
-        let mut restored_names = vec![name_installation(chosen)];
+        let mut restored_names = vec![installation_key(chosen)];
         if !is_repeated {
             // Tenants that were created after this snapshot get no profiles. Record them as restored too, so that the next backup does not
             // take that for a loss.
@@ -59,17 +60,17 @@ impl Run<'_> {
         let has_usage = own.is_none() && chosen.directory.is_some() && !wanted.is_damaged;
         let installation = RestoredDirectory { records, is_own: own.is_some(), has_usage };
         let directory = TargetDirectory::open(&storage.bucket, &storage.clock).await?;
-        let restore = async |(tenant, versions): &(TenantId, Vec<Version<'_>>)| {
+        let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, Some(installation))).await
         };
         let outcomes: Vec<_> = stream::iter(&tenants).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect().await;
         self.record_restores(outcomes.iter()).await?;
 
-        // A later snapshot of named tenants knows nothing of the others.
+        // Use the time of the newest directory, because a later snapshot of selected tenants has no information about the other tenants.
         let known = newest.directory.as_ref().filter(|part| !part.index.is_empty());
         report.note(format!(
-            "the backup knows nothing after {}: repeat later deletes and removals, and revoke later revoked tokens again",
-            show_time(known.map_or(newest.at_ms, |part| part.at_ms))
+            "the backup contains no changes after {}: repeat later deletes and tenant removals, and revoke again any tokens that were revoked later",
+            format_timestamp(known.map_or(newest.at_ms, |part| part.at_ms))
         ));
         let restored = self.conclude(&outcomes)?;
         ensure!(
@@ -80,7 +81,7 @@ impl Run<'_> {
     }
 
     fn check_no_server(&self) -> anyhow::Result<()> {
-        match &self.sign_of_use {
+        match &self.evidence_of_use {
             Some(sign) => bail!(
                 "the storage is in use: {sign}. Name the tenants to restore, or stop all servers cleanly, or use an empty storage"
             ),
@@ -95,12 +96,13 @@ impl Run<'_> {
             |manifest: &Manifest| undo.tenants.iter().find(|tenant| !manifest.tenants.contains_key(tenant.as_str()));
         let chosen = match *at_ms {
             Some(at_ms) => {
-                let date_of = |manifest: &Manifest| Date { at_ms: manifest.at_ms, is_misdated: manifest.is_misdated };
+                let date_of =
+                    |manifest: &Manifest| SnapshotTime { at_ms: manifest.at_ms, is_misdated: manifest.is_misdated };
                 let dates = Vec::from_iter(manifests.iter().map(date_of));
                 &manifests[select(&dates, at_ms).with_context(|| describe_too_early(at_ms, manifests[0].at_ms))?]
             }
             None => {
-                // The id of a delete has the time of its request.
+                // The id of a delete is a ULID, which contains the time of the request.
                 let is_early_enough = |manifest: &&Manifest| {
                     undo.deletes.iter().all(|id| !manifest.is_misdated && manifest.at_ms < id.timestamp_ms() as i64)
                 };
@@ -111,47 +113,49 @@ impl Run<'_> {
                     .context("the backup has no snapshot from before the delete that --undo names")?
             }
         };
-        let time = show_time(chosen.at_ms);
+        let time = format_timestamp(chosen.at_ms);
         if let Some(unknown) = find_missing(chosen) {
             bail!("the source has no tenant {unknown} in its snapshot of {time}");
         }
         ensure!(
             !chosen.expired.contains(DIRECTORY),
-            "the snapshot of {time} has expired for the installation, and stays only for some tenants: name them, or choose a later one"
+            "the snapshot of {time} has partly expired, and contains only some tenants: restore these by name, or choose a later snapshot"
         );
         Ok(chosen)
     }
 
-    /// Leaves out the tenants whose life has ended in one of the `directories`.
+    /// Lists the snapshot's tenants, except for those that have been erased according to any of the `directories`.
     fn list_remaining_tenants<'m>(
         &self,
         chosen: &'m Manifest,
         directories: &[&DirectoryCopy],
-    ) -> Vec<(TenantId, Vec<Version<'m>>)> {
+    ) -> Vec<(TenantId, Vec<PartVersion<'m>>)> {
         let mut tenants = Vec::new();
         for tenant in chosen.tenant_ids() {
             let part = &chosen.tenants[tenant.as_str()];
-            if directories.iter().any(|directory| directory.has_ended(&tenant, &part.settings)) {
-                let note = format!("{tenant}: it was removed, and is left out. To undo that, restore it by its name");
+            if directories.iter().any(|directory| directory.was_erased_since(&tenant, &part.settings)) {
+                let note = format!(
+                    "{tenant}: the tenant was removed, and is left out. To get it back, restore it by its name"
+                );
                 self.request.report.note(note);
             } else {
-                tenants.push((tenant, vec![Version { manifest: chosen, part }]));
+                tenants.push((tenant, vec![PartVersion { manifest: chosen, part }]));
             }
         }
         tenants
     }
 
-    /// Names each tenant of which the restore does not have the state at the time of the snapshot.
+    /// Reports each tenant whose copy is older than the chosen snapshot, or is missing from it.
     fn report_gaps(&self, chosen: &Manifest, newest: &Manifest, records: &DirectoryCopy) {
         let report = self.request.report;
         for (owner, why) in &chosen.failures {
-            report.note(format!("{owner}: the run of this snapshot could not copy it: {why}"));
+            report.note(format!("{owner}: the backup run for this snapshot could not copy it: {why}"));
         }
         for (name, part) in &chosen.tenants {
             if part.at_ms != chosen.at_ms && !part.index.is_empty() {
-                let time = show_time(part.at_ms);
+                let time = format_timestamp(part.at_ms);
                 report.note(format!(
-                    "{name}: the snapshot has its state of {time}, and knows no later profiles or deletes"
+                    "{name}: the snapshot has an older copy of this tenant from {time}, which lacks later profiles and deletes"
                 ));
             }
             if let Some(lives) = self.history.describe_lives(name) {
@@ -178,10 +182,11 @@ impl Run<'_> {
             self.request.report.note(note.to_owned());
             return Ok(());
         }
-        // Servers may have been started after an earlier run has written it.
-        if self.sign_of_use.is_some() {
+        // An earlier run may have written the directory, and servers may have been started afterwards. In that case, there is nothing to
+        // do.
+        if self.evidence_of_use.is_some() {
             let stored = DirectoryCopy::read(&self.request.storage.bucket).await;
-            if stored.is_ok_and(|stored| stored.has_records_of(&wanted.records)) {
+            if stored.is_ok_and(|stored| stored.has_same_records(&wanted.records)) {
                 return Ok(());
             }
         }

@@ -7,18 +7,21 @@ use flamelake_admin::{DirectoryCopy, TargetDirectory};
 use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt as _};
 
-use super::choice::{Candidate, Wish, choose};
+use super::choice::{Candidate, SnapshotCriteria, choose};
 use super::deletes::{KnownDeletes, group_by_delete};
-use super::plan::Manner;
-use super::{Restore, Restored, Run, TENANTS_AT_ONCE, TenantOutcome};
-use crate::history::Version;
-use crate::index::Object;
-use crate::objects::is_lost;
+use super::plan::RestoreMode;
+use super::{Restore, RestoreCounts, Run, TENANTS_AT_ONCE, TenantOutcome};
+use crate::history::PartVersion;
+use crate::index::IndexEntry;
+use crate::objects::is_missing_or_damaged;
 
 impl Run<'_> {
-    pub(super) async fn restore_named(&self) -> anyhow::Result<Restored> {
+    pub(super) async fn restore_named(&self) -> anyhow::Result<RestoreCounts> {
         let Restore { storage, tenants, undo, report, .. } = self.request;
-        ensure!(undo.tokens.is_empty(), "named tenants are restored without their tokens: create a new one");
+        ensure!(
+            undo.tokens.is_empty(),
+            "--undo token:NAME works only in a full restore, because named tenants are restored without their tokens: create a new token"
+        );
         let newest = self.history.manifests.last().context("the backup has no snapshot")?;
         // Without manifests, the settings of the tenants come from the directory.
         if let Some(part) = newest.directory.as_ref().filter(|part| part.index.is_empty()) {
@@ -38,28 +41,28 @@ impl Run<'_> {
         }
         if !chosen.is_empty() {
             let stored = DirectoryCopy::read(&storage.bucket).await?;
-            self.check_undone_deletes(&chosen, &stored, Manner::Named).await?;
+            self.check_undone_deletes(&chosen, &stored, RestoreMode::Named).await?;
         }
 
         let directory = TargetDirectory::open(&storage.bucket, &storage.clock).await?;
-        let restore = async |(tenant, versions): &(TenantId, Vec<Version<'_>>)| {
+        let restore = async |(tenant, versions): &(TenantId, Vec<PartVersion<'_>>)| {
             Box::pin(self.restore_tenant(tenant, versions, &directory, None)).await
         };
         outcomes.extend(stream::iter(&chosen).map(restore).buffer_unordered(TENANTS_AT_ONCE).collect::<Vec<_>>().await);
-        // The record tells the next backup to accept a changed catalog. Write it only in the installation that this backup belongs to, so
-        // that another one cannot overwrite the backup unnoticed.
+        // The record of a restore makes the next backup run accept a changed catalog. Write it only in the installation that this backup
+        // belongs to, so that a different installation cannot overwrite the backup unnoticed.
         if newest.source.is_empty() || self.is_storage_of(newest) {
             self.record_restores(outcomes.iter()).await?;
         }
         self.conclude(&outcomes)
     }
 
-    /// Returns the states of a tenant from which it is restored, the newest first.
-    async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<Version<'_>>> {
+    /// Returns the copies of a tenant that the restore reads, newest first.
+    async fn choose_versions(&self, tenant: &TenantId) -> anyhow::Result<Vec<PartVersion<'_>>> {
         let Restore { at_ms, undo, .. } = self.request;
         let mut versions = self.history.list_versions(tenant.as_str());
         let newest = versions.last().with_context(|| format!("the source has no tenant {tenant}"))?.manifest;
-        // The snapshots of an installation that `--replace` has overwritten are only taken on request.
+        // Snapshots of an installation that was overwritten with `--replace` are used only if `--at` selects them.
         versions.retain(|version| at_ms.is_some() || version.manifest.installation == newest.installation);
 
         // Only `--undo` needs to know which deletes each snapshot has.
@@ -71,7 +74,7 @@ impl Run<'_> {
             if needs_deletes {
                 match self.history.read_tenant(tenant, version.part).await {
                     Ok((_, documents)) => deletes.add(&group_by_delete(documents)),
-                    Err(error) if is_lost(&error) => continue,
+                    Err(error) if is_missing_or_damaged(&error) => continue,
                     Err(error) => return Err(error),
                 }
             }
@@ -81,10 +84,10 @@ impl Run<'_> {
         let mut stored = KnownDeletes::default();
         for name in BTreeSet::from([tenant, self.request.target_of(tenant)]).into_iter().filter(|_| needs_deletes) {
             let listed = self.request.storage.list_deletes(name).await?;
-            stored.add(&group_by_delete(listed.into_iter().map(Object::listed)));
+            stored.add(&group_by_delete(listed.into_iter().map(IndexEntry::from_listing)));
         }
 
-        let wish = Wish { tenant, at_ms: *at_ms, undo: &undo.deletes, stored: &stored };
-        Ok(choose(&candidates, wish)?.into_iter().map(|position| readable[position]).collect())
+        let criteria = SnapshotCriteria { tenant, at_ms: *at_ms, undo: &undo.deletes, stored: &stored };
+        Ok(choose(&candidates, criteria)?.into_iter().map(|position| readable[position]).collect())
     }
 }

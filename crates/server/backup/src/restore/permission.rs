@@ -1,7 +1,7 @@
-//! Decides whether a tenant may get the profiles of a snapshot (docs/design/backup.md#lives). It does no I/O.
+//! Decides whether the profiles of a snapshot may be restored into a tenant (docs/design/backup.md#lives). It does no I/O.
 //!
-//! A name can have been used by several customers, and one customer's profiles can have moved to another life or name by a restore. One
-//! customer must never get the profiles of another, so the name alone decides nothing.
+//! Several customers can have used the same tenant name, and a restore can have moved a customer's profiles to another tenant. One customer
+//! must never get the profiles of another, so equal names are not sufficient.
 
 use std::collections::BTreeSet;
 
@@ -13,10 +13,10 @@ use flamelake_model::{TenantId, TenantLife};
 
 use crate::objects::Digest;
 
-/// Release 0.3.0 recorded no origins. It committed restored blocks in logs whose names begin like this.
+/// The prefix of the log names under which release 0.3.0 committed restored blocks. That release did not record where the blocks came from.
 const LEGACY_LOG_PREFIX: &str = "@restore/";
 
-/// One life of a name, in a snapshot or in the storage.
+/// A tenant with its settings and catalog, in a snapshot or in the storage. A tenant that reuses the name of an erased one is a new *life*.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Life<'a> {
     pub(super) tenant: &'a TenantId,
@@ -24,16 +24,17 @@ pub(super) struct Life<'a> {
     pub(super) catalog: &'a CatalogState,
 }
 
-/// How another life is related to the one in a snapshot.
+/// How a tenant is related to the tenant in a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Kinship {
-    /// It has the same name and number.
+    /// Both have the same name and the same life number.
     Same,
-    /// A restore has given it profiles of the same customer. The deletes that it had before that restore do not apply to these profiles.
+    /// The tenant has received the same customer's profiles through a restore. Its deletes from before that restore do not apply to these
+    /// profiles.
     Heir {
         earlier_deletes: BTreeSet<Ulid>,
     },
-    /// Release 0.3.0 has restored something into this name. That is enough to respect its deletes, but not to give it more profiles.
+    /// Release 0.3.0 has restored unknown data into this tenant. Its deletes are applied, but it is not trusted to be the same customer.
     PossibleHeir,
     Unrelated,
 }
@@ -43,7 +44,7 @@ impl Life<'_> {
         TenantLife { tenant: self.tenant.clone(), number: self.settings.life() }
     }
 
-    /// `self` is the life in the snapshot.
+    /// Returns how `other` is related to `self`, which must be the tenant in the snapshot.
     pub(super) fn find_kinship(self, other: Life<'_>) -> Kinship {
         let heir = |earlier_deletes: &BTreeSet<Ulid>| Kinship::Heir { earlier_deletes: earlier_deletes.clone() };
         if let Some(origin) = other.settings.find_origin(&self.id()) {
@@ -52,7 +53,8 @@ impl Life<'_> {
         if other.id() == self.id() {
             return Kinship::Same;
         }
-        // The snapshot itself can be of a restored life. Then its source and other heirs of that source are the same customer.
+        // The snapshot's tenant may itself have been restored. Its source, and other tenants restored from that source, are the same
+        // customer.
         for (ancestor, _) in self.settings.list_origins() {
             if let Some(origin) = other.settings.find_origin(&ancestor) {
                 return heir(&origin.earlier_deletes);
@@ -76,39 +78,40 @@ impl Life<'_> {
 
 /// Release 0.3.0 named the log of a restore after the checksum of the snapshot's catalog.
 fn name_legacy_log(catalog: &CatalogState) -> String {
-    let sha256 = Digest::of(&catalog.to_checkpoint()).sha256;
+    let sha256 = Digest::from_content(&catalog.to_checkpoint()).sha256;
     format!("{LEGACY_LOG_PREFIX}{}", Ulid(u128::from_str_radix(&sha256[..32], 16).unwrap_or_default()))
 }
 
-/// What a restore has found out about its target.
+/// The facts about the target tenant that decide whether a restore may write to it.
 #[derive(Clone, Debug)]
 pub(super) struct Target<'a> {
     pub(super) name: &'a TenantId,
     pub(super) settings: &'a TenantSettings,
     pub(super) kinship: Kinship,
-    /// Whether it has the name of the snapshot's tenant.
+    /// Whether the target has the same name as the snapshot's tenant.
     pub(super) has_same_name: bool,
-    /// Whether its data is known to be in the installation of which the snapshot was taken. Another one can have the same names.
+    /// Whether the target is known to be in the installation that the snapshot was taken from. Other installations can use the same tenant
+    /// names.
     pub(super) is_in_same_installation: bool,
     pub(super) has_profiles: bool,
     pub(super) has_tokens: bool,
-    /// Whether the operator has said with `--undo tenant:NAME` that the name still belongs to the same customer.
+    /// Whether the operator has confirmed with `--undo tenant:NAME` that the name still belongs to the same customer.
     pub(super) is_removal_undone: bool,
 }
 
-/// Why a target may get the profiles.
+/// The reason why a restore may write to the target tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Relation {
-    /// The snapshot was taken of it.
+    /// The target is the tenant that the snapshot was taken from.
     Itself,
-    /// An earlier restore has given it profiles of the same customer.
+    /// The target has received the same customer's profiles through an earlier restore.
     Heir,
-    /// It has no profiles.
+    /// The target has no profiles.
     Empty,
 }
 
 impl Target<'_> {
-    /// The error says what the operator can do instead.
+    /// Returns why the restore may write to this tenant, or an error that explains what the operator can do instead.
     pub(super) fn judge(&self) -> anyhow::Result<Relation> {
         let name = self.name;
         if self.settings.is_being_removed() {
@@ -116,11 +119,11 @@ impl Target<'_> {
                 "the tenant {name} is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {name}"
             );
         }
-        if self.settings.is_erased() && !self.settings.has_receipt() {
-            bail!("the tenant {name} is being erased: wait for the receipt, and try again");
+        if self.settings.is_erased() && !self.settings.is_erasure_complete() {
+            bail!("the tenant {name} is being erased: wait until the erasure has finished, and try again");
         }
-        // After the receipt, the record describes a life that has ended, and the restore begins the next one.
-        let kinship = if self.settings.has_receipt() { &Kinship::Unrelated } else { &self.kinship };
+        // Once the erasure has finished, the record describes the old tenant, and the restore creates a new tenant with that name.
+        let kinship = if self.settings.is_erasure_complete() { &Kinship::Unrelated } else { &self.kinship };
         match kinship {
             Kinship::Heir { .. } => Ok(Relation::Heir),
             Kinship::Same if self.is_in_same_installation => Ok(Relation::Itself),
@@ -132,7 +135,7 @@ impl Target<'_> {
                 if self.has_same_name && self.has_tokens && !self.is_removal_undone =>
             {
                 bail!(
-                    "it was removed, and its name has new tokens, which would read the restored profiles. \
+                    "the tenant was removed, and its name has new tokens, which could read the restored profiles. \
                      If they belong to the same customer, add --undo tenant:{name}. Otherwise use --as NAME"
                 )
             }
@@ -147,7 +150,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Each of the `origins` is a life, and whether its restore is complete.
+    /// Builds the settings of a tenant. Each entry of `origins` is the source of a restore, and whether that restore is complete.
     pub(in crate::restore) fn settings(life: u64, state: &str, origins: &[(&str, bool)]) -> TenantSettings {
         let origins =
             origins.iter().map(|(life, is_complete)| ((*life).to_owned(), json!({"is_complete": is_complete})));
@@ -156,7 +159,8 @@ pub(super) mod tests {
         serde_json::from_value(record).unwrap()
     }
 
-    /// Restores life 1 of `acme`, which was itself restored from life 0. `facts` has the words of those facts that are true.
+    /// Decides about restoring life 1 of `acme`, which was itself restored from life 0. `facts` lists the conditions that are true, as
+    /// words.
     fn judge(name: &str, target: &TenantSettings, facts: &str) -> Result<Relation, String> {
         let acme = TenantId::parse("acme").unwrap();
         let name = TenantId::parse(name).unwrap();
@@ -208,7 +212,10 @@ pub(super) mod tests {
     #[test]
     fn each_state_of_a_removal_has_its_own_advice() {
         expect_refusal(judge("acme", &settings(1, "removing", &[]), "installation profiles"), "tenants resume acme");
-        expect_refusal(judge("acme", &settings(1, "erasing", &[]), "installation"), "wait for the receipt");
+        expect_refusal(
+            judge("acme", &settings(1, "erasing", &[]), "installation"),
+            "wait until the erasure has finished",
+        );
         assert_eq!(judge("acme", &settings(1, "removed", &[]), "installation"), Ok(Relation::Empty));
     }
 }

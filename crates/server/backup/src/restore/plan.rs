@@ -1,4 +1,4 @@
-//! Works out how one snapshot of a tenant is restored. It only reads.
+//! Plans the restore of one snapshot of a tenant. This module does not write anything.
 
 use std::collections::BTreeSet;
 
@@ -12,43 +12,43 @@ use super::deletes::{Delete, KnownDeletes, StoredDeletes, group_by_delete};
 use super::permission::{Kinship, Life, Relation, Target};
 use super::snapshot::TenantSnapshot;
 use super::{Restore, Run};
-use crate::history::Version;
-use crate::index::Object;
+use crate::history::PartVersion;
+use crate::index::IndexEntry;
 
-/// Has an object for each tenant whose catalog a restore has begun to write, so that it may overwrite what it finds there.
+/// The folder with a marker for each tenant whose restore is in progress. A repeated restore may overwrite the objects of a marked tenant.
 const RESTORING: &str = "restoring/";
 
 pub(super) fn restoring_key(tenant: &TenantId) -> String {
     format!("{RESTORING}{tenant}")
 }
 
-/// Whether the operator has named the tenant.
+/// Whether selected tenants or a whole installation are being restored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Manner {
+pub(super) enum RestoreMode {
     Named,
-    /// The restore of an installation has already checked that the storage may get its tenants.
+    /// A whole installation is restored. The storage has already been checked for conflicting tenants.
     Installation,
 }
 
-/// Which profiles of the snapshot the target must hold afterwards. Those of applied deletes are left out in both cases.
+/// Which profiles of the snapshot are restored. Profiles that a later delete matches are always left out, unless that delete is undone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Scope {
     All,
-    /// Those that the deletes match which `--undo` names.
+    /// Only the profiles that were removed by the deletes given to `--undo`.
     Undone,
 }
 
-/// How the blocks reach the storage.
+/// How the restored blocks are added to the tenant's catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Method {
-    /// They keep their ids, and the catalog is written as one checkpoint. That keeps the watermarks, so that a log which turns up later
-    /// is not replayed from its start. It requires that no server runs, and that the storage has nothing of the tenant.
+    /// The blocks keep their ids, and the catalog is written as one checkpoint. This preserves the watermarks, so a write-ahead log that is
+    /// found later is not replayed from its start. It requires that no server runs, and that the storage has no data of the tenant.
     Checkpoint,
     /// The missing rows are committed as new blocks.
     Additions,
 }
 
-/// All that is decided before anything is written.
+/// The decisions for restoring one snapshot of a tenant, which are made before anything is written.
 #[derive(Debug)]
 pub(super) struct Plan {
     pub(super) snapshot: TenantSnapshot,
@@ -56,15 +56,15 @@ pub(super) struct Plan {
     pub(super) relation: Relation,
     /// The deletes whose rows the snapshot may still hold, the oldest first.
     pub(super) deletes: Vec<Delete>,
-    /// The deletes of an empty target that have nothing to do with the snapshot.
+    /// The target's deletes that predate its first restore from this customer, and so do not apply to the restored profiles.
     pub(super) earlier_deletes: BTreeSet<Ulid>,
-    /// Whether the storage still has the life of the snapshot, and so knows all its deletes.
+    /// Whether the snapshot's tenant still exists in the storage, so that all its later deletes are known.
     pub(super) knows_all_deletes: bool,
     pub(super) scope: Scope,
     pub(super) method: Method,
 }
 
-/// What the storage has under one name.
+/// The current state of a tenant in the storage.
 #[derive(Debug)]
 pub(super) struct StoredTenant {
     pub(super) name: TenantId,
@@ -72,7 +72,7 @@ pub(super) struct StoredTenant {
     pub(super) has_record: bool,
     catalog: CatalogState,
     pub(super) deletes: BTreeSet<Ulid>,
-    /// Whether it has no objects, apart from those of an interrupted restore that no server has used.
+    /// Whether the tenant has no objects, apart from those of an interrupted restore that no server has used.
     is_unused: bool,
 }
 
@@ -83,22 +83,22 @@ impl StoredTenant {
 }
 
 impl Run<'_> {
-    /// `directory` is that of the storage.
+    /// Plans the restore of one copy of a tenant. `directory` must be the directory of the storage, not of the backup.
     pub(super) async fn plan(
         &self,
         tenant: &TenantId,
-        version: Version<'_>,
+        version: PartVersion<'_>,
         directory: &DirectoryCopy,
-        manner: Manner,
+        mode: RestoreMode,
     ) -> anyhow::Result<Plan> {
         let snapshot = self.open_snapshot(tenant, version).await?;
         let target = self.inspect(self.request.target_of(tenant), directory).await?;
-        let can_write_catalog = self.sign_of_use.is_none() && target.name == *tenant && target.is_unused;
+        let can_write_catalog = self.evidence_of_use.is_none() && target.name == *tenant && target.is_unused;
         let method = if can_write_catalog { Method::Checkpoint } else { Method::Additions };
         let kinship = snapshot.life().find_kinship(target.life());
-        let relation = match manner {
-            Manner::Installation => Relation::Itself,
-            Manner::Named => {
+        let relation = match mode {
+            RestoreMode::Installation => Relation::Itself,
+            RestoreMode::Named => {
                 let facts = Target {
                     name: &target.name,
                     settings: &target.settings,
@@ -136,13 +136,13 @@ impl Run<'_> {
             };
             stored.extend(ignored.map(|ignored| StoredDeletes { tenant: tenant.clone(), ignored }));
         }
-        let deletes = self.read_deletes(&snapshot, version, &stored).await.context("read its deletes")?;
+        let deletes = self.read_deletes(&snapshot, version, &stored).await.context("read the tenant's deletes")?;
 
-        // If the delete ran in the target itself, the operator wants back only what it has removed, not the whole snapshot.
+        // If the delete ran in the target itself, restore only the profiles that it removed, not the whole snapshot.
         let named = Vec::from_iter(deletes.iter().filter(|delete| delete.is_named));
         let undoes_own_deletes = !named.is_empty() && named.iter().all(|delete| target.deletes.contains(&delete.id));
         let is_established = relation != Relation::Empty && !target.settings.has_unfinished_restore();
-        let is_undo = manner == Manner::Named && method == Method::Additions && is_established && undoes_own_deletes;
+        let is_undo = mode == RestoreMode::Named && method == Method::Additions && is_established && undoes_own_deletes;
         let scope = if is_undo { Scope::Undone } else { Scope::All };
         Ok(Plan { snapshot, target, relation, deletes, earlier_deletes: ignored, knows_all_deletes, scope, method })
     }
@@ -152,7 +152,7 @@ impl Run<'_> {
         let is_unused = self.is_unused(name).await?;
         let catalog = if is_unused { CatalogState::default() } else { storage.catalog.read_repaired(name).await?.0 };
         let mut known = KnownDeletes::default();
-        known.add(&group_by_delete(storage.list_deletes(name).await?.into_iter().map(Object::listed)));
+        known.add(&group_by_delete(storage.list_deletes(name).await?.into_iter().map(IndexEntry::from_listing)));
         Ok(StoredTenant {
             name: name.clone(),
             settings: directory.settings_of(name),
@@ -169,13 +169,13 @@ impl Run<'_> {
         if storage.bucket.head(&restoring_key(tenant)).await?.is_some() && !storage.catalog.has_commits(tenant).await? {
             return Ok(true);
         }
-        // Some stores list a folder after it was emptied.
+        // Check the objects too, because some object stores still list a folder after it was emptied.
         let folder = format!("tenants/{tenant}/");
         Ok(storage.bucket.list_folders(&folder).await?.is_empty() || storage.bucket.list(&folder).await?.is_empty())
     }
 
     fn has_profiles(&self, target: &StoredTenant, kinship: &Kinship, method: Method) -> bool {
-        // The rows in the logs of a stopped storage are the tenant's own. They are replayed from the restored watermarks on.
+        // Log rows of the same tenant in a stopped storage do not count. They will be replayed on top of the restored watermarks.
         let are_logs_its_own = method == Method::Checkpoint && *kinship == Kinship::Same;
         let has_logged_rows = self.storage_logs.has_rows_above(&target.name, &target.catalog);
         !target.catalog.blocks.is_empty() || (has_logged_rows && !are_logs_its_own)
@@ -183,21 +183,26 @@ impl Run<'_> {
 
     /// Whether the storage's tenant is in the installation of which the snapshot was taken. The tenant must have some data there, because
     /// an empty storage at the old address is a new installation.
-    fn is_in_same_installation(&self, stored: &StoredTenant, snapshot: &TenantSnapshot, version: Version<'_>) -> bool {
+    fn is_in_same_installation(
+        &self,
+        stored: &StoredTenant,
+        snapshot: &TenantSnapshot,
+        version: PartVersion<'_>,
+    ) -> bool {
         let has_data = !stored.is_unused || self.storage_logs.has_rows_above(&stored.name, &stored.catalog);
-        // The names of the ingesters' logs have random parts, so another installation knows none of them.
+        // Log names contain random ids, so a shared log proves that both are the same installation.
         let stored_logs = stored.catalog.log_ends();
         let is_stored = |log: &String| stored_logs.contains_key(log) || self.storage_logs.has_log(&stored.name, log);
         let shares_log = snapshot.catalog.covered.keys().any(|log| !log.starts_with('@') && is_stored(log));
         has_data && (shares_log || self.is_storage_of(version.manifest))
     }
 
-    /// Fails if `--undo` names a delete that no chosen snapshot is affected by. A misspelt id must fail before anything is written.
+    /// Fails if a delete given to `--undo` affects none of the chosen snapshots. This catches a misspelt id before anything is written.
     pub(super) async fn check_undone_deletes(
         &self,
-        chosen: &[(TenantId, Vec<Version<'_>>)],
+        chosen: &[(TenantId, Vec<PartVersion<'_>>)],
         directory: &DirectoryCopy,
-        manner: Manner,
+        mode: RestoreMode,
     ) -> anyhow::Result<()> {
         let mut unknown = self.request.undo.deletes.clone();
         let mut first_error = None;
@@ -206,7 +211,7 @@ impl Run<'_> {
                 if unknown.is_empty() {
                     return Ok(());
                 }
-                match Box::pin(self.plan(tenant, *version, directory, manner)).await {
+                match Box::pin(self.plan(tenant, *version, directory, mode)).await {
                     Ok(plan) => unknown.retain(|id| plan.deletes.iter().all(|delete| delete.id != *id)),
                     Err(error) => drop(first_error.get_or_insert(error.context(tenant.to_string()))),
                 }

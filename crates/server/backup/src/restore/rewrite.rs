@@ -1,4 +1,5 @@
-//! Takes rows out of a snapshot's block before it reaches the storage. The compactor's own code rewrites it in a temporary folder.
+//! Removes rows from a snapshot's block before it is copied to the storage. The block is rewritten in a temporary folder with the
+//! compactor's code.
 
 use std::collections::BTreeMap;
 
@@ -10,17 +11,17 @@ use flamelake_model::{Labels, ProfileId};
 use super::deletes::Delete;
 use super::snapshot::LocatedBlock;
 use super::transfer::Transfer;
-use crate::{Place, Progress, Report};
+use crate::{Place, Progress, Reporter};
 
-/// The memory for the rows of one rewrite.
+/// Maximum memory for buffered rows in one rewrite.
 const ROWS_BYTES_MAX: u64 = 32 << 20;
 
-/// What the deletes leave of a block.
+/// The result of applying deletes to a block.
 #[derive(Debug)]
-pub(super) struct Rest {
-    /// `None` if no row is left.
+pub(super) struct DeleteResult {
+    /// The remaining block, or `None` if all rows were deleted.
     pub(super) block: Option<LocatedBlock>,
-    /// What the deletes have recorded for their receipts, by key.
+    /// The objects, by key, in which the deletes have recorded what they removed. The receipts of the deletes are built from them.
     pub(super) records: Vec<(String, Bytes)>,
 }
 
@@ -31,7 +32,7 @@ impl Transfer<'_> {
         applied.filter(move |delete| delete.reaches(block) && delete.predicate.may_match(block))
     }
 
-    pub(super) async fn apply_deletes(&self, source: &LocatedBlock) -> anyhow::Result<Rest> {
+    pub(super) async fn apply_deletes(&self, source: &LocatedBlock) -> anyhow::Result<DeleteResult> {
         let tenant = &source.tenant;
         let mut rest = Some(source.clone());
         let mut folder = None;
@@ -54,7 +55,7 @@ impl Transfer<'_> {
                 records.push((entry.key, content));
             }
         }
-        Ok(Rest { block: rest, records })
+        Ok(DeleteResult { block: rest, records })
     }
 
     /// Returns a block with only these profiles.
@@ -89,6 +90,6 @@ impl Transfer<'_> {
 /// Copies a block to a new temporary folder, because a rewrite stores its result beside its source.
 async fn stage(block: &LocatedBlock) -> anyhow::Result<LocatedBlock> {
     let folder = Place::temporary(&block.place.clock)?;
-    block.open().await?.copy_to(&folder.bucket, Report::silent(&Progress::default())).await?;
+    block.open().await?.copy_to(&folder.bucket, Reporter::silent(&Progress::default())).await?;
     Ok(LocatedBlock::new(&folder, &block.tenant, &block.meta))
 }

@@ -1,4 +1,4 @@
-//! What one snapshot has of one tenant.
+//! Opens the copy of one tenant in a snapshot.
 
 use std::sync::Arc;
 
@@ -10,12 +10,12 @@ use flamelake_model::TenantId;
 
 use super::Run;
 use super::permission::Life;
-use crate::history::Version;
-use crate::index::Object;
-use crate::objects::is_lost;
+use crate::history::PartVersion;
+use crate::index::IndexEntry;
+use crate::objects::is_missing_or_damaged;
 use crate::spool::Spool;
 use crate::stored_block::StoredBlock;
-use crate::{Place, Progress, Report, show_time};
+use crate::{Place, Progress, Reporter, format_timestamp};
 
 /// A tenant's catalog, blocks and documents at one time.
 #[derive(Debug)]
@@ -25,10 +25,10 @@ pub(super) struct TenantSnapshot {
     pub(super) settings: TenantSettings,
     pub(super) catalog: CatalogState,
     pub(super) blocks: Vec<LocatedBlock>,
-    pub(super) documents: Vec<Object>,
+    pub(super) documents: Vec<IndexEntry>,
 }
 
-/// A block, and where its files are.
+/// A block together with the location of its files.
 #[derive(Clone, Debug)]
 pub(super) struct LocatedBlock {
     pub(super) place: Place,
@@ -56,14 +56,16 @@ impl Run<'_> {
     pub(super) async fn open_snapshot(
         &self,
         tenant: &TenantId,
-        version: Version<'_>,
+        version: PartVersion<'_>,
     ) -> anyhow::Result<TenantSnapshot> {
         let backup = self.request.backup;
         let at_ms = version.date().at_ms;
         let (mut catalog, documents) = match self.history.read_tenant(tenant, version.part).await {
-            Err(error) if is_lost(&error) => {
-                let advice =
-                    format!("its snapshot of {} is damaged: choose an earlier snapshot with --at", show_time(at_ms));
+            Err(error) if is_missing_or_damaged(&error) => {
+                let advice = format!(
+                    "the snapshot of {} is damaged: choose an earlier snapshot with --at",
+                    format_timestamp(at_ms)
+                );
                 return Err(error).context(advice);
             }
             read => read?,
@@ -74,7 +76,7 @@ impl Run<'_> {
         Ok(TenantSnapshot { tenant: tenant.clone(), at_ms, settings, catalog, blocks, documents })
     }
 
-    /// Writes the logged rows that `catalog` lacks into blocks of a temporary folder, and adds these to it.
+    /// Builds temporary blocks from the write-ahead log rows that `catalog` does not cover, and adds the blocks to `catalog`.
     pub(super) async fn build_logged_blocks(
         &self,
         logs: &Spool,
@@ -86,7 +88,7 @@ impl Run<'_> {
         }
         let before = catalog.clone();
         let folder = Place::temporary(&self.request.storage.clock)?;
-        logs.write_blocks(tenant, catalog, &folder, Report::silent(&Progress::default())).await?;
+        logs.write_blocks(tenant, catalog, &folder, Reporter::silent(&Progress::default())).await?;
         let new = catalog.blocks.values().filter(|meta| !before.blocks.contains_key(&meta.ulid));
         Ok(new.map(|meta| LocatedBlock::new(&folder, tenant, meta)).collect())
     }

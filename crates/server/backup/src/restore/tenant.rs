@@ -1,8 +1,9 @@
-//! The steps of one tenant's restore: plan, admit, write, count. Its faults are its own, and do not affect other tenants.
+//! Restores one tenant in four steps: plan, create or update the tenant's record, write the data, and verify the count. A failure does not
+//! affect other tenants.
 
 use std::collections::BTreeSet;
 
-use flamelake_admin::{Arrival, DirectoryCopy, TargetDirectory, TenantSettings};
+use flamelake_admin::{DirectoryCopy, RestoreAdmission, TargetDirectory, TenantSettings};
 use flamelake_catalog::delete_objects::{UNDONE, Undone, encode};
 use flamelake_model::{TenantId, TenantLife};
 
@@ -10,35 +11,35 @@ use super::census::Census;
 use super::comparison::Tally;
 use super::deletes::delete_key;
 use super::permission::Relation;
-use super::plan::{Manner, Method, Plan, Scope, restoring_key};
+use super::plan::{Method, Plan, RestoreMode, Scope, restoring_key};
 use super::transfer::{Faults, Transfer};
-use super::{Restore, Restored, Run, TenantOutcome};
-use crate::history::Version;
+use super::{Restore, RestoreCounts, Run, TenantOutcome};
+use crate::history::PartVersion;
 use crate::objects::put;
-use crate::{Event, show_time};
+use crate::{Event, format_timestamp};
 
-/// What the restore of a whole installation has done about the directory.
+/// The state of the storage's directory during the restore of a whole installation.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RestoredDirectory<'a> {
     /// The records that the storage has now.
     pub(super) records: &'a DirectoryCopy,
-    /// Whether they are the storage's own, and may lack the limits of the restored tenants.
+    /// Whether the storage has kept its own records, which may lack the limits of the restored tenants.
     pub(super) is_own: bool,
     /// Whether the usage records were restored too. They already include the restored profiles.
     pub(super) has_usage: bool,
 }
 
 impl Run<'_> {
-    /// `installation` is `None` if the operator has named the tenant.
+    /// Restores one tenant from the given copies. `installation` is `None` if only selected tenants are restored.
     pub(super) async fn restore_tenant(
         &self,
         tenant: &TenantId,
-        versions: &[Version<'_>],
+        versions: &[PartVersion<'_>],
         directory: &TargetDirectory,
         installation: Option<RestoredDirectory<'_>>,
     ) -> TenantOutcome {
         let faults = Faults::new(self.request.report, tenant);
-        let mut restored = Restored::default();
+        let mut restored = RestoreCounts::default();
         let mut is_undo = false;
         for version in versions {
             match Box::pin(self.restore_version(*version, directory, installation, &faults)).await {
@@ -53,7 +54,7 @@ impl Run<'_> {
             }
         }
         if is_undo && restored.expected == 0 && faults.is_empty() {
-            let why = "no profile has come back. Either the snapshot has none that the delete has removed, or another delete matches them too";
+            let why = "no profile was restored. Either the snapshot does not contain the deleted profiles, or another delete matches them too";
             faults.add("undo", why);
         }
         TenantOutcome {
@@ -64,17 +65,17 @@ impl Run<'_> {
 
     async fn restore_version(
         &self,
-        version: Version<'_>,
+        version: PartVersion<'_>,
         directory: &TargetDirectory,
         installation: Option<RestoredDirectory<'_>>,
         faults: &Faults<'_>,
-    ) -> anyhow::Result<(Restored, Scope)> {
+    ) -> anyhow::Result<(RestoreCounts, Scope)> {
         let tenant = faults.tenant;
         let plan = match installation {
-            Some(installation) => self.plan(tenant, version, installation.records, Manner::Installation).await?,
+            Some(installation) => self.plan(tenant, version, installation.records, RestoreMode::Installation).await?,
             None => {
                 let stored = DirectoryCopy::read(&self.request.storage.bucket).await?;
-                let plan = self.plan(tenant, version, &stored, Manner::Named).await?;
+                let plan = self.plan(tenant, version, &stored, RestoreMode::Named).await?;
                 self.report_source(&plan, &stored);
                 plan
             }
@@ -101,10 +102,11 @@ impl Run<'_> {
         if faults.is_empty() {
             transfer.finish().await?;
         }
-        Ok((Restored { expected: tally.expected, found: tally.found }, plan.scope))
+        Ok((RestoreCounts { expected: tally.expected, found: tally.found }, plan.scope))
     }
 
-    /// Gives the target its life and limits before it has blocks that the default retention would remove. Returns its settings.
+    /// Creates or updates the target's record, and returns its settings. This must precede the blocks, which the default retention could
+    /// otherwise remove.
     async fn admit(
         &self,
         plan: &Plan,
@@ -112,44 +114,45 @@ impl Run<'_> {
         installation: Option<RestoredDirectory<'_>>,
     ) -> anyhow::Result<TenantSettings> {
         let Plan { snapshot, target, relation, .. } = plan;
-        // A tenant that exists keeps its limits as they are. The operator may have changed them because they were wrong.
+        // An existing tenant keeps its current limits, because the operator may have corrected them after the snapshot.
         let lacks_settings = !target.has_record && snapshot.settings != TenantSettings::default();
-        let gives_settings = match installation {
+        let inherits_settings = match installation {
             Some(installation) => installation.is_own && !target.settings.is_being_removed(),
             None => *relation == Relation::Empty || lacks_settings,
         };
-        if plan.scope == Scope::Undone || !(gives_settings || *relation == Relation::Heir) {
+        if plan.scope == Scope::Undone || !(inherits_settings || *relation == Relation::Heir) {
             return Ok(target.settings.clone());
         }
 
-        let arrival = Arrival {
+        let admission = RestoreAdmission {
             target: &target.name,
             seen: &target.settings,
             source: &snapshot.life().id(),
             settings: &snapshot.settings,
-            gives_settings,
+            inherits_settings,
             is_suspended: self.was_suspended(plan),
             earlier_deletes: plan.earlier_deletes.clone(),
-            action: format!("restore {} from the snapshot of {}", snapshot.tenant, show_time(snapshot.at_ms)),
+            action: format!("restore {} from the snapshot of {}", snapshot.tenant, format_timestamp(snapshot.at_ms)),
         };
-        let settings = directory.admit(&arrival).await?;
+        let settings = directory.admit(&admission).await?;
         let name = &target.name;
         self.request.report.note(format!(
-            "{name}: its retention is {}. The backup has no limits from runtime-config.file, and tokens come only with a whole restore",
-            settings.retention_text().unwrap_or("that of the configuration")
+            "{name}: its retention is {}. Limits from runtime-config.file are not in the backup, and tokens are restored only by a full restore",
+            settings.retention_text().unwrap_or("the server's configured value")
         ));
         if settings.is_suspended() {
-            self.request
-                .report
-                .note(format!("{name}: it is suspended. To end that, run flamelake admin tenants resume {name}"));
+            self.request.report.note(format!(
+                "{name}: the tenant is suspended. To resume it, run flamelake admin tenants resume {name}"
+            ));
         }
-        if self.sign_of_use.is_some() && settings.has_unfinished_restore() {
+        if self.evidence_of_use.is_some() && settings.has_unfinished_restore() {
             directory.wait_for_servers().await;
         }
         Ok(settings)
     }
 
-    /// A tenant that comes back under its own name stays suspended if it was at any time from the snapshot to its last known state.
+    /// Whether the restored tenant must be suspended: it was suspended in the snapshot, or it keeps its name and was suspended in its last
+    /// known state.
     fn was_suspended(&self, plan: &Plan) -> bool {
         let Plan { snapshot, target, .. } = plan;
         let versions = self.history.list_versions(snapshot.tenant.as_str());
@@ -160,18 +163,18 @@ impl Run<'_> {
         snapshot.settings.is_suspended() || is_suspended_since
     }
 
-    /// Says which snapshot and life a named tenant comes from, and what the backup cannot know.
+    /// Reports which snapshot a tenant is restored from, and warns about later changes that the backup does not contain.
     fn report_source(&self, plan: &Plan, stored: &DirectoryCopy) {
         let report = self.request.report;
         let Plan { snapshot, target, .. } = plan;
         let tenant = &snapshot.tenant;
-        report.note(format!("{tenant}: restoring the snapshot of {}", show_time(snapshot.at_ms)));
+        report.note(format!("{tenant}: restoring the snapshot of {}", format_timestamp(snapshot.at_ms)));
         if let Some(lives) = self.history.describe_lives(tenant.as_str()) {
             report.note(format!("{tenant}: this is life {}, and {lives}", snapshot.settings.life()));
         }
         if target.name != *tenant && stored.settings_of(tenant).is_being_removed() {
             report.note(format!(
-                "{tenant}: it is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {tenant}"
+                "{tenant}: the tenant is being removed, and still has all its data. To keep it, run flamelake admin tenants resume {tenant}"
             ));
         }
         if !plan.knows_all_deletes {
@@ -179,14 +182,16 @@ impl Run<'_> {
             let last = versions.iter().rfind(|version| version.part.settings.life() == snapshot.settings.life());
             let known_ms = last.map_or(snapshot.at_ms, |version| version.date().at_ms);
             report.note(format!(
-                "{tenant}: the backup knows no deletes that this life had after {}: repeat later ones",
-                show_time(known_ms)
+                "{tenant}: deletes of this tenant after {} are not in the backup: repeat them",
+                format_timestamp(known_ms)
             ));
         }
         let retention = snapshot.settings.retention_text();
         if plan.relation == Relation::Itself && target.has_record && target.settings.retention_text() != retention {
-            let retention = retention.unwrap_or("that of the configuration");
-            report.note(format!("{tenant}: it keeps its limits. In the snapshot, its retention was {retention}"));
+            let retention = retention.unwrap_or("the server's configured value");
+            report.note(format!(
+                "{tenant}: the tenant's current limits are kept. In the snapshot, its retention was {retention}"
+            ));
         }
     }
 
@@ -241,11 +246,11 @@ impl Transfer<'_> {
         }
     }
 
-    /// Records that the count was right. None of these records lets a later restore skip its own count.
+    /// Records that the restore is complete and verified. A later restore still counts the profiles again.
     async fn finish(&self) -> anyhow::Result<()> {
         let Restore { storage, report, .. } = self.run.request;
         let Plan { snapshot, deletes, scope, .. } = self.plan;
-        // From now on, no restore applies these deletes to this customer's profiles.
+        // Mark the undone deletes, so that later restores do not apply them to this customer's profiles.
         for delete in deletes.iter().filter(|delete| !delete.is_applied()) {
             let key = delete_key(&self.target.tenant, delete.id, UNDONE);
             if storage.bucket.head(&key).await?.is_none() {
@@ -255,7 +260,7 @@ impl Transfer<'_> {
         }
         match scope {
             Scope::Undone => report.note(format!(
-                "{}: profiles that were pushed between the last snapshot and the delete are in no backup",
+                "{}: profiles that were pushed between the last snapshot and the delete cannot be restored, because no backup has them",
                 self.target.tenant
             )),
             Scope::All if self.settings.has_unfinished_restore() => {

@@ -1,4 +1,4 @@
-//! What the steps share that write and count one snapshot of one tenant.
+//! The state that is shared by the steps which write and verify one snapshot of one tenant.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -10,19 +10,19 @@ use flamelake_model::{TenantId, TenantLife};
 
 use super::Run;
 use super::plan::Plan;
-use crate::Report;
+use crate::Reporter;
 
-/// The faults of one tenant. The restore goes on with the rest of the tenant, and then fails for it.
+/// Collects the errors in the restore of one tenant. The restore continues with the tenant's other data, and fails at the end.
 #[derive(Debug)]
 pub(super) struct Faults<'a> {
-    report: Report<'a>,
+    report: Reporter<'a>,
     pub(super) tenant: &'a TenantId,
-    /// Several steps can stumble over the same block, which is reported only once.
+    /// The items for which an error was reported. Several steps can hit the same damaged block, which is reported only once.
     subjects: RefCell<BTreeSet<String>>,
 }
 
 impl<'a> Faults<'a> {
-    pub(super) fn new(report: Report<'a>, tenant: &'a TenantId) -> Self {
+    pub(super) fn new(report: Reporter<'a>, tenant: &'a TenantId) -> Self {
         Self { report, tenant, subjects: RefCell::default() }
     }
 
@@ -41,27 +41,27 @@ impl<'a> Faults<'a> {
     }
 }
 
-/// The restore of one snapshot into one tenant, once it is planned and admitted.
+/// The restore of one snapshot into one tenant, after it has been planned and the tenant's record has been written.
 #[derive(Debug)]
 pub(super) struct Transfer<'a> {
     pub(super) run: &'a Run<'a>,
     pub(super) directory: &'a TargetDirectory,
     pub(super) plan: &'a Plan,
-    /// The life that gets the profiles.
+    /// The tenant that receives the profiles.
     pub(super) target: TenantLife,
     pub(super) settings: TenantSettings,
     pub(super) faults: &'a Faults<'a>,
 }
 
 impl Transfer<'_> {
-    pub(super) fn open_credit(&self) -> RestoreCredit {
-        self.directory.open_credit(self.target.clone(), self.run.request.storage.catalog.clone())
+    pub(super) fn new_restore_credit(&self) -> RestoreCredit {
+        self.directory.new_restore_credit(self.target.clone(), self.run.request.storage.catalog.clone())
     }
 
-    /// Fails if the target has been removed since it was admitted.
+    /// Fails if the target tenant has been erased since its restore began.
     pub(super) async fn check_life(&self) -> anyhow::Result<()> {
         let now = self.directory.read_settings(&self.target.tenant).await?;
-        ensure!(now.life() == self.target.number && !now.is_erased(), "it was removed during its restore");
+        ensure!(now.life() == self.target.number && !now.is_erased(), "the tenant was removed during its restore");
         Ok(())
     }
 }

@@ -1,4 +1,4 @@
-//! The deletes, revocations, suspensions and removals that the operator tells a restore not to apply.
+//! Parses `--undo`: the later deletes, revocations, suspensions and removals that a restore must not apply.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,7 @@ use anyhow::Context as _;
 use flamelake_block::meta::Ulid;
 use flamelake_model::TenantId;
 
-/// What `--undo` names.
+/// The deletes, tokens and tenants that were given to `--undo`.
 #[derive(Clone, Debug, Default)]
 pub struct Undo {
     pub(super) deletes: BTreeSet<Ulid>,
@@ -17,7 +17,7 @@ pub struct Undo {
 impl Undo {
     /// Adds the id of a delete, `token:NAME` or `tenant:NAME`.
     pub fn add(&mut self, text: &str) -> anyhow::Result<()> {
-        // Without a kind, it is the id of a delete.
+        // A value without a prefix is the id of a delete.
         let (kind, name) = text.trim().split_once(':').unwrap_or(("delete", text.trim()));
         let is_known = match kind.to_ascii_lowercase().as_str() {
             "delete" => name.parse().ok().map(|id| self.deletes.insert(id)),
@@ -27,6 +27,6 @@ impl Undo {
         };
         is_known
             .map(drop)
-            .with_context(|| format!("--undo {text:?}: write the id of a delete, token:NAME or tenant:NAME"))
+            .with_context(|| format!("--undo {text:?}: expected the id of a delete, token:NAME or tenant:NAME"))
     }
 }
