@@ -1,4 +1,5 @@
-//! Stores the directory as numbered changes. None is ever deleted, so no number is used twice, and they are the audit trail.
+//! Stores the directory of tenants and tokens as numbered changes. Changes are never deleted, so numbers are never reused, and the changes
+//! serve as the audit trail.
 
 use flamelake_api::roles::inquiry::to_json;
 use flamelake_block::meta::{check_checksum, with_checksum};
@@ -28,13 +29,13 @@ pub(crate) fn version_of(key: &str) -> Option<u64> {
     key.strip_prefix(FOLDER)?.strip_suffix(".json")?.parse().ok()
 }
 
-/// The changes after a known version.
+/// The result of reading the directory changes after a known version.
 #[derive(Debug, Default)]
-pub(crate) struct News {
-    /// The readable changes in their order, from the newest snapshot on.
+pub(crate) struct NewChanges {
+    /// The readable changes in ascending order. If they include full snapshots, the list starts at the newest snapshot.
     pub(crate) changes: Vec<Change>,
     pub(crate) last_version: u64,
-    /// Names a change that is needed, but missing or unreadable.
+    /// Describes a required change that is missing or unreadable, if there is one.
     pub(crate) damage: Option<String>,
 }
 
@@ -47,12 +48,12 @@ pub(crate) async fn read(bucket: &Bucket, version: u64) -> Result<Change, Status
     match serde_json::from_slice::<Change>(&bytes) {
         _ if check_checksum(&bytes) != Some(true) => Err(damaged("is damaged")),
         Ok(change) if (change.format, change.version) == (FORMAT, version) => Ok(change),
-        _ => Err(damaged("has a format that this release does not know")),
+        _ => Err(damaged("has a format that this release does not support")),
     }
 }
 
 /// Reads the changes after the `known` version, or all that are needed if it is `None`. If nothing has changed, this takes one request.
-pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<News, StatusError> {
+pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<NewChanges, StatusError> {
     let marked = match known {
         Some(version) => version,
         None => match bucket.get(VERSION_MARKER).await {
@@ -63,8 +64,10 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
     let listed = bucket.list_after(FOLDER, known.map(key).as_deref()).await.map_err(to_status)?;
     let mut versions = Vec::from_iter(listed.iter().filter_map(|entry| version_of(&entry.key)));
     versions.sort_unstable();
-    let mut news = News { last_version: versions.iter().copied().fold(marked, u64::max), ..News::default() };
+    let mut news =
+        NewChanges { last_version: versions.iter().copied().fold(marked, u64::max), ..NewChanges::default() };
     let mut needed = news.last_version;
+    // Read from newest to oldest, and stop at the first full snapshot. `needed` is the newest version that has not been read yet.
     'reading: for some in versions.rchunks(REQUESTS_AT_ONCE) {
         for found in join_all(some.iter().rev().map(|version| read(bucket, *version))).await {
             match found {
@@ -88,11 +91,11 @@ pub(crate) async fn read_after(bucket: &Bucket, known: Option<u64>) -> Result<Ne
     Ok(news)
 }
 
-/// Returns `false` if another writer has taken the version.
+/// Stores a change under its version number. Returns `false` if another writer has already used that number.
 pub(crate) async fn append(bucket: &Bucket, change: &mut Change) -> Result<bool, StatusError> {
     change.format = FORMAT;
     bucket.put_if_absent(&key(change.version), with_checksum(&to_json(change)).into()).await.map_err(to_status)?;
-    // Read the change back instead of trusting the put. After a lost response, its retry reports that the name is taken.
+    // Read the change back instead of trusting the put. If the response was lost, the retry reports that the key already exists.
     Ok(read(bucket, change.version).await?.id == change.id)
 }
 

@@ -1,4 +1,4 @@
-//! The directory as a backup holds it.
+//! A copy of the directory of tenants and tokens, for backups and restores.
 
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_object_storage::Bucket;
@@ -7,31 +7,31 @@ use flamelake_runtime::clock::{SharedClock, SystemClock};
 use flamelake_wire::admin::TenantState;
 use serde::{Deserialize, Serialize};
 
-use crate::changes::{self, News};
+use crate::changes::{self, NewChanges};
 use crate::directory::Directory;
 use crate::records::{Change, Records, TenantRecord};
 use crate::settings::TenantSettings;
 
 /// The author of the changes that a restore makes.
-pub(crate) const BY_RESTORE: &str = "flamelake admin restore";
+pub(crate) const RESTORE_AUTHOR: &str = "flamelake admin restore";
 
 /// All tenants and tokens at one version.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct DirectoryCopy {
     /// 0 if the directory has never been changed.
     version: u64,
-    /// The id of that change.
+    /// The id of the change that produced this version.
     id: String,
-    /// The first change that a reader needs.
+    /// The version of the oldest change that is needed to rebuild this directory.
     first_version: u64,
     pub(crate) records: Records,
 }
 
 impl DirectoryCopy {
-    /// Fails with `DataLoss` if a server would refuse all tenants because of this directory.
+    /// Reads the directory from a bucket. Fails with `DataLoss` if a required change is missing or damaged.
     #[boxed]
     pub async fn read(bucket: &Bucket) -> Result<Self, StatusError> {
-        let News { changes, damage, .. } = changes::read_after(bucket, None).await?;
+        let NewChanges { changes, damage, .. } = changes::read_after(bucket, None).await?;
         if let Some(why) = damage {
             let message = format!("the tenants and tokens cannot be read, because {why}: see docs/runbooks/storage.md");
             return Err(StatusError::new(ErrorCode::DataLoss, message));
@@ -44,18 +44,18 @@ impl DirectoryCopy {
         Ok(Self { version, id, first_version, records })
     }
 
-    /// A tenant without a record has the default settings.
+    /// Returns a tenant's settings, or the defaults if the tenant has no record.
     pub fn settings_of(&self, tenant: &TenantId) -> TenantSettings {
         TenantSettings(self.records.tenants.get(tenant.as_str()).cloned().unwrap_or_default())
     }
 
     /// Whether the tenant that had these `settings` has been erased since.
-    pub fn has_ended(&self, tenant: &TenantId, settings: &TenantSettings) -> bool {
+    pub fn was_erased_since(&self, tenant: &TenantId, settings: &TenantSettings) -> bool {
         let now = self.settings_of(tenant);
         now.is_erased() || now.life() != settings.life()
     }
 
-    /// Whether a token that is not revoked names the tenant.
+    /// Whether any unrevoked token lists the tenant.
     pub fn has_tokens_of(&self, tenant: &TenantId) -> bool {
         let mut valid = self.records.tokens.values().flatten().filter(|token| token.revoked_at_ms.is_none());
         valid.any(|token| token.tenants.iter().any(|name| name == tenant.as_str()))
@@ -66,35 +66,35 @@ impl DirectoryCopy {
         self.records.tenants.contains_key(tenant.as_str())
     }
 
-    /// Whether both have the same tenants and tokens, whatever their versions.
-    pub fn has_records_of(&self, other: &Self) -> bool {
+    /// Whether both copies have the same tenants and tokens. Their versions are ignored.
+    pub fn has_same_records(&self, other: &Self) -> bool {
         (&self.records.tenants, &self.records.tokens) == (&other.records.tenants, &other.records.tokens)
     }
 
-    /// Whether the key is that of a change after this version.
+    /// Whether `key` belongs to a change that is newer than this copy.
     pub fn is_later_change(&self, key: &str) -> bool {
         changes::version_of(key).is_some_and(|version| version > self.version)
     }
 
-    /// Whether the key is that of a change without which this version cannot be read.
+    /// Whether `key` belongs to a change that is needed to rebuild this copy, or to a newer change.
     pub fn needs_change(&self, key: &str) -> bool {
         changes::version_of(key).is_some_and(|version| version >= self.first_version)
     }
 
-    /// Whether `later`, which was read from `bucket`, has come from this directory by changes.
+    /// Whether `later`, which was read from `bucket`, is this directory or a later version of it.
     #[boxed]
-    pub async fn is_continued_by(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
+    pub async fn is_ancestor_of(&self, later: &Self, bucket: &Bucket) -> Result<bool, StatusError> {
         if self.version == 0 || later.version < self.version {
             return Ok(self.version == 0);
         }
         match changes::read(bucket, self.version).await {
-            // Only a repair makes a directory readable without this change, and it goes on from what the servers knew.
+            // The later directory is readable without this change, so it was repaired. A repair continues from the servers' own copy.
             Err(error) if error.code == ErrorCode::DataLoss => Ok(true),
             read => Ok(read?.id == self.id),
         }
     }
 
-    /// Notes this version outside of `admin/`, as a server does after a change.
+    /// Writes this version to the marker outside `admin/`, as a server does after a change.
     #[boxed]
     pub async fn write_version(&self, bucket: &Bucket) -> Result<(), StatusError> {
         changes::write_version_marker(bucket, self.version).await
@@ -111,7 +111,7 @@ impl DirectoryCopy {
         }
     }
 
-    /// Records that a life has been erased, unless the directory knows that already.
+    /// Records that this life of the tenant has been erased, unless that is already recorded.
     pub fn set_erased(&mut self, tenant: &TenantId, life: u64) {
         let known = self.settings_of(tenant);
         if known.life() < life || (known.life() == life && !known.is_erased()) {
@@ -127,15 +127,15 @@ impl DirectoryCopy {
             .retain(|_, token| token.iter().flat_map(|record| &record.tenants).all(|own| own != tenant.as_str()));
     }
 
-    pub(crate) fn of(records: Records) -> Self {
+    pub(crate) fn from_records(records: Records) -> Self {
         Self { records, ..Self::default() }
     }
 
-    /// Makes these the records of the directory in `bucket`, which no server may use.
+    /// Replaces the records of the directory in `bucket` with these. No server may be using the bucket.
     #[boxed]
     pub async fn store(&self, bucket: &Bucket, clock: &SharedClock, action: &str) -> Result<(), StatusError> {
         let stored = Self::read(bucket).await?;
-        if stored.has_records_of(self) {
+        if stored.has_same_records(self) {
             return stored.write_version(bucket).await;
         }
         let change = Change {
@@ -145,10 +145,10 @@ impl DirectoryCopy {
             ..Change::default()
         };
         let directory = Directory::without_server(bucket, clock)?;
-        match directory.append(BY_RESTORE, action, change).await? {
+        match directory.append(RESTORE_AUTHOR, action, change).await? {
             true => directory.write_version_marker().await,
             false => Err(StatusError::unavailable(
-                "a server or another restore changes the directory: stop it, and try again",
+                "a server or another restore is changing the tenants and tokens: stop it, and try again",
             )),
         }
     }

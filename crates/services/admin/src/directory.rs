@@ -1,4 +1,4 @@
-//! This process's copy of the tenants and tokens. It decides about requests from memory.
+//! This process's in-memory copy of the tenants and tokens, against which requests are authorised.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -16,22 +16,22 @@ use flamelake_wire::admin::TenantState;
 use parking_lot::{Mutex, RwLock};
 use tracing::{error, info};
 
-use crate::changes::{self, News};
+use crate::changes::{self, NewChanges};
 use crate::records::{Change, Records, TenantRecord, TokenRecord};
 use crate::token_keys::{author_of, name_of};
-use crate::visits::Visits;
+use crate::visits::AccessTracker;
 
-/// A change fails after losing this many races in a row.
+/// Maximum number of attempts to store a change while other processes write concurrently.
 const ATTEMPTS_MAX: u32 = 64;
-/// A snapshot follows after this many changes, or after one for each [`RECORDS_PER_CHANGE`] records if that is more.
+/// A full snapshot is stored after this many changes, or after one change per [`RECORDS_PER_CHANGE`] records if that is more.
 const SNAPSHOT_EVERY: usize = 64;
 const RECORDS_PER_CHANGE: usize = 16;
 /// If a change follows another within this time, the background task writes the version marker later. Some object stores allow only one
 /// overwrite of a key per second.
 const MARKER_PAUSE_MS: i64 = 2000;
-/// In a token, this stands for all tenants. Earlier releases also accepted it as the name of one.
+/// The wildcard for all tenants in a token. Earlier releases also accepted it as a tenant name.
 pub(crate) const ALL_TENANTS: &str = "*";
-const MISPLACED_TOKEN: &str = "a token seems to be sent as the tenant or as the user: send it as the password";
+const MISPLACED_TOKEN: &str = "the request seems to send a token as the tenant or user name: send it as the password";
 
 /// The tenants and tokens that operators manage through the API.
 #[derive(Debug)]
@@ -41,7 +41,7 @@ pub struct Directory {
     pub(crate) limits: Arc<TenantLimits>,
     requires_creation: bool,
     pub(crate) state: RwLock<State>,
-    pub(crate) visits: Mutex<Visits>,
+    pub(crate) visits: Mutex<AccessTracker>,
     /// Held while this process writes, so that its own requests do not race.
     writing: tokio::sync::Mutex<()>,
     /// Whether this process has stored a change since it last wrote the version marker.
@@ -50,15 +50,15 @@ pub struct Directory {
 
 #[derive(Debug, Default)]
 pub(crate) struct State {
-    /// `None` until the directory has been read whole.
+    /// The number of the last applied change. `None` until the directory has been read completely.
     pub(crate) version: Option<u64>,
     pub(crate) records: Records,
-    /// The key of each token in the records.
+    /// Maps the hash of each token to its key in `records`.
     pub(crate) keys_by_hash: HashMap<String, Arc<str>>,
     since_snapshot: usize,
     pub(crate) changed_at_ms: i64,
     damage: Option<String>,
-    /// Whether the last attempt to read it failed.
+    /// Whether the last attempt to read the directory failed, so that the records may be outdated.
     pub(crate) is_unconfirmed: bool,
 }
 
@@ -66,8 +66,10 @@ impl State {
     /// Fails if the directory is damaged or has not been read yet. A missed change could be a revocation or a longer retention, so the
     /// records must not be used then.
     pub(crate) fn check(&self) -> Result<(), StatusError> {
-        let why =
-            self.damage.as_deref().or(self.version.is_none().then_some("the bucket has not answered since the start"));
+        let why = self
+            .damage
+            .as_deref()
+            .or(self.version.is_none().then_some("the bucket has not responded since this process started"));
         why.map_or(Ok(()), |why| {
             Err(StatusError::unavailable(format!(
                 "the tenants and tokens cannot be read, because {why}: see docs/runbooks/storage.md"
@@ -82,7 +84,7 @@ impl State {
         Some((key, token))
     }
 
-    /// Whether a tenant header has a word that is stored as a token, and is not the name of a known tenant.
+    /// Whether a tenant header contains the secret of a stored token. Names of known tenants are ignored.
     fn may_contain_token(&self, header: &str) -> bool {
         let is_tenant = |word: &[u8]| str::from_utf8(word).is_ok_and(|name| self.records.tenants.contains_key(name));
         let mut words = list_possible_secrets(header.as_bytes());
@@ -108,19 +110,19 @@ impl Directory {
         Arc::new(Self { bucket, clock, limits, requires_creation, state, visits, writing, is_marker_due })
     }
 
-    /// For commands that read or change the records, and apply no limits.
+    /// Creates a directory for offline commands, which read or change records but do not enforce limits.
     pub(crate) fn without_server(bucket: &Bucket, clock: &SharedClock) -> Result<Arc<Self>, StatusError> {
         let limits =
             TenantLimits::open(Limits::default(), None).map_err(|error| StatusError::internal(error.to_string()))?;
         Ok(Self::new(bucket.clone(), Arc::clone(clock), Arc::new(limits), false))
     }
 
-    /// Whether the server may query a tenant's profiles on its own, and send what it finds.
+    /// Whether the tenant is active, so that background jobs may query its profiles and send the results.
     pub fn is_active(&self, tenant: &TenantId) -> bool {
         self.state_of(tenant) == Ok(TenantState::Active)
     }
 
-    /// Whether a compactor may change a tenant's blocks. Its retention must be known for that (promise P9).
+    /// Whether a compactor may change a tenant's blocks. That requires an up-to-date retention, so that no data is deleted by mistake.
     pub fn may_compact(&self, tenant: &TenantId) -> bool {
         self.state_of(tenant).is_ok_and(|state| state < TenantState::Erasing) && !self.state.read().is_unconfirmed
     }
@@ -136,7 +138,8 @@ impl Directory {
         self.state.read().records.tenants.get(tenant.as_str()).cloned()
     }
 
-    /// The life of the tenant's record. For a removed tenant, that is the one that ended.
+    /// Returns the tenant's current life, which distinguishes it from earlier tenants of the same name. For a removed tenant, this is its
+    /// last life.
     pub(crate) fn life_of(&self, tenant: &TenantId) -> TenantLife {
         let number = self.state.read().records.tenants.get(tenant.as_str()).map_or(0, |record| record.life);
         TenantLife { tenant: tenant.clone(), number }
@@ -150,15 +153,18 @@ impl Directory {
         self.clock.unix_nanos() / 1_000_000
     }
 
-    /// Reads the changes of others. If the bucket fails, the known records stay in force (promise P6).
+    /// Reads the changes that other processes have stored. If the bucket fails, the cached records remain in use.
     pub(crate) async fn refresh(&self) -> Result<(), StatusError> {
         let news = changes::read_after(&self.bucket, self.version()).await;
         let mut state = self.state.write();
         state.is_unconfirmed = news.is_err();
-        let News { changes, last_version, damage } = news?;
+        let NewChanges { changes, last_version, damage } = news?;
         match &damage {
             Some(why) if state.damage.is_none() => {
-                error!(why, "the directory is damaged: pushes and queries are refused, and nothing is deleted")
+                error!(
+                    why,
+                    "the directory of tenants and tokens is damaged: pushes and queries are refused, and nothing is deleted"
+                )
             }
             Some(_) => {}
             None => {
@@ -171,12 +177,15 @@ impl Directory {
         state.check()
     }
 
+    /// Applies a change to `state`, and updates the tenants' limits. Changes that are already applied are ignored.
     pub(crate) fn apply(&self, state: &mut State, Change { version, at_ms, is_snapshot, mut records, .. }: Change) {
         if state.version >= Some(version) {
             return;
         }
-        (state.version, state.since_snapshot) = (Some(version), if is_snapshot { 0 } else { state.since_snapshot + 1 });
+        state.version = Some(version);
+        state.since_snapshot = if is_snapshot { 0 } else { state.since_snapshot + 1 };
         state.changed_at_ms = at_ms;
+        // A snapshot lists all records, so tenants and tokens that it lacks are removed.
         let gone = state
             .records
             .tenants
@@ -197,7 +206,7 @@ impl Directory {
             state.records.tenants.insert(name, record);
         }
         for (key, record) in records.tokens {
-            // The same change can have given the hash to another key.
+            // Check the key first, because the same change may have assigned the hash to another key.
             if let Some(before) = state.records.tokens.remove(&key).flatten()
                 && state.keys_by_hash.get(&before.sha256).is_some_and(|known| **known == *key)
             {
@@ -220,7 +229,8 @@ impl Directory {
         }
     }
 
-    /// Stores the records that `decide` returns for the newest state. It writes nothing if they are there already.
+    /// Calls `decide` on the newest state, and stores the records that it returns. Retries if another process writes first, and writes
+    /// nothing if the records are unchanged.
     pub(crate) async fn change(
         &self,
         by: &str,
@@ -236,9 +246,12 @@ impl Directory {
             }
             self.clock.sleep(Duration::from_millis(self.clock.random() as u64 % 16) * attempt).await;
         }
-        Err(StatusError::unavailable("other operators change the directory all the time: try again"))
+        Err(StatusError::unavailable(
+            "cannot store the change, because too many concurrent requests are changing tenants and tokens: try again",
+        ))
     }
 
+    /// Stores and applies a change. Returns `false` if another writer has already used its version number.
     pub(crate) async fn append(&self, by: &str, action: &str, change: Change) -> Result<bool, StatusError> {
         let id = format!("{:032x}", self.clock.random());
         let at_ms = self.now_ms();
@@ -257,7 +270,7 @@ impl Directory {
         Ok(is_stored)
     }
 
-    /// Notes the current version outside of `admin/`, if this process has changed it.
+    /// Writes the current version to the marker outside `admin/`, if this process has stored a change since the last write.
     pub(crate) async fn write_version_marker(&self) -> Result<(), StatusError> {
         if !self.is_marker_due.swap(false, Ordering::AcqRel) {
             return Ok(());
@@ -266,10 +279,12 @@ impl Directory {
         written.inspect_err(|_| self.is_marker_due.store(true, Ordering::Release))
     }
 
-    /// Stores a snapshot of what this process knows and can still read. Returns what was wrong.
+    /// Repairs a damaged directory by storing a snapshot of the cached and the readable records. Returns the damage, or `None` if nothing
+    /// was damaged.
     pub(crate) async fn repair(&self, by: &str) -> Result<Option<String>, StatusError> {
         let _writing = self.writing.lock().await;
-        let News { damage: Some(damage), last_version, .. } = changes::read_after(&self.bucket, None).await? else {
+        let NewChanges { damage: Some(damage), last_version, .. } = changes::read_after(&self.bucket, None).await?
+        else {
             return Ok(None);
         };
         let news = changes::read_after(&self.bucket, self.version()).await?;
@@ -289,6 +304,7 @@ fn overlay(mut all: Records, changed: Records) -> Records {
     all
 }
 
+/// Builds the next change from the records that `decide` returns. Returns `None` if they are already stored.
 fn draft(
     state: &State,
     decide: &dyn Fn(&State) -> Result<Records, StatusError>,
@@ -300,9 +316,10 @@ fn draft(
     if records.tenants.is_empty() && records.tokens.is_empty() {
         return Ok(None);
     }
+    // When a tenant name is reused, keep the old record under another key as the receipt of its removal.
     let receipts = Vec::from_iter(records.tenants.iter().filter_map(|(name, record)| {
         let ended = tenants.get(name).filter(|before| before.life < record.life)?;
-        Some((Records::name_receipt(name, ended.life), TenantRecord { state: TenantState::Removed, ..ended.clone() }))
+        Some((Records::receipt_key(name, ended.life), TenantRecord { state: TenantState::Removed, ..ended.clone() }))
     }));
     records.tenants.extend(receipts);
     let is_snapshot = state.since_snapshot >= SNAPSHOT_EVERY.max((tenants.len() + tokens.len()) / RECORDS_PER_CHANGE);
@@ -356,10 +373,10 @@ impl Gate for Directory {
         let state = self.state.read();
         let token = state.find_by_hash(visit.sha256).map(|(_, token)| token);
         let visit = match token.map(|token| &token.tenants[..]) {
-            // Agents with a token for one tenant need not state it.
+            // A client whose token is for one tenant may omit the tenant header.
             Some([only]) if visit.tenant.is_empty() => Visit { tenant: only, ..visit },
-            // The guard refuses only the misplaced tokens of operators. Those of customers must not be shown either, and the reason
-            // can quote the tenant.
+            // The guard detects only operators' tokens that were sent as the tenant. Hide customers' tokens here too, and replace the
+            // reason, which may quote the tenant.
             _ if visit.refusal.is_some() && state.may_contain_token(visit.tenant) => {
                 Visit { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
             }

@@ -1,4 +1,4 @@
-//! The routes. This module only parses requests.
+//! The HTTP routes of the admin API. This module only parses requests.
 
 use std::sync::Arc;
 
@@ -22,9 +22,9 @@ use serde_json::{Value, json};
 use crate::changes;
 use crate::members::MemberRequest;
 use crate::service::Admin;
-use crate::tenants::Writing;
+use crate::tenants::PutMode;
 use crate::tokens::Caller;
-use crate::usage::{Grouping, Month, Reader};
+use crate::usage::{Grouping, Month, ReportAudience};
 
 const BODY_BYTES_MAX: usize = 256 << 10;
 const CHANGES_PER_PAGE: u64 = 50;
@@ -63,7 +63,7 @@ impl Admin {
                               headers: HeaderMap,
                               Query(params): Query<AdminParameters>|
                     -> Answer<UsageReport> {
-            report(&admin, tenancy.tenants(&headers)?.iter().map(Some).collect(), Reader::Tenant, &params).await
+            report(&admin, tenancy.tenants(&headers)?.iter().map(Some).collect(), ReportAudience::Tenant, &params).await
         };
         Router::new().route("/api/v1/usage", get(own)).with_state(Arc::clone(self))
     }
@@ -73,7 +73,7 @@ fn parse_tenant(name: &str) -> Result<TenantId, StatusError> {
     TenantId::parse(name).map_err(|error| StatusError::invalid_argument(error.to_string()))
 }
 
-/// Refuses a misspelt name, which would otherwise become a tenant.
+/// Parses the name of an existing tenant. Unknown names are refused, so that a typo does not create a tenant.
 async fn find_tenant(admin: &Admin, name: &str) -> Result<TenantId, StatusError> {
     let tenant = parse_tenant(name)?;
     if admin.deps.directory.find_tenant(&tenant).is_none() {
@@ -86,7 +86,7 @@ async fn find_tenant(admin: &Admin, name: &str) -> Result<TenantId, StatusError>
 fn parse_body<T: DeserializeOwned>(body: &[u8]) -> Result<T, StatusError> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body).trim_ascii();
     serde_json::from_slice(if body.is_empty() { b"{}" } else { body })
-        .map_err(|error| StatusError::invalid_argument(format!("the body is not valid: {error}")))
+        .map_err(|error| StatusError::invalid_argument(format!("invalid request body: {error}")))
 }
 
 async fn list_tenants(State(admin): Service) -> Answer<TenantList> {
@@ -107,9 +107,9 @@ async fn put_tenant(
 ) -> Answer<Tenant> {
     let tenant = if method == Method::PUT { parse_tenant(&name)? } else { find_tenant(&admin, &name).await? };
     let writing = match method {
-        Method::PUT if params.keep => Writing::Create,
-        Method::PUT => Writing::Replace,
-        _ => Writing::Patch,
+        Method::PUT if params.keep => PutMode::Create,
+        Method::PUT => PutMode::Replace,
+        _ => PutMode::Patch,
     };
     admin.put_tenant(&by.0, &tenant, parse_body(&body)?, writing).await?;
     show_tenant(admin, name).await
@@ -130,7 +130,7 @@ async fn remove_tenant(
     Extension(by): Extension<Actor>,
     Query(params): Query<AdminParameters>,
 ) -> Answer<Tenant> {
-    let invalid = || StatusError::invalid_argument("grace is a duration, such as 7d or 0s");
+    let invalid = || StatusError::invalid_argument("parameter `grace` must be a duration, such as 7d or 0s");
     let grace = params.grace.as_deref().map(|text| parse_duration(text).ok_or_else(invalid)).transpose()?;
     admin.remove_tenant(&by.0, &find_tenant(&admin, &name).await?, grace).await?;
     show_tenant(admin, name).await
@@ -176,26 +176,32 @@ async fn revoke_token(
 }
 
 async fn usage(State(admin): Service, Query(params): Query<AdminParameters>) -> Answer<UsageReport> {
-    report(&admin, vec![params.tenant.as_deref().map(parse_tenant).transpose()?.as_ref()], Reader::Operator, &params)
-        .await
+    report(
+        &admin,
+        vec![params.tenant.as_deref().map(parse_tenant).transpose()?.as_ref()],
+        ReportAudience::Operator,
+        &params,
+    )
+    .await
 }
 
-/// `None` stands for all tenants.
+/// Builds the usage report of a month. An entry `None` in `tenants` selects all tenants.
 async fn report(
     admin: &Admin,
     tenants: Vec<Option<&TenantId>>,
-    reader: Reader,
+    reader: ReportAudience,
     params: &AdminParameters,
 ) -> Answer<UsageReport> {
     let month = match &*params.month.to_ascii_lowercase() {
-        "" | "this" => Month::of(admin.today()),
-        "last" => Month::of(admin.today()).previous(),
-        text => Month::parse(text)
-            .ok_or_else(|| StatusError::invalid_argument("write the month as 2026-12, this or last"))?,
+        "" | "this" => Month::from_day(admin.today()),
+        "last" => Month::from_day(admin.today()).previous(),
+        text => Month::parse(text).ok_or_else(|| {
+            StatusError::invalid_argument("parameter `month` must be a month such as `2026-12`, or `this` or `last`")
+        })?,
     };
     let by = params.by.to_ascii_lowercase();
     if !by.split(',').all(|word| ["", "tenant", "day", "service"].contains(&word.trim())) {
-        return Err(StatusError::invalid_argument("usage can be listed by day, by service, or by both").into());
+        return Err(StatusError::invalid_argument("parameter `by` must be `day`, `service` or `day,service`").into());
     }
     let grouping = Grouping { by_day: by.contains("day"), by_service: by.contains("service") };
     let mut rows = Vec::new();
@@ -226,6 +232,6 @@ async fn list_changes(State(admin): Service, Query(params): Query<AdminParameter
 async fn repair(State(admin): Service, Extension(by): Extension<Actor>) -> Answer<Repair> {
     admin.copy_directory().await;
     let damage = admin.deps.directory.repair(&by.0).await?;
-    admin.ask::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;
+    admin.query_members::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;
     Ok(Json(Repair { repaired: damage }))
 }

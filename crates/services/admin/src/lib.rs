@@ -28,9 +28,9 @@ mod restore;
 
 pub use copy::DirectoryCopy;
 pub use directory::Directory;
-pub use records::Origin;
-pub use restore::{Arrival, TargetDirectory};
-pub use rewind::Rewind;
+pub use records::RestoreOrigin;
+pub use restore::{RestoreAdmission, TargetDirectory};
+pub use rewind::DirectoryRewind;
 pub use service::{Admin, AdminDeps};
 pub use settings::TenantSettings;
 pub use usage::RestoreCredit;

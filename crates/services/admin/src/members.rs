@@ -1,4 +1,4 @@
-//! The requests between processes, and their answers.
+//! The requests that the admin API sends to the other processes of the cluster, and their handlers.
 
 use std::collections::BTreeMap;
 
@@ -17,20 +17,20 @@ use crate::changes::to_status;
 use crate::directory::State;
 use crate::records::{Change, Records};
 use crate::service::Admin;
-use crate::visits::Visits;
+use crate::visits::AccessTracker;
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum MemberRequest {
-    /// Fails unless the member reaches this version of the directory.
+    /// Makes the member update its directory to at least this version. Fails if it cannot.
     CatchUp(Option<u64>),
-    /// The whole directory, if it is newer than this.
+    /// Requests the member's whole directory, if it is newer than this version.
     Snapshot(Option<u64>),
-    /// The meters of one tenant, or of all.
+    /// Requests the member's usage counters for one tenant, or for all tenants.
     Meters(Option<String>),
     TokenUses,
     RefusedSenders,
     Health,
-    /// Fails unless the member has no rows of a tenant that is being erased, and releases its head and catalog.
+    /// Makes the member release the head and the cached catalog of an erased tenant. Fails if it still has unflushed rows of the tenant.
     Forget(String),
 }
 
@@ -67,13 +67,13 @@ impl Respondent for Admin {
 const DIRECTORY_RUNBOOK: &str = "storage.md#flamelakedirectoryunreadable";
 
 impl Admin {
-    /// Returns the answers of the members that give one.
-    pub(crate) async fn ask<A: DeserializeOwned>(&self, request: MemberRequest) -> Vec<A> {
+    /// Sends a request to all members, and returns the successful responses.
+    pub(crate) async fn query_members<A: DeserializeOwned>(&self, request: MemberRequest) -> Vec<A> {
         self.deps.members.ask(Topic::Admin, &request).await.into_iter().filter_map(|(_, answer)| answer.ok()).collect()
     }
 
-    /// Fails unless every healthy member agrees.
-    pub(crate) async fn require(&self, request: MemberRequest) -> Result<(), StatusError> {
+    /// Sends a request to all healthy members, and fails if any of them returns an error.
+    pub(crate) async fn require_of_members(&self, request: MemberRequest) -> Result<(), StatusError> {
         self.deps.members.ask(Topic::Admin, &request).await.into_iter().try_for_each(|(_, answer)| answer)
     }
 
@@ -88,8 +88,11 @@ impl Admin {
 
     pub(crate) async fn copy_directory(&self) {
         let directory = &self.deps.directory;
-        for snapshot in
-            self.ask::<Option<Change>>(MemberRequest::Snapshot(directory.version())).await.into_iter().flatten()
+        for snapshot in self
+            .query_members::<Option<Change>>(MemberRequest::Snapshot(directory.version()))
+            .await
+            .into_iter()
+            .flatten()
         {
             directory.apply(&mut directory.state.write(), snapshot);
             directory.limits.lives().mark_complete();
@@ -103,14 +106,14 @@ impl Admin {
         }
         if is_behind() {
             Err(StatusError::unavailable(
-                "this member cannot read the newest directory: check its access to the bucket",
+                "this cluster member cannot read the latest tenants and tokens: check its access to the bucket",
             ))
         } else {
             Ok(())
         }
     }
 
-    /// Changes the directory, and has the members read it. One that does not answer finds the change by itself.
+    /// Changes the directory, and notifies all members. A member that misses the notification finds the change at its next poll.
     pub(crate) async fn change(
         &self,
         by: &str,
@@ -139,14 +142,14 @@ impl Admin {
                 Some((member, _)) => Err(StatusError::new(
                     ErrorCode::FailedPrecondition,
                     format!(
-                        "the member {member} runs an earlier release, which would mix this tenant with the removed one of its name: finish the upgrade"
+                        "the member {member} runs an earlier release, which would mix this tenant with the removed tenant of the same name: finish the upgrade"
                     ),
                 )),
                 None => Ok(records),
             }
         };
         self.deps.directory.change(by, action, &decide_for_all).await?;
-        self.ask::<()>(MemberRequest::CatchUp(self.deps.directory.version())).await;
+        self.query_members::<()>(MemberRequest::CatchUp(self.deps.directory.version())).await;
         Ok(())
     }
 
@@ -154,21 +157,24 @@ impl Admin {
     /// deleted. Other caches need no clearing, because they are tied to the tenant's life.
     fn forget(&self, tenant: &TenantId) -> Result<(), StatusError> {
         if self.deps.directory.state_of(tenant)? < TenantState::Erasing || !(self.deps.forget_head)(tenant) {
-            return Err(StatusError::unavailable(format!("this member still works for the tenant {tenant}")));
+            return Err(StatusError::unavailable(format!(
+                "cannot erase the tenant {tenant} yet: this cluster member has unflushed rows of it, or has not seen its removal"
+            )));
         }
         self.deps.catalog.forget(tenant);
         Ok(())
     }
 
-    /// The size of the blocks of the tenants that compactors have read, or only of those with a limit on it.
+    /// Returns the size of each tenant's blocks, as far as compactors know it. With `only_limited`, tenants without a size limit are left
+    /// out.
     pub(crate) async fn read_stored_bytes(&self, only_limited: bool) -> BTreeMap<String, u64> {
         let answers = self.deps.members.ask::<BTreeMap<String, u64>>(Topic::StoredBytes, &only_limited).await;
         answers.into_iter().flat_map(|(_, sizes)| sizes.unwrap_or_default()).collect()
     }
 
     pub(crate) async fn list_refused_senders(&self) -> Vec<RefusedSender> {
-        let mut all = Visits::default();
-        self.ask::<Vec<RefusedSender>>(MemberRequest::RefusedSenders)
+        let mut all = AccessTracker::default();
+        self.query_members::<Vec<RefusedSender>>(MemberRequest::RefusedSenders)
             .await
             .into_iter()
             .flatten()
@@ -176,7 +182,7 @@ impl Admin {
         all.list_refused(self.now_ms())
     }
 
-    /// Adds to each member of the ring's report what it says about itself.
+    /// Adds each member's self-reported health to the ring's report.
     pub(crate) async fn describe_members(&self, mut ring: RingReport) -> RingReport {
         let version = self.deps.directory.version();
         let mut answers =
@@ -189,7 +195,8 @@ impl Admin {
         for member in &mut ring.members {
             member.health = Some(match answers.remove(&member.id) {
                 Some(Ok(own)) if own.problem.is_empty() && own.directory_version < version => Health {
-                    problem: "its tenants and tokens are outdated: check that it uses the cluster's bucket".to_owned(),
+                    problem: "the member's tenants and tokens are outdated: check that it uses the cluster's bucket"
+                        .to_owned(),
                     ..own
                 },
                 Some(Ok(own)) => own,
@@ -197,7 +204,7 @@ impl Admin {
                     Health { version: "an earlier release".to_owned(), ..Health::default() }
                 }
                 Some(Err(error)) => unwell(error.message),
-                None => unwell("it has stopped, or cannot reach etcd".to_owned()),
+                None => unwell("the member has stopped, or cannot reach etcd".to_owned()),
             });
         }
         ring

@@ -1,4 +1,4 @@
-//! The content of the directory, and its changes, as they are stored (docs/design/admin.md#format-version-1).
+//! The stored format of the tenants and tokens, and of changes to them (docs/design/admin.md#format-version-1).
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,38 +9,39 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TenantRecord {
-    /// Which use of the name this is, from 0. A removed record keeps the life that ended.
+    /// How many earlier tenants had the same name. The record of a removed tenant keeps its number.
     #[serde(default)]
     pub(crate) life: u64,
     pub(crate) state: TenantState,
-    /// What people call the tenant.
+    /// The tenant's display name.
     pub(crate) title: String,
-    /// The texts of the limits that the API has set, by their short names.
+    /// The limits that were set through the admin API, as text, by their short names.
     pub(crate) limits: BTreeMap<String, String>,
-    /// Once the tenant is removed, this is the receipt.
+    /// The progress of the tenant's removal. After the erasure, it serves as the receipt.
     pub(crate) removal: Option<Removal>,
-    /// The lives whose profiles were restored into this one, also through another restored life. The keys are as in `acme@1`.
+    /// The tenants whose profiles were restored into this tenant, directly or indirectly. A key is a name and a life number, such as
+    /// `acme@1`.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
-    pub(crate) origins: BTreeMap<String, Origin>,
+    pub(crate) origins: BTreeMap<String, RestoreOrigin>,
 }
 
-/// Says that a tenant has got the profiles of another life, or of another name, from a backup.
+/// Records that a tenant has received profiles from the backup of another tenant, or of an earlier tenant with the same name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Origin {
-    /// Whether a restore has counted all of them in the tenant.
+pub struct RestoreOrigin {
+    /// Whether the restore has finished and verified that all these profiles are present.
     pub is_complete: bool,
-    /// The deletes that the tenant had before. They were not meant for the restored profiles.
+    /// The deletes that the tenant had before the restore. They do not apply to the restored profiles.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub earlier_deletes: BTreeSet<Ulid>,
 }
 
 impl TenantRecord {
-    /// Makes the record of a removed tenant that of a new one. The directory keeps the receipt when it stores the change.
+    /// Resets the record of a removed tenant for a new tenant with the same name. The old receipt is preserved when the change is stored.
     pub(crate) fn begin_next_life(&mut self) {
         *self = Self { life: self.life + 1, ..Self::default() };
     }
 
-    /// Whether it is suspended, or was when its removal began.
+    /// Whether the tenant is suspended, or was suspended when its removal began.
     pub(crate) fn is_suspended(&self) -> bool {
         self.state == TenantState::Suspended || self.removal.as_ref().is_some_and(|removal| removal.was_suspended)
     }
@@ -61,10 +62,10 @@ pub(crate) struct TokenRecord {
     pub(crate) created_at_ms: i64,
     pub(crate) expires_at_ms: Option<i64>,
     pub(crate) revoked_at_ms: Option<i64>,
-    /// Whether an operator is known to have created it. Releases up to 0.3.0 do not write this.
+    /// Whether the token is known to have been created by an operator. Releases up to 0.3.0 do not write this field.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_of_operator: bool,
-    /// How often customers have changed its expiry on the last day on which they did.
+    /// How often customers changed the token's expiry on the most recent day with such a change.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) renewals: Option<Renewals>,
 }
@@ -72,7 +73,7 @@ pub(crate) struct TokenRecord {
 /// The changes of a token's expiry on one day.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Renewals {
-    /// Counted from 1970, in UTC.
+    /// The number of days since the Unix epoch, in UTC.
     pub(crate) day: i64,
     pub(crate) count: u32,
 }
@@ -83,24 +84,24 @@ impl TokenRecord {
     }
 }
 
-/// The records that replace those of the same names. A token without a record is removed.
+/// A set of tenant and token records. In a change, each record replaces the one with the same key, and `None` removes a token.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Records {
-    /// Also has the receipts of earlier lives.
+    /// The tenants by name, and the receipts of removed tenants whose names were reused.
     pub(crate) tenants: BTreeMap<String, TenantRecord>,
-    /// By the keys that [`token_keys`](crate::token_keys) describes.
+    /// The tokens, by the keys that [`token_keys`](crate::token_keys) describes.
     pub(crate) tokens: BTreeMap<String, Option<TokenRecord>>,
 }
 
 impl Records {
-    /// The name of the record that keeps the receipt of an earlier life. No tenant can have it.
-    pub(crate) fn name_receipt(tenant: &str, life: u64) -> String {
+    /// Returns the key under which the receipt of a removed tenant is stored when its name is reused. It is not a valid tenant name.
+    pub(crate) fn receipt_key(tenant: &str, life: u64) -> String {
         format!("{tenant}@{life}")
     }
 
-    /// The lowest number that no earlier life of the name has had.
+    /// Returns the life number that follows all receipts of this tenant name, or 0 if it has no receipts.
     pub(crate) fn find_unused_life(&self, tenant: &str) -> u64 {
-        // `A` follows `@`, so the range has exactly the names of its receipts.
+        // `A` follows `@` in ASCII, so the range contains exactly the keys that start with `{tenant}@`.
         let receipts = self.tenants.range(format!("{tenant}@")..format!("{tenant}A"));
         receipts.filter_map(|(name, _)| TenantLife::parse(name)).map(|ended| ended.number + 1).max().unwrap_or(0)
     }
@@ -111,7 +112,7 @@ impl Records {
 pub(crate) struct Change {
     pub(crate) format: u32,
     pub(crate) version: u64,
-    /// Random, so that a writer recognises its own change.
+    /// A random id, by which a writer recognises its own change when it reads it back.
     pub(crate) id: String,
     pub(crate) at_ms: i64,
     pub(crate) by: String,

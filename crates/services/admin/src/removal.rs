@@ -56,9 +56,9 @@ impl Admin {
         else {
             return Ok(());
         };
-        self.require(MemberRequest::CatchUp(self.deps.directory.version())).await?;
+        self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         if removal.objects.is_none() {
-            self.close_books(tenant).await?;
+            self.count_final_usage(tenant).await?;
         }
         if self.delete_objects(tenant).await? == 0 {
             despite_damage(tenant, self.count_erased(tenant).await)?;
@@ -68,15 +68,16 @@ impl Admin {
         Ok(())
     }
 
-    /// Moves the last rows from the logs into blocks, and counts them.
-    async fn close_books(&self, tenant: &TenantId) -> Result<(), StatusError> {
+    /// Flushes the tenant's last rows into blocks, counts its final usage, and records the number and size of its objects.
+    async fn count_final_usage(&self, tenant: &TenantId) -> Result<(), StatusError> {
         self.deps.ingesters.confirm().await.map_err(|(_, error)| error)?;
         try_join_all(self.deps.ingesters.all_for_admin().iter().map(|member| member.api.purge_log())).await?;
         despite_damage(tenant, self.recount(tenant).await)?;
         let objects = self.list_objects(tenant).await?;
         let note = |record: &mut TenantRecord| {
             if let Some(removal) = record.removal.as_mut().filter(|removal| removal.objects.is_none()) {
-                (removal.objects, removal.bytes) = (Some(objects.len()), objects.iter().map(|entry| entry.bytes).sum());
+                removal.objects = Some(objects.len());
+                removal.bytes = objects.iter().map(|entry| entry.bytes).sum();
             }
             Ok(())
         };
@@ -97,9 +98,10 @@ impl Admin {
     /// Deletes all objects of the tenant, and returns their number.
     pub(crate) async fn delete_objects(&self, tenant: &TenantId) -> Result<usize, StatusError> {
         let keys = Vec::from_iter(self.list_objects(tenant).await?.into_iter().map(|entry| entry.key));
-        // Members refuse to forget a tenant that is not erased. They check that after the listing, so no key belongs to a new tenant of the same name.
+        // `Forget` fails unless the tenant is still erased. It is sent after the listing, so no listed key can belong to a new tenant with
+        // the same name.
         self.deps.directory.refresh().await?;
-        self.require(MemberRequest::Forget(tenant.to_string())).await?;
+        self.require_of_members(MemberRequest::Forget(tenant.to_string())).await?;
         // Delete the blocks first. Blocks without a catalog would look like a lost catalog, and a repair would make them live again.
         let (blocks, others): (Vec<_>, Vec<_>) =
             keys.into_iter().partition(|key| key.split('/').nth(2) == Some("blocks"));
@@ -108,18 +110,20 @@ impl Admin {
         Ok(blocks.len() + others.len())
     }
 
+    /// Returns the records that mark the tenant as removed, and that take it out of all tokens.
     fn write_receipt(&self, tenant: &TenantId, State { records, .. }: &State) -> Records {
         let erasing = records.tenants.get(tenant.as_str()).filter(|record| record.state == TenantState::Erasing);
         let Some(TenantRecord { life, removal: Some(mut receipt), .. }) = erasing.cloned() else {
             return Records::default();
         };
-        (receipt.done_at_ms, receipt.kept) = (Some(self.now_ms()), self.bucket.soft_delete_notice().map(str::to_owned));
+        receipt.done_at_ms = Some(self.now_ms());
+        receipt.kept = self.bucket.soft_delete_notice().map(str::to_owned);
         let without_tenant = |(name, token): (&String, &Option<TokenRecord>)| {
             let names_it = |token: &&TokenRecord| {
                 token.tenants != [ALL_TENANTS] && token.tenants.iter().any(|own| own == tenant.as_str())
             };
             let mut token = token.as_ref().filter(names_it)?.clone();
-            // Left alone in the list, the tenant `*` would become all tenants.
+            // Also remove a tenant named `*`, which would be read as the wildcard if it were the only entry left.
             token.tenants.retain(|own| own != tenant.as_str() && own != ALL_TENANTS);
             Some((name.clone(), Some(token).filter(|token| !token.tenants.is_empty())))
         };

@@ -1,4 +1,4 @@
-//! What a restore reads and changes in the directory of a storage, beside any servers that use it
+//! Lets a restore read and change the directory of its target storage, even while servers use it
 //! (docs/design/backup.md#into-a-running-installation).
 
 use std::collections::BTreeSet;
@@ -14,9 +14,9 @@ use flamelake_runtime::boxed;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::admin::TenantState;
 
-use crate::copy::BY_RESTORE;
+use crate::copy::RESTORE_AUTHOR;
 use crate::directory::{ALL_TENANTS, Directory, State};
-use crate::records::{Origin, Records, TenantRecord};
+use crate::records::{Records, RestoreOrigin, TenantRecord};
 use crate::rounds::POLL_INTERVAL;
 use crate::settings::TenantSettings;
 use crate::usage::RestoreCredit;
@@ -28,24 +28,24 @@ const READING_TIME: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub struct TargetDirectory {
     directory: Arc<Directory>,
-    /// The time of the last change that servers must know before they see restored blocks, in Unix milliseconds.
+    /// The time of the last change that servers must have read before restored blocks appear, in Unix milliseconds.
     changed_at_ms: AtomicI64,
 }
 
 /// A request to let a tenant receive the profiles of a snapshot.
 #[derive(Debug)]
-pub struct Arrival<'a> {
-    /// The tenant that gets the profiles.
+pub struct RestoreAdmission<'a> {
+    /// The tenant that receives the profiles.
     pub target: &'a TenantId,
-    /// What the restore has seen of the target when it decided to go on.
+    /// The target's settings when the restore was planned. The request fails if its life or state has changed.
     pub seen: &'a TenantSettings,
-    /// The life of which the snapshot was taken.
+    /// The tenant that the snapshot was taken from.
     pub source: &'a TenantLife,
-    /// The settings of that life in the snapshot.
+    /// The source tenant's settings in the snapshot.
     pub settings: &'a TenantSettings,
-    /// Whether the target gets those of the settings that it has not set itself.
-    pub gives_settings: bool,
-    /// Whether a tenant that this request creates is suspended.
+    /// Whether the target inherits the source's title and limits where it has not set its own.
+    pub inherits_settings: bool,
+    /// Whether the target starts as suspended, if this request creates it.
     pub is_suspended: bool,
     /// The deletes of the target that do not apply to the restored profiles.
     pub earlier_deletes: BTreeSet<Ulid>,
@@ -54,7 +54,7 @@ pub struct Arrival<'a> {
 }
 
 impl TargetDirectory {
-    /// Fails if the directory is damaged.
+    /// Reads the directory in `bucket`. Fails if it is damaged.
     #[boxed]
     pub async fn open(bucket: &Bucket, clock: &SharedClock) -> Result<Self, StatusError> {
         let directory = Directory::without_server(bucket, clock)?;
@@ -73,17 +73,18 @@ impl TargetDirectory {
 
     /// Creates the target if necessary, and records where its profiles come from. Returns its new settings.
     #[boxed]
-    pub async fn admit(&self, arrival: &Arrival<'_>) -> Result<TenantSettings, StatusError> {
-        let target = arrival.target;
+    pub async fn admit(&self, admission: &RestoreAdmission<'_>) -> Result<TenantSettings, StatusError> {
+        let target = admission.target;
         if target.as_str() == ALL_TENANTS {
             return Err(StatusError::invalid_argument("* cannot be the name of a tenant: choose another with --as"));
         }
-        let decide = |state: &State| Ok(one_tenant(target, arrival.apply(state.records.tenants.get(target.as_str()))?));
-        self.directory.change(BY_RESTORE, &format!("tenant {target}: {}", arrival.action), &decide).await?;
+        let decide =
+            |state: &State| Ok(one_tenant(target, admission.apply(state.records.tenants.get(target.as_str()))?));
+        self.directory.change(RESTORE_AUTHOR, &format!("tenant {target}: {}", admission.action), &decide).await?;
         self.directory.write_version_marker().await?;
 
         let record = self.directory.find_tenant(target).unwrap_or_default();
-        let seen = &arrival.seen.0;
+        let seen = &admission.seen.0;
         if record.life != seen.life || record.limits != seen.limits {
             self.changed_at_ms.store(self.directory.now_ms(), Ordering::Relaxed);
         }
@@ -100,11 +101,11 @@ impl TargetDirectory {
             Ok(one_tenant(&target.tenant, record))
         };
         let action = format!("tenant {}: the restore of {source} is complete", target.tenant);
-        self.directory.change(BY_RESTORE, &action, &decide).await?;
+        self.directory.change(RESTORE_AUTHOR, &action, &decide).await?;
         self.directory.write_version_marker().await
     }
 
-    /// Waits until each server has read the tenant's life and limits. One that cannot read them destroys nothing.
+    /// Waits until all servers have had time to read the tenant's new record. A server that cannot read the directory does not delete data.
     pub async fn wait_for_servers(&self) {
         let age_ms = self.directory.now_ms() - self.changed_at_ms.load(Ordering::Relaxed);
         let age = Duration::from_millis(age_ms.max(0) as u64);
@@ -112,13 +113,13 @@ impl TargetDirectory {
     }
 
     /// Returns a [`RestoreCredit`], which keeps restored profiles out of the target's bill.
-    pub fn open_credit(&self, target: TenantLife, catalog: Arc<CatalogStore>) -> RestoreCredit {
+    pub fn new_restore_credit(&self, target: TenantLife, catalog: Arc<CatalogStore>) -> RestoreCredit {
         RestoreCredit::new(Arc::clone(&self.directory), catalog, target)
     }
 }
 
-impl Arrival<'_> {
-    /// Returns the record that the target gets.
+impl RestoreAdmission<'_> {
+    /// Returns the target's new record, given its current one.
     fn apply(&self, known: Option<&TenantRecord>) -> Result<TenantRecord, StatusError> {
         let mut record = known.cloned().unwrap_or_default();
         if (record.life, record.state) != (self.seen.0.life, self.seen.0.state) {
@@ -134,14 +135,14 @@ impl Arrival<'_> {
         }
 
         let source = &self.settings.0;
-        if self.gives_settings {
+        if self.inherits_settings {
             if record.title.is_empty() {
                 record.title.clone_from(&source.title);
             }
             record.limits = source.limits.clone().into_iter().chain(record.limits).collect();
         }
         let mut origins = source.origins.clone();
-        origins.insert(self.source.to_string(), Origin::default());
+        origins.insert(self.source.to_string(), RestoreOrigin::default());
         for (life, mut origin) in origins {
             origin.earlier_deletes.extend(&self.earlier_deletes);
             record.origins.entry(life).or_insert(origin);

@@ -14,12 +14,12 @@ use crate::token_keys::to_label;
 
 /// A request for the directory of an earlier snapshot.
 #[derive(Clone, Copy, Debug)]
-pub struct Rewind<'a> {
+pub struct DirectoryRewind<'a> {
     /// The directory of the chosen snapshot.
     pub then: &'a DirectoryCopy,
     /// The newest directory that the backup has.
     pub now: &'a DirectoryCopy,
-    /// The tenants of the chosen snapshot. Those that began with a push have no record.
+    /// The tenants of the chosen snapshot. Tenants that were created implicitly by a push have no record in the directory.
     pub tenants: &'a BTreeSet<TenantId>,
     /// The tenants whose later suspension or removal is not applied.
     pub undone_tenants: &'a BTreeSet<TenantId>,
@@ -27,8 +27,8 @@ pub struct Rewind<'a> {
     pub undone_tokens: &'a BTreeSet<String>,
 }
 
-impl Rewind<'_> {
-    /// Returns the directory to restore, and notes on what has happened since the snapshot.
+impl DirectoryRewind<'_> {
+    /// Returns the directory to restore, and notes for the operator about changes since the snapshot.
     pub fn apply(self) -> Result<(DirectoryCopy, Vec<String>), StatusError> {
         let mut records = self.then.records.clone();
         let mut notes = Vec::new();
@@ -45,14 +45,14 @@ impl Rewind<'_> {
             records.tenants.extend(record.map(|record| (name.clone(), record)));
         }
         self.rewind_tokens(&mut records, &mut notes)?;
-        Ok((DirectoryCopy::of(records), notes))
+        Ok((DirectoryCopy::from_records(records), notes))
     }
 
     fn is_undone(self, tenant: &TenantId) -> bool {
         self.undone_tenants.contains(tenant) && !self.then.settings_of(tenant).is_erased()
     }
 
-    /// Returns `None` if the tenant needs no record other than the one that it had.
+    /// Returns the record that the tenant must have after the restore, or `None` if the snapshot's record stays unchanged.
     fn rewind_tenant(self, tenant: &TenantId, now: &TenantRecord, notes: &mut Vec<String>) -> Option<TenantRecord> {
         let then = self.then.settings_of(tenant).0;
         if self.is_undone(tenant) {
@@ -61,11 +61,14 @@ impl Rewind<'_> {
             }
             return Some(then.without_removal());
         }
-        // Later snapshots have the profiles of a later tenant. Without its record, they would come back with the default retention.
+        // Keep the record of a tenant that was created after the snapshot. Otherwise a later restore of its profiles would use the default
+        // retention.
         let is_later = !self.then.has_tenant(tenant) && !self.tenants.contains(tenant);
         if is_later || now.life != then.life {
             if now.state < TenantState::Erasing {
-                notes.push(format!("{tenant}: it was created since, and keeps its settings, but has no profiles"));
+                notes.push(format!(
+                    "{tenant}: the tenant was created after the snapshot, so it keeps its settings but has no profiles"
+                ));
             }
             return Some(now.clone());
         }
@@ -74,20 +77,24 @@ impl Rewind<'_> {
         }
 
         if now.limits != then.limits {
-            notes.push(format!("{tenant}: its limits were changed since, and are those of the snapshot again"));
+            notes.push(format!(
+                "{tenant}: the tenant's limits were changed after the snapshot, and are reset to the snapshot's values"
+            ));
         }
         let is_suspended = then.is_suspended() || now.is_suspended();
         if let Some(removal) = &now.removal {
             notes.push(format!(
-                "{tenant}: it is being removed, and servers erase it when that is due. To keep it, restore with --undo tenant:{tenant}"
+                "{tenant}: the tenant is being removed, and will be erased when its grace period ends. To keep it, restore with --undo tenant:{tenant}"
             ));
             let removal = Removal { was_suspended: is_suspended, ..removal.clone() };
             return Some(TenantRecord { state: now.state, removal: Some(removal), ..then });
         }
         if is_suspended {
-            notes.push(format!("{tenant}: it is suspended. To end that, run flamelake admin tenants resume {tenant}"));
+            notes.push(format!(
+                "{tenant}: the tenant is suspended. To resume it, run flamelake admin tenants resume {tenant}"
+            ));
         }
-        // A removal that was taken back must not come back.
+        // If the snapshot has a pending removal that was cancelled later, do not restore the removal.
         let state = if is_suspended { TenantState::Suspended } else { TenantState::Active };
         (state != then.state).then_some(TenantRecord { state, removal: None, ..then })
     }
@@ -105,10 +112,10 @@ impl Rewind<'_> {
             }
             let now = self.now.records.tokens.get(key).and_then(Option::as_ref);
             let now = now.filter(|now| now.sha256 == then.sha256);
-            // The receipt of a removal drops tokens, so one that is missing may have been revoked before that.
+            // Erasing a tenant also removes its tokens, so treat a missing token like a revoked one.
             if then.revoked_at_ms.is_none() && now.is_none_or(|now| now.revoked_at_ms.is_some()) {
                 notes.push(format!(
-                    "the token {label:?} was revoked or removed since. To use it again, restore with --undo token:{label}"
+                    "the token {label:?} was revoked or removed after the snapshot. To use it again, restore with --undo token:{label}"
                 ));
             }
             *token = now.cloned();
@@ -123,22 +130,26 @@ impl Rewind<'_> {
 
         for (key, token) in &self.now.records.tokens {
             if let Some(token) = token.as_ref().filter(|_| !self.then.records.tokens.contains_key(key)) {
-                notes.push(format!("the token {:?} was created since, and is left out", to_label(key, token)));
+                notes.push(format!(
+                    "the token {:?} was created after the snapshot, and is not restored",
+                    to_label(key, token)
+                ));
             }
         }
         Ok(())
     }
 
-    /// A token must not come back for a name that belongs to another customer now.
+    /// Fails if a tenant of the token has been removed, because its name may now belong to another customer.
     fn check_tenants_of(self, label: &str, token: &TokenRecord) -> Result<(), StatusError> {
         let stays = |tenant: TenantId| {
-            self.undone_tenants.contains(&tenant) || !self.now.has_ended(&tenant, &self.then.settings_of(&tenant))
+            self.undone_tenants.contains(&tenant)
+                || !self.now.was_erased_since(&tenant, &self.then.settings_of(&tenant))
         };
         if token.tenants.iter().all(|name| TenantId::parse(name).is_ok_and(stays)) {
             return Ok(());
         }
         Err(StatusError::invalid_argument(format!(
-            "--undo: a tenant of the token {label:?} was removed: undo that too"
+            "--undo: a tenant of the token {label:?} was removed: add --undo tenant:NAME for that tenant"
         )))
     }
 }

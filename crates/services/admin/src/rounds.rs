@@ -1,4 +1,4 @@
-//! The background work: follow the directory, save the meters, count each day's usage, and erase removed tenants.
+//! The background tasks of the admin API: poll the directory, save usage counters, count each day's usage, and erase removed tenants.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,24 +16,22 @@ use crate::service::Admin;
 use crate::usage::Meters;
 
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// The interval while the directory cannot be read.
+/// The initial polling interval while the directory cannot be read.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
-/// A start or a stop waits this long for the bucket.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// How often the meters are saved. A process that is killed loses what it has counted since.
+/// The timeout for requests to the bucket during startup and shutdown.
+const BUCKET_TIMEOUT: Duration = Duration::from_secs(3);
+/// How often the usage counters are saved. A process that is killed loses the counts after its last save.
 const SAVE_INTERVAL: Duration = Duration::from_secs(300);
 const MARKER_INTERVAL: Duration = Duration::from_secs(5);
 const COUNT_INTERVAL_MIN: Duration = Duration::from_secs(60);
 const TENANTS_AT_ONCE: usize = 4;
 
 impl Admin {
-    /// Reads the directory for the first time. If that takes long, [`run`](Self::run) goes on with it.
+    /// Reads the directory for the first time. If that times out, [`run`](Self::run) keeps trying.
     #[boxed]
     pub async fn start(&self) {
-        if self.within_patience(self.deps.directory.refresh()).await.is_err()
-            || self.deps.directory.version() == Some(0)
-        {
-            self.within_patience(async {
+        if self.with_timeout(self.deps.directory.refresh()).await.is_err() || self.deps.directory.version() == Some(0) {
+            self.with_timeout(async {
                 self.copy_directory().await;
                 Ok(())
             })
@@ -43,7 +41,7 @@ impl Admin {
         self.note_readable();
     }
 
-    /// Works until `stop` is cancelled, and then saves the meters.
+    /// Runs the background tasks until `stop` is cancelled, and then saves the usage counters.
     pub fn run(self: Arc<Self>, stop: CancellationToken) -> BoxFuture<'static, ()> {
         Box::pin(async move {
             let mut saved = BTreeMap::new();
@@ -59,11 +57,11 @@ impl Admin {
             };
             stop.run_until_cancelled(work).await;
             let (meters, marker) = futures::join!(
-                self.within_patience(self.save_meters(&mut saved)),
-                self.within_patience(self.deps.directory.write_version_marker())
+                self.with_timeout(self.save_meters(&mut saved)),
+                self.with_timeout(self.deps.directory.write_version_marker())
             );
-            self.report("meters", meters);
-            self.report("directory", marker);
+            self.record_outcome("meters", meters);
+            self.record_outcome("directory", marker);
         })
     }
 
@@ -71,24 +69,24 @@ impl Admin {
         self.deps.directory.clock.sleep(pause).await;
     }
 
-    async fn within_patience(&self, work: impl Future<Output = Result<(), StatusError>>) -> Result<(), StatusError> {
+    async fn with_timeout(&self, work: impl Future<Output = Result<(), StatusError>>) -> Result<(), StatusError> {
         tokio::select! {
             done = work => done,
-            () = self.sleep(PATIENCE) => Err(StatusError::unavailable("the bucket did not answer in time")),
+            () = self.sleep(BUCKET_TIMEOUT) => Err(StatusError::unavailable("the bucket did not answer in time")),
         }
     }
 
-    /// Returns whether the work succeeded.
-    pub(crate) fn report(&self, work: &str, outcome: Result<(), StatusError>) -> bool {
+    /// Logs and counts a failure of the background task `work`. Returns whether the task succeeded.
+    pub(crate) fn record_outcome(&self, work: &str, outcome: Result<(), StatusError>) -> bool {
         self.metrics.failures.with_label_values(&[work]).inc_by(u64::from(outcome.is_err()));
         outcome
             .inspect_err(|error| {
-                warn!(work, error = error.message, "work of the admin API failed; it is tried again later")
+                warn!(work, error = error.message, "a background task of the admin API failed, and will be retried")
             })
             .is_ok()
     }
 
-    /// Returns whether the directory is known to be in order.
+    /// Updates the gauge for a readable directory. Returns whether the directory is intact and its last read succeeded.
     fn note_readable(&self) -> bool {
         let state = self.deps.directory.state.read();
         self.metrics.readable.set(state.check().is_ok().into());
@@ -101,7 +99,7 @@ impl Admin {
             pause = if self.note_readable() { POLL_INTERVAL } else { pause };
             self.sleep(pause).await;
             // Even a single server polls, because a restore changes the directory from outside.
-            self.report("directory", self.refresh().await);
+            self.record_outcome("directory", self.refresh().await);
             pause = (pause * 2).min(POLL_INTERVAL);
         }
     }
@@ -109,11 +107,11 @@ impl Admin {
     async fn keep_version_marker(&self) {
         loop {
             self.sleep(MARKER_INTERVAL).await;
-            self.report("directory", self.deps.directory.write_version_marker().await);
+            self.record_outcome("directory", self.deps.directory.write_version_marker().await);
         }
     }
 
-    /// Tells the distributor how large the tenants are that have a limit on stored bytes.
+    /// Periodically passes the stored size of tenants with `max_stored_bytes` to the distributor, which enforces that limit.
     async fn keep_sizes(&self) {
         let limits = &self.deps.directory.limits;
         while !self.deps.meters.is_empty() {
@@ -130,7 +128,7 @@ impl Admin {
     async fn keep_saving(&self, saved: &mut BTreeMap<String, u64>) {
         loop {
             self.sleep(SAVE_INTERVAL).await;
-            self.report("meters", self.save_meters(saved).await);
+            self.record_outcome("meters", self.save_meters(saved).await);
             self.meter_sums.lock().await.clear();
         }
     }
@@ -140,7 +138,7 @@ impl Admin {
             let mut pause = POLL_INTERVAL;
             for tenant in self.list_due_removals() {
                 // Wait longer after a failure, because each attempt makes all ingesters flush.
-                if !self.report("removal", self.erase_tenant(&tenant).await) {
+                if !self.record_outcome("removal", self.erase_tenant(&tenant).await) {
                     pause = SAVE_INTERVAL;
                 }
             }
@@ -153,23 +151,24 @@ impl Admin {
         let mut counted = BTreeSet::new();
         while self.deps.owns.is_some() {
             self.sleep(self.deps.cleanup_interval.max(COUNT_INTERVAL_MIN)).await;
-            // After a long stop of all compactors, the others get a day to count the old meters too.
+            // Judge the age of saved counters by the previous day, so that after a long outage the other compactors have a day to count
+            // them too.
             if let Some(before) = day.replace(self.first_open_day()).filter(|before| Some(*before) != day) {
                 counted.clear();
-                self.report("meters", self.delete_old_meters(before).await);
-                self.report("meters", self.join_old_uses().await);
+                self.record_outcome("meters", self.delete_old_meters(before).await);
+                self.record_outcome("meters", self.join_old_uses().await);
             }
-            self.report("usage", self.count_tenants(&mut counted).await);
+            self.record_outcome("usage", self.count_tenants(&mut counted).await);
         }
     }
 
     async fn visit_daily(&self, tenant: &TenantId, meters: &Meters, end_day: i64) -> Result<(), StatusError> {
-        // Release 0.2.0 set retentions without protecting them against a rollback, so make up for that here.
-        self.report("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
+        // Release 0.2.0 set retentions without marking the catalog against a rollback to an older release, so mark it now.
+        self.record_outcome("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
         self.count_days(tenant, meters, end_day).await
     }
 
-    /// Counts the owned tenants that have not been `counted` today.
+    /// Counts the usage of the tenants that this compactor owns and that are not in `counted` yet, and adds them to `counted`.
     pub(crate) async fn count_tenants(&self, counted: &mut BTreeSet<TenantId>) -> Result<(), StatusError> {
         let directory = &self.deps.directory;
         let end_day = self.first_open_day();
@@ -178,7 +177,7 @@ impl Admin {
         );
         // A merge or a suspended process can write objects after the tenant was erased. Delete these too.
         for tenant in due.iter().filter(|tenant| directory.state_of(tenant) == Ok(TenantState::Removed)) {
-            self.report("removal", self.delete_objects(tenant).await.map(drop));
+            self.record_outcome("removal", self.delete_objects(tenant).await.map(drop));
         }
         if !counted.is_empty() && due.is_subset(counted) {
             return Ok(());
@@ -199,7 +198,7 @@ impl Admin {
             counted.extend(
                 some.iter()
                     .zip(outcomes)
-                    .filter_map(|(tenant, outcome)| self.report("usage", outcome).then(|| tenant.clone())),
+                    .filter_map(|(tenant, outcome)| self.record_outcome("usage", outcome).then(|| tenant.clone())),
             );
         }
         Ok(())

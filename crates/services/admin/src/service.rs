@@ -15,28 +15,28 @@ use prometheus::Registry;
 
 use crate::directory::Directory;
 
-type OfTenant = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
-/// The keys and times of stored meters, and their sum.
+type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
+/// The keys and modification times of one day's saved usage counters, and the sum of these counters.
 type MeterSum = (Vec<(String, i64)>, Arc<MeteredDay>);
 
 /// The dependencies of [`Admin`].
 pub struct AdminDeps {
     /// The tenants and tokens.
     pub directory: Arc<Directory>,
-    /// `None` if the server requires no tokens.
+    /// The tokens from `auth.tokens-file`. `None` if the server does not require tokens.
     pub token_file: Option<Arc<Tokens>>,
     /// The blocks of each tenant.
     pub catalog: Arc<CatalogStore>,
     /// The ingesters, which hold the rows that are not in blocks yet.
     pub ingesters: Arc<dyn AdminTargets>,
-    /// All processes.
+    /// Sends requests to all processes of the cluster.
     pub members: Arc<dyn Inquiries>,
-    /// The meters of this process's roles.
+    /// The usage counters of this process's roles.
     pub meters: Vec<Arc<Meter>>,
-    /// In a compactor, whether it works for a tenant.
-    pub owns: Option<OfTenant>,
+    /// Returns whether this process's compactor is responsible for a tenant. `None` if the process has no compactor.
+    pub owns: Option<TenantPredicate>,
     /// Drops a tenant from this process's ingester. Returns `false` if it still has rows that are not in blocks.
-    pub forget_head: OfTenant,
+    pub forget_head: TenantPredicate,
     /// How often a compactor looks for work.
     pub cleanup_interval: Duration,
     /// Where metrics are registered.
@@ -57,14 +57,14 @@ pub struct Admin {
     pub(crate) deps: AdminDeps,
     pub(crate) bucket: Bucket,
     pub(crate) metrics: Metrics,
-    /// Names the stored meters of this process.
+    /// A random id of this process, which is part of the keys of its saved usage counters.
     pub(crate) run_id: String,
     /// Caches the sum of the saved meters of each day. A recount of many tenants would otherwise read them again for each tenant.
     pub(crate) meter_sums: tokio::sync::Mutex<BTreeMap<i64, MeterSum>>,
 }
 
 impl Admin {
-    /// Does nothing until it is started.
+    /// Creates the service. Call [`start`](Self::start) and then [`run`](Self::run) to begin its work.
     pub fn new(deps: AdminDeps) -> Arc<Self> {
         let bucket = deps.directory.bucket.clone();
         let run_id = format!("{:032x}", deps.directory.clock.random());

@@ -7,57 +7,58 @@ use flamelake_model::TenantLife;
 use flamelake_wire::admin::TenantState;
 use serde::{Deserialize, Serialize};
 
-use crate::records::{Origin, TenantRecord};
+use crate::records::{RestoreOrigin, TenantRecord};
 
-/// What the directory has of one tenant: its life, state, title and limits, and where restored profiles have come from.
+/// A tenant's record in the directory: its life number, state, title and limits, and the sources of restored profiles.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(transparent)]
 pub struct TenantSettings(pub(crate) TenantRecord);
 
 impl TenantSettings {
-    /// Which use of its name the tenant is.
+    /// The tenant's life number, which counts the earlier tenants that had the same name.
     pub fn life(&self) -> u64 {
         self.0.life
     }
 
-    /// Whether it is suspended, or was when its removal began.
+    /// Whether the tenant is suspended, or was suspended when its removal began.
     pub fn is_suspended(&self) -> bool {
         self.0.is_suspended()
     }
 
-    /// Whether it is in the grace period of a removal, which `resume` can undo.
+    /// Whether the tenant is in the grace period of a removal, which `flamelake admin tenants resume` can cancel.
     pub fn is_being_removed(&self) -> bool {
         self.0.state == TenantState::Removing
     }
 
-    /// Whether its removal can no longer be undone by `resume`.
+    /// Whether the erasure of the tenant's data has begun or finished, so that the removal cannot be cancelled.
     pub fn is_erased(&self) -> bool {
         self.0.state >= TenantState::Erasing
     }
 
-    /// Whether its erasure has ended, so that the name can begin another life.
-    pub fn has_receipt(&self) -> bool {
+    /// Whether the erasure of the tenant's data has finished, so that its name can be reused.
+    pub fn is_erasure_complete(&self) -> bool {
         self.0.state == TenantState::Removed
     }
 
-    /// Its `retention_period`, as the admin API has set it.
+    /// The tenant's `retention_period` as text, if it was set through the admin API.
     pub fn retention_text(&self) -> Option<&str> {
         self.0.limits.get("retention_period").map(String::as_str)
     }
 
-    /// How long its profiles are kept in any form. `None` if that is for ever, or if the configuration of the servers decides it.
+    /// How long the tenant's profiles are kept in any form. `None` if they are kept for ever, or if the servers' configuration sets the
+    /// retention.
     pub fn retention(&self) -> Option<Duration> {
         parse_duration(self.retention_text()?).filter(|period| !period.is_zero())?;
         TenantLimits::RETENTIONS.iter().filter_map(|name| parse_duration(self.0.limits.get(*name)?)).max()
     }
 
-    /// Returns what is known about the restore of that life into this tenant, if there was one.
-    pub fn find_origin(&self, life: &TenantLife) -> Option<&Origin> {
+    /// Returns the record of a restore from `life` into this tenant, if there was one.
+    pub fn find_origin(&self, life: &TenantLife) -> Option<&RestoreOrigin> {
         self.0.origins.get(&life.to_string())
     }
 
-    /// Lists the lives whose profiles were restored into this tenant.
-    pub fn list_origins(&self) -> impl Iterator<Item = (TenantLife, &Origin)> {
+    /// Lists the tenants whose profiles were restored into this tenant.
+    pub fn list_origins(&self) -> impl Iterator<Item = (TenantLife, &RestoreOrigin)> {
         self.0.origins.iter().filter_map(|(life, origin)| Some((TenantLife::parse(life)?, origin)))
     }
 

@@ -17,17 +17,17 @@ use crate::service::Admin;
 const TENANTS_MAX: usize = 100_000;
 const TITLE_BYTES_MAX: usize = 200;
 const GRACE_DEFAULT: Duration = Duration::from_secs(7 * 24 * 3600);
-/// A tenant counts as refused now for this long after a failed push.
+/// How long after a refused push the tenant list shows the reason in `refused_now`.
 const REFUSED_MS: i64 = 5 * MINUTE_MS;
 
-/// What happens to a tenant besides the given values.
+/// How a request combines the given values with a tenant's existing record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Writing {
-    /// Only what is given changes, so two operators do not undo each other's work.
+pub(crate) enum PutMode {
+    /// Only the given values change, so two operators do not overwrite each other's changes.
     Patch,
-    /// Likewise, but the tenant is created if necessary.
+    /// Only the given values change, and the tenant is created if it does not exist.
     Create,
-    /// The tenant is created if necessary, and loses what is not given.
+    /// The tenant is created if it does not exist, and values that are not given are reset.
     Replace,
 }
 
@@ -36,7 +36,8 @@ fn refuse<T>(why: String) -> Result<T, StatusError> {
 }
 
 impl Admin {
-    /// Lists all tenants, or one. The number of requests to the bucket does not depend on theirs, apart from the pages of one listing.
+    /// Lists all tenants, or only one. The number of requests to the bucket does not grow with the number of tenants, except for the pages
+    /// of one listing.
     pub(crate) async fn list_tenants(&self, only: Option<&TenantId>) -> Result<Vec<TenantRow>, StatusError> {
         let directory = &self.deps.directory;
         let today = self.today();
@@ -75,7 +76,7 @@ impl Admin {
                     .chain(directory.limits.named()),
             ),
         }
-        let mut at_the_door = BTreeMap::from_iter(
+        let mut auth_refusals = BTreeMap::from_iter(
             senders
                 .into_iter()
                 .rev()
@@ -92,7 +93,7 @@ impl Admin {
                 .for_each(|own| work.add(own));
             let refusal = work
                 .last_refusal
-                .max(at_the_door.remove(tenant.as_str()))
+                .max(auth_refusals.remove(tenant.as_str()))
                 .filter(|refusal| refusal.0 >= self.now_ms() - REFUSED_MS);
             TenantRow {
                 tenant: tenant.to_string(),
@@ -136,7 +137,7 @@ impl Admin {
         let decide = |State { records, .. }: &State| {
             let mut record = match records.tenants.get(tenant.as_str()) {
                 None if records.tenants.len() >= TENANTS_MAX => {
-                    return refuse(format!("the directory is full: it holds {TENANTS_MAX} tenants"));
+                    return refuse(format!("cannot add another tenant: the limit of {TENANTS_MAX} tenants is reached"));
                 }
                 known => known.cloned().unwrap_or_default(),
             };
@@ -146,22 +147,24 @@ impl Admin {
         self.change(by, &format!("tenant {tenant}: {action}"), &decide).await
     }
 
-    /// Sets the title and limits. Creating the name of a removed tenant begins its next life.
+    /// Sets a tenant's title and limits. Creating a tenant with the name of a removed one starts a new, empty tenant.
     pub(crate) async fn put_tenant(
         &self,
         by: &str,
         tenant: &TenantId,
         patch: TenantPatch,
-        writing: Writing,
+        writing: PutMode,
     ) -> Result<(), StatusError> {
-        let creates = writing != Writing::Patch;
+        let creates = writing != PutMode::Patch;
         if creates && tenant.as_str() == ALL_TENANTS {
             return Err(StatusError::invalid_argument(
                 "* cannot be the name of a tenant, because it stands for all tenants in tokens. To set a limit for all, change its default",
             ));
         }
         if patch.title.as_ref().is_some_and(|title| title.len() > TITLE_BYTES_MAX) {
-            return Err(StatusError::invalid_argument(format!("a title has at most {TITLE_BYTES_MAX} bytes")));
+            return Err(StatusError::invalid_argument(format!(
+                "the tenant's title must not be longer than {TITLE_BYTES_MAX} bytes"
+            )));
         }
         let mut limits = BTreeMap::new();
         for (name, value) in &patch.limits {
@@ -180,12 +183,12 @@ impl Admin {
         let sets_retention = TenantLimits::RETENTIONS.iter().any(|name| limits.get(name).is_some_and(Option::is_some));
         if sets_retention && !self.deps.catalog.can_protect_retention() {
             return refuse(
-                "catalog.format-max keeps a rollback possible to a release that would ignore this retention, and delete the data: set the retention in runtime-config.file".to_owned(),
+                "cannot set a retention, because catalog.format-max allows a rollback to an older release, which would ignore it and delete the data: set the retention in runtime-config.file".to_owned(),
             );
         }
         if creates && self.deps.directory.state_of(tenant) == Ok(TenantState::Removed) {
-            // A member that has missed the receipt would count the new tenant's pushes for the removed one.
-            self.require(MemberRequest::CatchUp(self.deps.directory.version())).await?;
+            // A member that has not yet seen the end of the removal would count the new tenant's pushes for the removed tenant.
+            self.require_of_members(MemberRequest::CatchUp(self.deps.directory.version())).await?;
         }
         let edit = |record: &mut TenantRecord| {
             match record.state {
@@ -195,8 +198,9 @@ impl Admin {
                 }
                 _ => check_not_erased(tenant, record)?,
             }
-            if writing == Writing::Replace {
-                (record.title, record.limits) = Default::default();
+            if writing == PutMode::Replace {
+                record.title.clear();
+                record.limits.clear();
             }
             patch.title.iter().for_each(|title| record.title.clone_from(title));
             record.limits.retain(|name, _| !limits.contains_key(name.as_str()));
@@ -209,21 +213,21 @@ impl Admin {
         };
         let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));
         let verb = match writing {
-            Writing::Patch => "set",
-            Writing::Create => "create",
-            Writing::Replace => "create or replace",
+            PutMode::Patch => "set",
+            PutMode::Create => "create",
+            PutMode::Replace => "create or replace",
         };
         let words = [verb.to_owned()].into_iter().chain(patch.title.as_ref().map(|_| "title".to_owned()));
         let action = Vec::from_iter(words.chain(set)).join(" ");
         self.change_tenant(by, &action, tenant, &edit).await?;
         if sets_retention {
-            // The change is stored, and the tenant's next commit or daily count repeats this.
-            self.report("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
+            // Only log a failure: the change is already stored, and the tenant's next commit or daily count repeats this step.
+            self.record_outcome("directory", self.deps.catalog.protect_retention(tenant).await.map_err(to_status));
         }
         Ok(())
     }
 
-    /// Resuming undoes one step: a removal, or else a suspension.
+    /// Suspends or resumes a tenant. Resuming cancels a pending removal if there is one, and otherwise ends the suspension.
     pub(crate) async fn set_suspended(
         &self,
         by: &str,
@@ -242,7 +246,8 @@ impl Admin {
         self.change_tenant(by, if is_suspended { "suspend" } else { "resume" }, tenant, &edit).await
     }
 
-    /// A grace period counts from now. A request without one, or with the same one again, leaves a pending removal as it is.
+    /// Schedules the tenant's erasure for the end of the grace period, which starts now. A pending removal is rescheduled only if `grace`
+    /// gives a different period.
     pub(crate) async fn remove_tenant(
         &self,
         by: &str,
@@ -264,7 +269,8 @@ impl Admin {
                     ..Removal::default()
                 };
                 let removal = record.removal.get_or_insert(first);
-                (removal.erase_at_ms, removal.grace_ms) = (now_ms.saturating_add(grace_ms), Some(grace_ms));
+                removal.erase_at_ms = now_ms.saturating_add(grace_ms);
+                removal.grace_ms = Some(grace_ms);
                 record.state = TenantState::Removing;
             }
             Ok(())
@@ -275,9 +281,9 @@ impl Admin {
 
 fn check_not_erased(tenant: &TenantId, record: &TenantRecord) -> Result<(), StatusError> {
     match record.state {
-        TenantState::Erasing => {
-            refuse(format!("the data of {tenant} is being erased, which cannot be undone: wait for the receipt"))
-        }
+        TenantState::Erasing => refuse(format!(
+            "the data of {tenant} is being erased, which cannot be undone: wait until the erasure has finished"
+        )),
         TenantState::Removed => {
             refuse(format!("the tenant {tenant} was removed with all its data: create it to use the name again"))
         }

@@ -1,4 +1,4 @@
-//! The directory with several writers, and with every change lost in turn.
+//! Tests the directory with concurrent writers, and with each stored change lost in turn.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use flamelake_wire::admin::TenantState;
 use crate::directory::{Directory, State};
 use crate::records::{Records, TenantRecord};
 use crate::usage::Month;
-use crate::visits::Visits;
+use crate::visits::AccessTracker;
 
 fn open(bucket: &Bucket) -> Arc<Directory> {
     Directory::new(
@@ -24,7 +24,7 @@ fn open(bucket: &Bucket) -> Arc<Directory> {
     )
 }
 
-/// Each call makes the retention a day longer, so a lost change shows.
+/// Makes the retention one day longer, so that the final retention shows whether a change was lost.
 async fn add_a_day(directory: &Directory) {
     let decide = |state: &State| {
         let mut record = state.records.tenants.get("anonymous").cloned().unwrap_or_default();
@@ -124,7 +124,7 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
         assert_eq!((running.life_of(&tenant).number, running.limits.lives().number(&tenant)), (life, life + 1));
         edit(TenantRecord::begin_next_life).await;
     }
-    // Release 0.2.0 writes a snapshot in which no record has a life.
+    // Release 0.2.0 writes snapshots without the field `life`.
     let mut snapshot = running.snapshot();
     snapshot.records.tenants.values_mut().for_each(|record| record.life = 0);
     snapshot.version += 1;
@@ -137,7 +137,7 @@ async fn a_life_outlasts_a_release_that_drops_the_field() {
 
 #[test]
 fn strangers_do_not_displace_a_known_token() {
-    let mut visits = Visits::default();
+    let mut visits = AccessTracker::default();
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
         visits.note(
             Visit {
@@ -157,6 +157,6 @@ fn strangers_do_not_displace_a_known_token() {
 #[test]
 fn months_follow_the_calendar() {
     assert_eq!(Month::parse("2028/3").unwrap().previous().to_string(), "2028-02");
-    assert_eq!(Month::parse("2027-01").unwrap().previous(), Month::of(20_814));
+    assert_eq!(Month::parse("2027-01").unwrap().previous(), Month::from_day(20_814));
     assert_eq!([Month::parse("2026-13"), Month::parse("12-2026")], [None; 2]);
 }

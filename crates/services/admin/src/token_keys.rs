@@ -1,7 +1,7 @@
-//! The keys under which tokens are stored. They give each customer its own names.
+//! The keys under which tokens are stored. Each customer has a separate namespace for token names.
 //!
-//! A token that an operator creates is stored under its name, so operators share one set of names. A token that a customer creates is
-//! stored under its name, a tab and its hash, so it takes no name from anyone else. A name cannot contain a tab.
+//! A token that an operator creates is stored under its name, so all operators share one namespace. A token that a customer creates is
+//! stored under its name, a tab and its hash, so it cannot collide with other tokens. A name cannot contain a tab.
 
 use flamelake_auth::TokenAuthor;
 
@@ -27,7 +27,7 @@ pub(crate) fn author_of(key: &str, token: &TokenRecord) -> TokenAuthor {
     }
 }
 
-/// Names a token for operators, to whom the name alone could be ambiguous: `ci@acme` for the token `ci` of the customer `acme`.
+/// Returns an unambiguous label for a token, such as `ci@acme` for the token `ci` of the customer `acme`.
 pub(crate) fn to_label(key: &str, token: &TokenRecord) -> String {
     match author_of(key, token) {
         TokenAuthor::Customer => format!("{}@{}", name_of(key), token.tenants.join(",")),
@@ -36,9 +36,9 @@ pub(crate) fn to_label(key: &str, token: &TokenRecord) -> String {
 }
 
 impl Records {
-    /// Returns the keys and records of all tokens with this name. That of the operators comes first.
+    /// Returns the keys and records of all tokens with this name. An operator's token comes first.
     pub(crate) fn list_tokens_named(&self, name: &str) -> Vec<(&String, &TokenRecord)> {
-        // A line feed follows the tab, so the range has the name itself and the keys of customers for it.
+        // Line feed follows tab in ASCII, so the range contains the plain name and all customers' keys with that name.
         let range = self.tokens.range(name.to_owned()..format!("{name}\n"));
         let named = range.filter(|(key, _)| name_of(key) == name);
         named.filter_map(|(key, token)| Some((key, token.as_ref()?))).collect()

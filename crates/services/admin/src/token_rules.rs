@@ -1,4 +1,4 @@
-//! Decides what a request for a token stores, and which token a name means (docs/design/admin.md#tokens). It does no I/O.
+//! The rules for creating and renewing tokens, and for finding a token by its name (docs/design/admin.md#tokens). This module does no I/O.
 //!
 //! For a customer, every rule looks only at the tokens of its own tenants. The exception is the hash, which must be unique.
 
@@ -12,23 +12,23 @@ use crate::records::{Records, Renewals, TokenRecord};
 use crate::token_keys::key_for_customer;
 
 const TOKENS_MAX: usize = 200_000;
-// Changes of the directory are never deleted, so these two limit what a customer can add to it. Operators can exceed them.
+// Directory changes are never deleted, so these two constants limit how much a customer can add. They do not apply to operators.
 const TOKENS_PER_TENANT_MAX: usize = 1000;
 const RENEWALS_PER_DAY_MAX: u32 = 100;
 
 /// A checked request to create a token, or to change its expiry.
 #[derive(Debug)]
-pub(crate) struct TokenOrder<'a> {
+pub(crate) struct TokenCreation<'a> {
     pub(crate) name: &'a str,
     /// The token as it would be created now.
     pub(crate) token: TokenRecord,
-    /// If false, the server has generated the hash, and any existing token with the same tenants and rights counts as the same.
+    /// Whether the caller supplied the hash. If not, an existing token with the same name, tenants and rights counts as the same token.
     pub(crate) has_chosen_hash: bool,
     /// Whether an existing token keeps its expiry.
     pub(crate) keeps_expiry: bool,
 }
 
-impl TokenOrder<'_> {
+impl TokenCreation<'_> {
     /// Returns the record to store.
     pub(crate) fn decide(&self, state: &State, file: &[FileToken]) -> Result<Records, StatusError> {
         if !self.token.is_valid_at(self.token.created_at_ms) {
@@ -81,13 +81,14 @@ impl TokenOrder<'_> {
         Ok(TokenRecord { renewals: Some(Renewals { day, count: known.count_renewals(day) + 1 }), ..renewed })
     }
 
-    /// Operators share one set of names, with the file. A customer's names only have to differ from those for the same tenants.
+    /// Fails if the name is taken. An operator's token must not share its name with another operator's token or a line of the tokens file.
+    /// A customer's token conflicts only with tokens for the same tenants.
     fn check_name(&self, records: &Records, file: &[FileToken]) -> Result<(), StatusError> {
         if self.token.is_of_operator && records.tokens.contains_key(self.name) {
             return Err(self.refuse(ErrorCode::AlreadyExists, "a different token has this name"));
         }
         let is_in_the_way = |line: &FileToken| {
-            let has_same_tenants = to_list(&line.grant.tenants) == self.token.tenants;
+            let has_same_tenants = to_sorted_list(&line.grant.tenants) == self.token.tenants;
             *line.name == *self.name && (self.token.is_of_operator || has_same_tenants)
         };
         if file.iter().any(is_in_the_way) {
@@ -96,7 +97,7 @@ impl TokenOrder<'_> {
         Ok(())
     }
 
-    /// An operator may store the hash of a line of the file, to move that token to the API.
+    /// Fails if another token has the same hash. An operator may reuse a hash from the tokens file, to move that token to the API.
     fn check_hash(&self, state: &State, file: &[FileToken]) -> Result<(), StatusError> {
         let is_in_file = file.iter().any(|line| line.sha256 == self.token.sha256);
         if state.keys_by_hash.contains_key(&self.token.sha256) || (is_in_file && !self.token.is_of_operator) {
@@ -108,7 +109,8 @@ impl TokenOrder<'_> {
     fn check_room(&self, records: &Records) -> Result<(), StatusError> {
         for tenant in self.token.tenants.iter().filter(|tenant| *tenant != ALL_TENANTS) {
             if !self.token.is_of_operator && list_tokens_of(records, tenant).count() >= TOKENS_PER_TENANT_MAX {
-                let why = "its tenant has had 1,000 tokens, so ask the operator";
+                let why =
+                    "its tenant has reached the limit of 1,000 tokens, including revoked ones, so ask the operator";
                 return Err(self.refuse(ErrorCode::ResourceExhausted, why));
             }
             if records.tenants.get(tenant).is_some_and(|record| record.state >= TenantState::Removing) {
@@ -116,7 +118,9 @@ impl TokenOrder<'_> {
             }
         }
         if records.tokens.len() >= TOKENS_MAX {
-            return Err(self.refuse(ErrorCode::ResourceExhausted, "the directory is full"));
+            return Err(
+                self.refuse(ErrorCode::ResourceExhausted, "the server has reached its maximum number of tokens")
+            );
         }
         Ok(())
     }
@@ -136,7 +140,8 @@ pub(crate) fn refuse_creation(name: &str, code: ErrorCode, why: &str) -> StatusE
     StatusError::new(code, format!("the token {name:?} cannot be created: {why}"))
 }
 
-/// Returns the key and the record of the token that a caller means. `tenants` chooses among tokens of the same name.
+/// Finds a token by its name among those that the caller may manage, and returns its key and record. `tenants` selects among tokens with
+/// the same name.
 pub(crate) fn find_token<'r>(
     records: &'r Records,
     caller: &OwnTenants,
@@ -144,17 +149,18 @@ pub(crate) fn find_token<'r>(
     tenants: Option<&[String]>,
 ) -> Result<(&'r String, &'r TokenRecord), StatusError> {
     let mut namesakes = records.list_tokens_named(name);
-    // The tokens of other customers look like missing ones.
+    // Hide the tokens of other customers, so that they are reported as not found.
     namesakes.retain(|(_, token)| may_manage(caller, &token.tenants));
     namesakes.retain(|(_, token)| tenants.is_none_or(|tenants| token.tenants == tenants));
     match namesakes[..] {
         [] => {
-            let why =
-                format!("the API has not created a token {name:?}; to revoke one of auth.tokens-file, delete its line");
+            let why = format!(
+                "no token {name:?} was created through the admin API; to revoke a token in auth.tokens-file, delete its line"
+            );
             Err(StatusError::new(ErrorCode::NotFound, why))
         }
         [only] => Ok(only),
-        // An operator's command must keep its meaning when a customer chooses the same name.
+        // Prefer the operator's token, so that an operator's command keeps working when a customer picks the same name.
         [(key, token), ..] if key == name => Ok((key, token)),
         _ => {
             let owners = Vec::from_iter(namesakes.iter().map(|(_, token)| token.tenants.join(",")));
@@ -175,7 +181,7 @@ pub(crate) fn one_token(key: &str, record: TokenRecord) -> Records {
 }
 
 /// Splits tenants or rights at their commas, and sorts them, so that equal sets are equal lists.
-pub(crate) fn to_list(joined: &impl ToString) -> Vec<String> {
+pub(crate) fn to_sorted_list(joined: &impl ToString) -> Vec<String> {
     let mut list = Vec::from_iter(joined.to_string().split(',').map(str::to_owned));
     list.sort_unstable();
     list.dedup();
@@ -192,7 +198,7 @@ mod tests {
 
     use super::*;
 
-    fn order<'a>(name: &'a str, tenant: &str, is_of_operator: bool) -> TokenOrder<'a> {
+    fn order<'a>(name: &'a str, tenant: &str, is_of_operator: bool) -> TokenCreation<'a> {
         let token = TokenRecord {
             sha256: format!("hash of {name} for {tenant}"),
             tenants: vec![tenant.to_owned()],
@@ -203,10 +209,10 @@ mod tests {
             is_of_operator,
             renewals: None,
         };
-        TokenOrder { name, token, has_chosen_hash: false, keeps_expiry: false }
+        TokenCreation { name, token, has_chosen_hash: false, keeps_expiry: false }
     }
 
-    fn apply(state: &mut State, order: &TokenOrder<'_>) -> Result<(), ErrorCode> {
+    fn apply(state: &mut State, order: &TokenCreation<'_>) -> Result<(), ErrorCode> {
         let changed = order.decide(state, &[]).map_err(|error| error.code)?;
         state.records.tokens.extend(changed.tokens);
         Ok(())

@@ -1,4 +1,5 @@
-//! Collects when and from where each token was last used, from the running processes and from what ended ones have saved.
+//! Collects when and from which address each token was last used, from running processes and from the records that stopped processes have
+//! saved.
 
 use flamelake_api::roles::inquiry::{from_json, to_json};
 use flamelake_model::{DAY_MS, StatusError};
@@ -8,22 +9,22 @@ use futures::future::join_all;
 use crate::changes::{REQUESTS_AT_ONCE, to_status};
 use crate::members::MemberRequest;
 use crate::service::Admin;
-use crate::visits::{Uses, merge_uses};
+use crate::visits::{LastTokenUses, merge_uses};
 
 pub(crate) const USES_FOLDER: &str = "admin/token-uses/";
 
 impl Admin {
-    pub(crate) async fn collect_uses(&self) -> Result<Uses, StatusError> {
+    pub(crate) async fn collect_uses(&self) -> Result<LastTokenUses, StatusError> {
         let saved = self.bucket.list(USES_FOLDER).await.map_err(to_status)?;
         let mut uses = self.read_uses(&saved).await?;
-        for more in self.ask(MemberRequest::TokenUses).await {
+        for more in self.query_members(MemberRequest::TokenUses).await {
             merge_uses(&mut uses, more);
         }
         Ok(uses)
     }
 
-    async fn read_uses(&self, entries: &[ObjectEntry]) -> Result<Uses, StatusError> {
-        let mut uses = Uses::new();
+    async fn read_uses(&self, entries: &[ObjectEntry]) -> Result<LastTokenUses, StatusError> {
+        let mut uses = LastTokenUses::new();
         for some in entries.chunks(REQUESTS_AT_ONCE) {
             let read = join_all(some.iter().map(|entry| self.bucket.get(&entry.key))).await;
             for bytes in read.into_iter().filter(|read| !matches!(read, Err(StorageError::NotFound { .. }))) {
@@ -33,7 +34,7 @@ impl Admin {
         Ok(uses)
     }
 
-    /// Replaces the objects of processes that have ended by one.
+    /// Merges the token-use records of stopped processes into a single object.
     pub(crate) async fn join_old_uses(&self) -> Result<(), StatusError> {
         let mut old = self.bucket.list(USES_FOLDER).await.map_err(to_status)?;
         old.retain(|entry| entry.last_modified_ms < self.now_ms() - DAY_MS);

@@ -9,12 +9,12 @@ use crate::directory::{ALL_TENANTS, State, parse_grant};
 use crate::records::TokenRecord;
 use crate::service::Admin;
 use crate::token_keys::{author_of, name_of};
-use crate::token_rules::{TokenOrder, find_token, may_manage, one_token, refuse_creation, to_list};
+use crate::token_rules::{TokenCreation, find_token, may_manage, one_token, refuse_creation, to_sorted_list};
 use crate::visits::to_fingerprint;
 
 const NAME_BYTES_MAX: usize = 200;
 
-/// Who sends a request about tokens.
+/// The sender of a request about tokens.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Caller<'a> {
     /// The name and address for the audit trail.
@@ -23,8 +23,8 @@ pub(crate) struct Caller<'a> {
 }
 
 impl Admin {
-    /// The answer has the token itself only if this call has generated it. If the same token exists, it gets the requested expiry, unless
-    /// `keeps_expiry` is set.
+    /// Creates a token. The response contains the secret only if this call has generated it. If the same token already exists, its expiry
+    /// is updated, unless `keeps_expiry` is set.
     pub(crate) async fn create_token(
         &self,
         caller: Caller<'_>,
@@ -44,8 +44,8 @@ impl Admin {
         };
         let token = TokenRecord {
             sha256,
-            tenants: to_list(&grant.tenants),
-            rights: to_list(&grant.rights),
+            tenants: to_sorted_list(&grant.tenants),
+            rights: to_sorted_list(&grant.rights),
             created_at_ms: self.now_ms(),
             expires_at_ms: request.expires_at_ms,
             revoked_at_ms: None,
@@ -54,7 +54,7 @@ impl Admin {
         };
         check_request(caller, name, &token)?;
 
-        let order = TokenOrder { name, token, has_chosen_hash: request.sha256.is_some(), keeps_expiry };
+        let order = TokenCreation { name, token, has_chosen_hash: request.sha256.is_some(), keeps_expiry };
         let file = token_file.list();
         let expiry = request.expires_at_ms.and_then(chrono::DateTime::from_timestamp_millis);
         let until = expiry.map(|at| format!(" until {at}")).unwrap_or_default();
@@ -68,14 +68,15 @@ impl Admin {
         Ok(CreatedToken { details: self.show_token(name, stored), token })
     }
 
-    /// The record stays, so that requests with the token can be traced. `tenants` chooses among tokens of the same name.
+    /// Revokes a token. Its record is kept, so that later requests with the token can be traced. `tenants` selects among tokens with the
+    /// same name.
     pub(crate) async fn revoke_token(
         &self,
         caller: Caller<'_>,
         name: &str,
         tenants: Option<&str>,
     ) -> Result<Token, StatusError> {
-        let list = tenants.map(|tenants| to_list(&tenants));
+        let list = tenants.map(|tenants| to_sorted_list(&tenants));
         let decide = |state: &State| {
             let (key, known) = find_token(&state.records, caller.tenants, name, list.as_deref())?;
             let revoked_at_ms = known.revoked_at_ms.or(Some(self.now_ms()));
@@ -89,7 +90,8 @@ impl Admin {
         Ok(self.show_token(name, revoked))
     }
 
-    /// Lists the tokens of the API and of the file, or those that may act for one tenant.
+    /// Lists the tokens from the admin API and from the tokens file. With `tenant`, only the tokens that are valid for that tenant are
+    /// listed.
     pub(crate) async fn list_tokens(
         &self,
         own: &OwnTenants,
@@ -105,11 +107,12 @@ impl Admin {
             may_manage(own, tenants) && tenant.is_none_or(acts_for)
         };
         let with_use = |details: Token, sha256: &str, author: TokenAuthor| {
-            // Earlier releases kept the uses by name. Tokens of several tenants can share a name, so only operators see these.
+            // Earlier releases recorded uses by token name. Different tenants' tokens can share a name, so show these records only to
+            // operators.
             let sees_names = own.0.is_none() && author != TokenAuthor::Customer;
             let by_name = uses.get(&details.name).filter(|_| sees_names);
             let last = uses.get(&to_fingerprint(sha256)).or(by_name);
-            // An earlier use was that of another token.
+            // A use from before the token was created belongs to an older token.
             let created_at_ms = details.times.as_ref().map(|times| times.created_at_ms);
             let last = last.filter(|(at_ms, _)| Some(*at_ms) >= created_at_ms);
             let (last_used_at_ms, last_used_from) = last.cloned().unzip();
@@ -119,12 +122,13 @@ impl Admin {
         for (key, token) in &state.records.tokens {
             let Some(token) = token.as_ref().filter(|token| is_wanted(&token.tenants)) else { continue };
             let author = author_of(key, token);
-            // A line that the file got later wins over a customer's token, so the requests with that hash are not the customer's.
+            // If the tokens file has the same hash, the file takes precedence, so requests with that hash are not uses of the customer's
+            // token.
             let is_shadowed = author == TokenAuthor::Customer && self.is_in_file(&token.sha256);
             let sha256 = if is_shadowed { "" } else { &token.sha256 };
             listed.push(with_use(self.show_token(name_of(key), token), sha256, author));
         }
-        for line in file.iter().filter(|line| is_wanted(&to_list(&line.grant.tenants))) {
+        for line in file.iter().filter(|line| is_wanted(&to_sorted_list(&line.grant.tenants))) {
             listed.push(with_use(show_line(line), &line.sha256, TokenAuthor::Operator));
         }
         Ok(listed)
@@ -151,17 +155,18 @@ fn show_line(line: &FileToken) -> Token {
         name: line.name.to_string(),
         source: "file".to_owned(),
         state: "valid".to_owned(),
-        tenants: to_list(&line.grant.tenants),
-        rights: to_list(&line.grant.rights),
+        tenants: to_sorted_list(&line.grant.tenants),
+        rights: to_sorted_list(&line.grant.rights),
         times: None,
     }
 }
 
-/// Checks what does not depend on the stored tokens.
+/// Validates the parts of a token request that do not depend on the stored tokens.
 fn check_request(caller: Caller<'_>, name: &str, token: &TokenRecord) -> Result<(), StatusError> {
     let is_hash = token.sha256.len() == 64 && token.sha256.bytes().all(|digit| digit.is_ascii_hexdigit());
     if name.len() > NAME_BYTES_MAX || !is_hash {
-        let why = format!("a name has at most {NAME_BYTES_MAX} bytes, and sha256 has 64 hexadecimal digits");
+        let why =
+            format!("the name must have at most {NAME_BYTES_MAX} bytes, and sha256 must have 64 hexadecimal digits");
         return Err(refuse_creation(name, ErrorCode::InvalidArgument, &why));
     }
     if token.tenants.len() > 1 && token.tenants.iter().any(|tenant| tenant == ALL_TENANTS) {
@@ -169,7 +174,7 @@ fn check_request(caller: Caller<'_>, name: &str, token: &TokenRecord) -> Result<
         return Err(refuse_creation(name, ErrorCode::InvalidArgument, why));
     }
     if !may_manage(caller.tenants, &token.tenants) {
-        let why = "your token has the right admin only for other tenants";
+        let why = "your token has the `admin` right only for other tenants";
         return Err(refuse_creation(name, ErrorCode::PermissionDenied, why));
     }
     Ok(())

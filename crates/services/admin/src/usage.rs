@@ -1,7 +1,7 @@
-//! What each tenant has used, by day and service (docs/design/admin.md#usage).
+//! Usage accounting for each tenant, by day and service (docs/design/admin.md#usage).
 //!
-//! Profiles and stored bytes are counted in the blocks, so crashes and repeated pushes cannot change them. The rest comes from the meters
-//! of the processes.
+//! Profiles and stored bytes are counted in the blocks, so crashes and repeated pushes do not affect them. All other figures come from the
+//! *meters*, the in-memory usage counters of each process.
 
 mod statement;
 mod meters;
@@ -12,6 +12,6 @@ mod report;
 mod restored;
 
 pub(crate) use self::meters::Meters;
-pub(crate) use self::report::{Grouping, Reader};
+pub(crate) use self::report::{Grouping, ReportAudience};
 pub use self::restored::RestoreCredit;
 pub(crate) use self::statement::Month;

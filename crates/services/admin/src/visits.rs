@@ -1,4 +1,5 @@
-//! When each token was last used, and who was refused lately. Both are bounded, because anybody can send requests.
+//! Tracks when each token was last used, and which clients were refused recently. Both lists are bounded, because unauthenticated clients
+//! can send requests too.
 
 use std::collections::BTreeMap;
 
@@ -11,14 +12,15 @@ const USES_MAX: usize = 200_000;
 const TEXT_BYTES_MAX: usize = 200;
 
 /// The time and the address of the last request, by the [fingerprint](to_fingerprint) of its token. Releases up to 0.3.0 used the name.
-pub(crate) type Uses = BTreeMap<String, (i64, String)>;
+pub(crate) type LastTokenUses = BTreeMap<String, (i64, String)>;
 
-/// Identifies a token outside of this process. It is hashed once more, so that the hashes of the tokens file do not reach the bucket.
+/// Returns the identifier of a token in stored records. The token's hash is hashed again, so that the hashes from the tokens file are never
+/// written to the bucket.
 pub(crate) fn to_fingerprint(sha256: &str) -> String {
     hash_token(sha256.as_bytes())
 }
 
-pub(crate) fn merge_uses(uses: &mut Uses, more: Uses) {
+pub(crate) fn merge_uses(uses: &mut LastTokenUses, more: LastTokenUses) {
     for (name, last) in more {
         let known = uses.entry(name).or_default();
         *known = std::mem::take(known).max(last);
@@ -26,14 +28,14 @@ pub(crate) fn merge_uses(uses: &mut Uses, more: Uses) {
 }
 
 #[derive(Debug, Default)]
-pub(crate) struct Visits {
+pub(crate) struct AccessTracker {
     /// The time and the address of the last request, by the hash of its token.
     uses: BTreeMap<String, (i64, String)>,
-    /// The time of the last request, and the number of requests.
+    /// For each refused client, the time of its last request and the number of its requests.
     refused: BTreeMap<Sender, (i64, u64)>,
 }
 
-impl Visits {
+impl AccessTracker {
     pub(crate) fn note(&mut self, visit: Visit<'_>, now_ms: i64) {
         let shorten = |text: &str| text[..text.floor_char_boundary(TEXT_BYTES_MAX)].to_owned();
         if let Some(reason) = visit.refusal {
@@ -50,7 +52,7 @@ impl Visits {
         }
     }
 
-    pub(crate) fn list_uses(&self) -> Uses {
+    pub(crate) fn list_uses(&self) -> LastTokenUses {
         self.uses.iter().map(|(sha256, last)| (to_fingerprint(sha256), last.clone())).collect()
     }
 

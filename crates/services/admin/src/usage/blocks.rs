@@ -34,7 +34,7 @@ struct ServiceRows {
     profiles: u64,
 }
 
-/// Counts in the blocks of a storage. Servers and restores both use it.
+/// Counts profiles and bytes in the blocks of a storage, for both servers and restores.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BlockCounter<'a> {
     pub(super) bucket: &'a Bucket,
@@ -49,14 +49,16 @@ pub(super) fn days_of(block: &BlockMeta) -> RangeInclusive<i64> {
     to_day(block.min_time_ns)..=to_day(block.max_time_ns)
 }
 
-/// Returns the live blocks with single profiles of a day. Hourly sums are not billed by the profile.
+/// Returns the live blocks that have individual profiles on `day`. Blocks of hourly sums are excluded, because they are not billed per
+/// profile.
 pub(super) fn list_blocks_of_day(state: &CatalogState, day: i64) -> Vec<&BlockMeta> {
     let blocks = state.blocks.values().map(|block| &**block);
     blocks.filter(|block| !block.is_hourly && days_of(block).contains(&day)).collect()
 }
 
 impl BlockCounter<'_> {
-    /// Counts the distinct profiles of a day, so a repetition that no merge has dropped yet counts once.
+    /// Counts the distinct profiles of a day by service. A profile that was pushed twice counts once, even if no merge has removed the
+    /// duplicate yet.
     pub(super) async fn count_profiles(
         &self,
         tenant: &TenantId,
@@ -66,6 +68,7 @@ impl BlockCounter<'_> {
         let mut counts = BTreeMap::<String, u64>::new();
         let mut shards = BTreeMap::<_, Vec<&BlockMeta>>::new();
         let mut damaged = BTreeMap::new();
+        // Duplicates can only be in blocks whose shards overlap, so group each block with the widest shard that contains it.
         for block in blocks {
             let largest = blocks
                 .iter()
@@ -103,7 +106,7 @@ impl BlockCounter<'_> {
                 ids.into_iter().for_each(|(service, ids)| *counts.entry(service).or_default() += ids.len() as u64);
             }
         }
-        // The catalog does not divide a block by day, so all its profiles count on the first.
+        // The catalog has no counts per day, so attribute all profiles of a damaged block to its first day.
         for block in damaged.values().filter(|block| *days_of(block).start() == day) {
             let mut rest = block.profiles();
             for ServiceRows { service, profiles, .. } in self.list_services(tenant, block).await? {
@@ -116,7 +119,7 @@ impl BlockCounter<'_> {
         Ok(ProfileCounts { services: counts, is_estimate: !damaged.is_empty() })
     }
 
-    /// The list is empty if the block's own list is damaged.
+    /// Lists the services of a block with their row counts. The list is empty if the block's stored list of partitions is damaged.
     async fn list_services(&self, tenant: &TenantId, block: &BlockMeta) -> Result<Vec<ServiceRows>, StatusError> {
         let listed = match block.summary {
             Some(_) => match self.catalog.partition_list(tenant, block.ulid).await {
@@ -133,7 +136,8 @@ impl BlockCounter<'_> {
             .collect())
     }
 
-    /// Services share the files of a block, so its bytes are divided by their rows. The parts add up exactly.
+    /// Returns the stored bytes of each service. Services share a block's files, so its size is divided in proportion to their rows. The
+    /// shares add up exactly.
     pub(super) async fn divide_bytes(
         &self,
         tenant: &TenantId,
@@ -147,7 +151,8 @@ impl BlockCounter<'_> {
                 let own_rows = rows.min(samples + profiles);
                 let own = (u128::from(bytes) * u128::from(own_rows) / u128::from(rows.max(1))) as u64;
                 *sizes.entry(service).or_default() += own;
-                (bytes, rows) = (bytes - own, rows - own_rows);
+                bytes -= own;
+                rows -= own_rows;
             }
             *sizes.entry(String::new()).or_default() += bytes;
         }

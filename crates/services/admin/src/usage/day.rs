@@ -12,7 +12,7 @@ use super::statement::{DayUsage, PendingRemoval};
 use crate::changes::to_status;
 
 impl BlockCounter<'_> {
-    /// `blocks` are the live blocks of the day. If they are those of the last count, nothing is read.
+    /// Updates `usage` from `blocks`, the live blocks of the day. Nothing is read if the blocks are the same as at the last count.
     pub(super) async fn recount_day(
         &self,
         tenant: &TenantId,
@@ -45,7 +45,7 @@ impl BlockCounter<'_> {
         Ok(())
     }
 
-    /// Leaves out the blocks that have been destroyed or are damaged.
+    /// Reads the `block.json` of each block. Blocks that have been deleted or are damaged are skipped.
     async fn read_descriptions(&self, tenant: &TenantId, blocks: &[Ulid]) -> Result<Vec<BlockMeta>, StatusError> {
         let mut descriptions = Vec::new();
         for &block in blocks {
@@ -59,8 +59,8 @@ impl BlockCounter<'_> {
 }
 
 impl PendingRemoval {
-    /// Returns what a day must remember after a count, if any of its live `blocks` is `leaving`.
-    pub(super) fn of(leaving: &BTreeSet<Ulid>, blocks: &[&BlockMeta]) -> Option<Self> {
+    /// Returns the state to store for the next count, or `None` if none of the day's `blocks` is in `leaving`.
+    pub(super) fn from_blocks(leaving: &BTreeSet<Ulid>, blocks: &[&BlockMeta]) -> Option<Self> {
         let live = BTreeSet::from_iter(blocks.iter().map(|block| block.ulid).filter(|block| leaving.contains(block)));
         let mut log_ends = BTreeMap::<String, u64>::new();
         for range in blocks.iter().flat_map(|block| &block.log_ranges) {
@@ -70,7 +70,8 @@ impl PendingRemoval {
         (!live.is_empty()).then_some(Self { blocks: live, log_ends })
     }
 
-    /// Returns the blocks that have gone since the last count, if new profiles have arrived that their loss could hide.
+    /// Returns the blocks that were removed since the last count. The list is empty unless new profiles have arrived too, which the removal
+    /// could mask.
     fn list_hiding_blocks(&self, live: &[&BlockMeta]) -> Vec<Ulid> {
         let mut ranges = live.iter().flat_map(|block| &block.log_ranges);
         let has_new_profiles = ranges.any(|range| self.log_ends.get(&range.log).is_none_or(|end| range.to > *end));

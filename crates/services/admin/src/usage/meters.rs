@@ -1,4 +1,5 @@
-//! Saves the meters of this process, and adds up those of all. Each process overwrites its own running totals, so nothing counts twice.
+//! Saves this process's usage counters (*meters*), and adds up those of all processes. Each process overwrites its own running totals, so
+//! nothing is counted twice.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
@@ -17,7 +18,7 @@ use crate::service::Admin;
 use crate::token_uses::USES_FOLDER;
 
 const FOLDER: &str = "admin/meters/";
-/// Meters stay for this many days, in which all compactors must have copied them to the statements.
+/// How many days saved meters are kept. Compactors must copy them into the monthly statements within this time.
 const KEPT_DAYS: i64 = 7;
 const READS_AT_ONCE: usize = 8;
 
@@ -38,7 +39,7 @@ impl Admin {
         days
     }
 
-    /// Writes what has changed. `saved` has the hash of each object.
+    /// Saves the meters and token uses that have changed. `saved` holds the hash of each object's last saved content.
     pub(crate) async fn save_meters(&self, saved: &mut BTreeMap<String, u64>) -> Result<(), StatusError> {
         let mut objects = BTreeMap::from_iter(
             self.read_own_meters(None).iter().map(|(day, own)| (key(*day, &self.run_id), to_json(own))),
@@ -56,7 +57,7 @@ impl Admin {
         Ok(())
     }
 
-    /// Asks the running processes, and reads what the others have saved.
+    /// Returns the usage counters of all processes. Running processes are queried, and saved counters are read for the rest.
     pub(crate) async fn read_meters(
         &self,
         days: RangeInclusive<i64>,
@@ -65,7 +66,9 @@ impl Admin {
         let tenant = tenant.map(TenantId::as_str);
         let mut all = Meters::new();
         let mut answered = BTreeSet::new();
-        for (run_id, own) in self.ask::<(String, Meters)>(MemberRequest::Meters(tenant.map(str::to_owned))).await {
+        for (run_id, own) in
+            self.query_members::<(String, Meters)>(MemberRequest::Meters(tenant.map(str::to_owned))).await
+        {
             for (day, own) in own.iter().filter(|(day, _)| days.contains(day) && answered.insert(key(**day, &run_id))) {
                 all.entry(*day).or_default().add(own, None);
             }
@@ -95,7 +98,7 @@ impl Admin {
                 {
                     match from_json(bytes) {
                         Ok(own) => sum.add(&own, None),
-                        Err(_) => warn!(key, "a saved meter is damaged, and is left out of the usage"),
+                        Err(_) => warn!(key, "a file of saved usage counters is damaged, and is left out of the usage"),
                     }
                 }
             }
@@ -104,7 +107,7 @@ impl Admin {
         Ok(Arc::clone(&sums[&day].1))
     }
 
-    /// Deletes the meters that were old on `day`.
+    /// Deletes the saved meters that are more than `KEPT_DAYS` older than `day`.
     pub(crate) async fn delete_old_meters(&self, day: i64) -> Result<(), StatusError> {
         let keys = self.bucket.list(FOLDER).await.map_err(to_status)?.into_iter().map(|entry| entry.key);
         let old = Vec::from_iter(keys.filter(|key| day_of(key).is_some_and(|own| own < day - KEPT_DAYS)));

@@ -1,4 +1,4 @@
-//! Brings the statements of a tenant up to date. Any process can do so at any time.
+//! Updates a tenant's monthly usage statements. Any process can safely do this at any time.
 
 use std::collections::BTreeSet;
 
@@ -16,13 +16,13 @@ use super::statement::{DayUsage, FOLDER, Month, PendingRemoval, Statement, to_da
 use crate::changes::to_status;
 use crate::service::Admin;
 
-/// By this long after its end, the rows of a day are in blocks and merged, and its meters are saved.
+/// The time after the end of a day by which its rows are in merged blocks and its meters are saved.
 const SETTLING_MS: i64 = 4 * HOUR_MS;
 
-/// What one count covers in each month.
+/// The parameters of one usage count, which apply to each month that it updates.
 #[derive(Clone, Copy, Debug)]
 struct Count<'a> {
-    /// Has all days before `end_day` whose meters are still kept.
+    /// The usage counters of all days before `end_day` that are still stored.
     meters: &'a Meters,
     /// The first day that is not counted.
     end_day: i64,
@@ -37,11 +37,12 @@ enum Occasion<'a> {
 }
 
 impl Admin {
+    /// Returns the first day whose usage can still change, in days since the Unix epoch.
     pub(crate) fn first_open_day(&self) -> i64 {
         (self.now_ms() - SETTLING_MS).div_euclid(DAY_MS)
     }
 
-    /// Counts everything that was acknowledged before the call.
+    /// Flushes the tenant's rows, and counts all profiles that were acknowledged before the call.
     pub(crate) async fn recount(&self, tenant: &TenantId) -> Result<(), StatusError> {
         let meters = self.read_meters(0..=i64::MAX, Some(tenant)).await?;
         self.flush(tenant).await?;
@@ -61,7 +62,7 @@ impl Admin {
         self.count_months(tenant, months, Count { meters, end_day, occasion: Occasion::Routine }).await
     }
 
-    /// Counts a tenant whose blocks have all been deleted. Nothing says in which months they were, so this reads every month.
+    /// Counts the usage of a tenant whose blocks have all been deleted. The months of these blocks are unknown, so every month is updated.
     pub(crate) async fn count_erased(&self, tenant: &TenantId) -> Result<(), StatusError> {
         let meters = self.read_meters(0..=i64::MAX, Some(tenant)).await?;
         let mut months = self.list_active_months(tenant, &meters).await?;
@@ -71,7 +72,7 @@ impl Admin {
         self.count_months(tenant, months, count).await
     }
 
-    /// Counts only the months of some blocks, so that the cost of a removal does not grow with the age of the installation.
+    /// Counts only the months that `blocks` cover, so that the cost of removing blocks does not grow with the age of the installation.
     async fn count_leaving(
         &self,
         tenant: &TenantId,
@@ -84,11 +85,11 @@ impl Admin {
         let has_open_day = days.last().is_some_and(|day| *day >= first_open_day);
         let end_day = if has_open_day { i64::MAX } else { first_open_day };
         let meters = self.read_meters(0..=end_day - 1, Some(tenant)).await?;
-        // Only an open day can have rows in the ingesters. If they cannot flush, the blocks are counted all the same.
+        // Only recent days can have rows in the ingesters. If the flush fails, count the existing blocks anyway.
         if has_open_day {
             self.flush(tenant).await.ok();
         }
-        let months = days.into_iter().map(Month::of).collect();
+        let months = days.into_iter().map(Month::from_day).collect();
         self.count_months(tenant, months, Count { meters: &meters, end_day, occasion }).await
     }
 
@@ -98,7 +99,7 @@ impl Admin {
         let days_of_blocks = state.blocks.values().filter(|block| !block.is_hourly).flat_map(|block| days_of(block));
         let days_of_meters = meters.iter().filter(|(_, all)| all.0.contains_key(&life)).map(|(day, _)| *day);
         let today = (!state.blocks.is_empty()).then(|| self.today());
-        Ok(days_of_blocks.chain(days_of_meters).chain(today).map(Month::of).collect())
+        Ok(days_of_blocks.chain(days_of_meters).chain(today).map(Month::from_day).collect())
     }
 
     async fn count_months(
@@ -113,7 +114,7 @@ impl Admin {
                 // The catalog is read after the statement, so that a statement never goes back to an older version of the catalog.
                 let state = self.deps.catalog.load_unlisted(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
-                    let why = format!("the tenant {tenant} was created again during its count: try again");
+                    let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
                     return Err(StatusError::unavailable(why));
                 }
                 let after = self.count_month(life, &state, month, count, before.clone()).await?;
@@ -140,7 +141,7 @@ impl Admin {
                 let blocks = list_blocks_of_day(state, day);
                 counter.recount_day(&life.tenant, day, &blocks, usage).await?;
                 let leaving = count.occasion.list_leaving(usage.removal.take());
-                usage.removal = PendingRemoval::of(&leaving, &blocks);
+                usage.removal = PendingRemoval::from_blocks(&leaving, &blocks);
             }
             let metered = count.meters.get(&day).and_then(|all| all.0.get(&life_name));
             if let Some(metered) = metered.filter(|_| (statement.metered_before..count.end_day).contains(&day)) {
@@ -161,7 +162,7 @@ impl Admin {
 }
 
 impl Occasion<'_> {
-    /// Returns the blocks that are still leaving after this count.
+    /// Returns the blocks whose removal is still pending after this count.
     fn list_leaving(self, before: Option<PendingRemoval>) -> BTreeSet<Ulid> {
         let mut leaving = before.unwrap_or_default().blocks;
         match self {
@@ -178,14 +179,14 @@ impl Occasion<'_> {
 #[async_trait]
 impl DerivedData for Admin {
     async fn before_removal(&self, tenant: &TenantId, blocks: &[LeavingBlock]) {
-        self.report("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
+        self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
     }
 
     async fn after_removal(&self, tenant: &TenantId, blocks: &[LeavingBlock]) {
-        self.report("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
+        self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
     }
 
-    /// The bill stays as it is.
+    /// Does nothing, because deleted profiles remain billed.
     async fn erase(&self, _: &TenantId, _: &str, _: &Selector, _: TimeRange) -> Result<(), StatusError> {
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! Turns statements and meters into the rows of a month's report.
+//! Builds a month's usage report from the stored statements and the current usage counters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,37 +14,37 @@ use crate::service::Admin;
 
 const ROWS_MAX: usize = 400_000;
 
-/// What a row stands for, besides a tenant.
+/// How the rows of a usage report are broken down within each tenant.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Grouping {
     pub(crate) by_day: bool,
     pub(crate) by_service: bool,
 }
 
-/// Who reads a report.
+/// The audience of a usage report.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Reader {
-    /// Also gets the earlier lives of a name, which must be billed too.
+pub(crate) enum ReportAudience {
+    /// An operator also sees removed tenants that had the same name, because they must be billed too.
     Operator,
     Tenant,
 }
 
 impl Admin {
-    /// Reports one tenant, or all.
+    /// Returns the usage of one tenant in a month, or of all tenants if `only` is `None`.
     pub(crate) async fn report_usage(
         &self,
         month: Month,
         only: Option<&TenantId>,
-        reader: Reader,
+        reader: ReportAudience,
         grouping: Grouping,
     ) -> Result<Vec<UsageRow>, StatusError> {
         let directory = &self.deps.directory;
-        // Without the directory, it is unknown which life is the current one.
+        // The directory is needed to distinguish the current tenant from removed tenants with the same name.
         directory.state.read().check()?;
         let meters = self.read_meters(month.days(), only).await?;
         let mut rows = Vec::new();
         let lives: BTreeSet<TenantLife> = match only.map(|tenant| directory.life_of(tenant)) {
-            Some(current) if reader == Reader::Tenant => [current].into(),
+            Some(current) if reader == ReportAudience::Tenant => [current].into(),
             Some(current) => (0..=current.number).map(|number| TenantLife { number, ..current.clone() }).collect(),
             None => {
                 let stored = self.bucket.list_folders(&format!("{FOLDER}{month}/")).await.map_err(to_status)?;
@@ -62,7 +62,7 @@ impl Admin {
                 let is_damaged = statement.is_none();
                 let is_earlier_life = life.number < directory.life_of(&life.tenant).number;
                 let mut own = to_rows(life, month, statement.unwrap_or_default(), &meters, grouping);
-                // A tenant must not vanish from the bill without a trace.
+                // Add an empty row for a damaged statement, so that the tenant does not silently disappear from the report.
                 own.extend((is_damaged && own.is_empty()).then(UsageRow::default));
                 rows.extend(own.into_iter().map(|row| UsageRow {
                     tenant: life.tenant.to_string(),
@@ -75,18 +75,18 @@ impl Admin {
             if rows.len() > ROWS_MAX {
                 return Err(StatusError::new(
                     ErrorCode::ResourceExhausted,
-                    format!("the report has more than {ROWS_MAX} rows: ask for one tenant at a time"),
+                    format!("the usage report has more than {ROWS_MAX} rows: request one tenant at a time"),
                 ));
             }
         }
         Ok(rows)
     }
 
-    /// Returns `None` if it is damaged, which must not fail the bill of the other tenants.
+    /// Reads a tenant's statement for a month. Returns `None` if it is damaged, so that the other tenants are still reported.
     async fn read_statement(&self, month: Month, life: &TenantLife) -> Result<Option<Statement>, StatusError> {
         match self.deps.directory.statements(month, life).newest(&life.tenant).await {
             Err(error) if error.code == ErrorCode::DataLoss => {
-                warn!(tenant = %life.tenant, error = error.message, "a statement of usage is damaged: delete this object to use its predecessor");
+                warn!(tenant = %life.tenant, error = error.message, "a monthly usage record is damaged: delete the object to fall back to its previous version");
                 Ok(None)
             }
             found => Ok(Some(found?.unwrap_or_default().1)),

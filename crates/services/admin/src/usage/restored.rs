@@ -1,7 +1,7 @@
 //! Keeps restored profiles out of the bill. They were billed when they were pushed.
 //!
-//! A count cannot tell them from new ones once blocks are merged. So the restore says beforehand how many each day and service will gain,
-//! and the count that sees the gain marks it as restored.
+//! Once blocks are merged, a count cannot distinguish restored profiles from new ones. So a restore records in advance how many profiles it
+//! will add for each day and service, and the next count marks that increase as restored.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use super::blocks::{BlockCounter, days_of, list_blocks_of_day, read_ids};
 use super::statement::{DayUsage, Month, Statement, to_date};
 use crate::directory::Directory;
 
-/// Announces the blocks of one restore to the statements of its tenant.
+/// Records the blocks of a restore in the tenant's usage statements, so that their profiles are not billed again.
 #[derive(Debug)]
 pub struct RestoreCredit {
     directory: Arc<Directory>,
@@ -31,7 +31,8 @@ impl RestoreCredit {
         Self { directory, catalog, life, begun_days: BTreeSet::new() }
     }
 
-    /// Call this before the block becomes live. Its files are those of `owner` in `bucket`, and `state` is the catalog that will get it.
+    /// Records the profiles of a block that is about to be restored. Call it before the block is committed. The block's files are read from
+    /// the tenant `owner` in `bucket`, and `state` is the catalog that will receive it.
     #[boxed]
     pub async fn announce(
         &mut self,
@@ -46,7 +47,9 @@ impl RestoreCredit {
         }
         for day in days_of(block) {
             let times = [TimestampMs(day * DAY_MS).to_ns(), TimestampMs((day + 1) * DAY_MS - 1).last_ns()];
-            let failed = |error| StatusError::unavailable(format!("count its profiles: {}", with_causes(&error)));
+            let failed = |error| {
+                StatusError::unavailable(format!("count the profiles of a restored block: {}", with_causes(&error)))
+            };
             let mut gained = read_ids(bucket, owner, block, times).await.map_err(failed)?;
             gained.retain(|_, ids| !ids.is_empty());
             if gained.is_empty() {
@@ -63,7 +66,7 @@ impl RestoreCredit {
                 }
                 Ok(())
             };
-            self.directory.statements(Month::of(day), &self.life).change(&self.life.tenant, credit).await?;
+            self.directory.statements(Month::from_day(day), &self.life).change(&self.life.tenant, credit).await?;
         }
         Ok(())
     }
@@ -75,7 +78,8 @@ impl RestoreCredit {
 }
 
 impl DayUsage {
-    /// Makes sure that the next count sees the restored profiles as a gain. `stored` is what the day's blocks hold before the restore.
+    /// Prepares the day so that the next count sees the restored profiles as an increase. `stored` has the profiles per service before the
+    /// restore.
     fn prepare_for_restore(&mut self, stored: &BTreeMap<String, u64>) {
         // A statement shortens long service names and pools the services above its limit. Apply the counts to a copy, so that they get the
         // same names.
@@ -83,12 +87,14 @@ impl DayUsage {
         counted.set_stored(stored.clone());
         for (name, service) in &mut self.services {
             let now = counted.services[name].stored_profiles;
-            // No count has seen this loss. A pending removal is left to the count that follows it.
+            // These profiles were lost after the last count, so record them as removed. If a removal is pending, the count after it records
+            // them instead.
             if now < service.stored_profiles && self.removal.is_none() {
                 service.removed_profiles += service.stored_profiles - now;
                 service.stored_profiles = now;
             }
-            // An earlier restore has added these. New pushes are left to a count that also reads the meters.
+            // Account for profiles that an earlier restore has added. New pushes are left to the next full count, which also reads the
+            // meters.
             service.stored_profiles += service.note_restored(now.saturating_sub(service.stored_profiles));
             // Profiles that are still announced were never added, because that restore was interrupted.
             service.restoring_profiles = 0;
@@ -105,7 +111,7 @@ mod tests {
         [("shop".to_owned(), count)].into()
     }
 
-    /// Plays a restore that finds `stored` profiles and announces `restored` more.
+    /// Simulates a restore that finds `stored` profiles and announces `restored` more.
     fn announce(usage: &mut DayUsage, stored: u64, restored: u64) {
         usage.prepare_for_restore(&shop(stored));
         usage.service("shop").restoring_profiles += restored;

@@ -1,4 +1,4 @@
-//! The stored usage of one life of a tenant in one month. Days are numbered from 1970, in UTC.
+//! A *statement* is the stored usage of one tenant in one month. Days are numbered from the Unix epoch, in UTC.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -24,7 +24,7 @@ pub(super) fn to_date(day: i64) -> NaiveDate {
 pub(crate) struct Month(i64);
 
 impl Month {
-    pub(crate) fn of(day: i64) -> Self {
+    pub(crate) fn from_day(day: i64) -> Self {
         Self(day - i64::from(to_date(day).day0()))
     }
 
@@ -35,11 +35,11 @@ impl Month {
     }
 
     pub(crate) fn previous(self) -> Self {
-        Self::of(self.0 - 1)
+        Self::from_day(self.0 - 1)
     }
 
     pub(super) fn days(self) -> RangeInclusive<i64> {
-        self.0..=Self::of(self.0 + 31).0 - 1
+        self.0..=Self::from_day(self.0 + 31).0 - 1
     }
 }
 
@@ -51,21 +51,21 @@ impl std::fmt::Display for Month {
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Statement {
-    /// The meters of all days before this one have been copied here.
+    /// The usage counters of all days before this day have been copied into the statement.
     pub(super) metered_before: i64,
-    /// By date.
+    /// The usage of each day, by date.
     pub(super) days: BTreeMap<String, DayUsage>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct DayUsage {
-    /// Differs between sets of blocks, so an unchanged day is not counted again.
+    /// A hash of the day's block ids, so that a day whose blocks are unchanged is not counted again.
     pub(super) digest: u64,
     pub(super) has_stored_bytes: bool,
-    /// Whether the profiles of a damaged block were taken from the catalog, which includes repetitions.
+    /// Whether the profile count of a damaged block was taken from the catalog, which also counts duplicates.
     #[serde(default)]
     pub(super) is_estimate: bool,
-    /// Whether a count could not tell removed profiles from new ones, so that some of the new ones may be missing for good.
+    /// Whether a count could not distinguish removed profiles from new ones, so that some new profiles may never be counted.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) may_lack_profiles: bool,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -73,18 +73,18 @@ pub(super) struct DayUsage {
     pub(super) services: BTreeMap<String, ServiceUsage>,
 }
 
-/// Says that blocks of a day are about to lose profiles. Without it, the next count would see only the difference between the profiles
-/// that have come and those that have gone.
+/// Records that some blocks of a day are about to lose profiles. Without this record, the next count would see only the net change, and
+/// could not separate new profiles from removed ones.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct PendingRemoval {
-    /// They were live at the last count.
+    /// The blocks that are about to be removed or rewritten. They were live at the last count.
     pub(super) blocks: BTreeSet<Ulid>,
-    /// For each log, the last segment in the day's blocks at that count. A block with a later segment has new profiles.
+    /// For each log, the last segment that the day's blocks covered at the last count. A block with a later segment has new profiles.
     pub(super) log_ends: BTreeMap<String, u64>,
 }
 
 impl DayUsage {
-    /// Replaces the numbers of stored profiles. What a service has lost stays billed.
+    /// Replaces the number of stored profiles of each service. A decrease is recorded as removed profiles, which remain billed.
     pub(super) fn set_stored(&mut self, counts: BTreeMap<String, u64>) {
         let mut before = BTreeMap::new();
         for (name, service) in &mut self.services {
@@ -111,16 +111,16 @@ impl DayUsage {
 pub(super) struct ServiceUsage {
     /// The profiles that were in blocks at the last count.
     pub(super) stored_profiles: u64,
-    /// Those that a delete or the retention had removed by then.
+    /// The profiles that a delete or the retention had removed before the last count.
     pub(super) removed_profiles: u64,
-    /// Those of both kinds that came from a backup, and are not billed.
+    /// The stored or removed profiles that came from a backup, and are not billed.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restored_profiles: u64,
-    /// Those that a restore has announced, and no count has seen yet.
+    /// The profiles that a restore has announced, but that no count has found yet.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub(super) restoring_profiles: u64,
     pub(super) stored_bytes: u64,
-    /// What the meters had at the last count.
+    /// The values of the usage counters at the last count.
     pub(super) metered: Work,
 }
 
