@@ -20,7 +20,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/admin", Access::Open),
     ("/icon.svg", Access::Open),
     ("/assets/", Access::Open),
-    // Datadog's libraries send no token to these. Their bodies are dropped.
+    // Datadog's libraries send no token to these routes. The request bodies are discarded.
     ("/info", Access::Open),
     ("/v0.4/traces", Access::Open),
     ("/v0.5/traces", Access::Open),
@@ -29,9 +29,9 @@ const PATHS: &[(&str, Access)] = &[
     ("/debugger/v1/diagnostics", Access::Open),
     ("/v1.0/traces", Access::Open),
     ("/telemetry/proxy/api/v2/apmtelemetry", Access::Open),
-    // Users come here to get a session.
+    // Users call these routes to sign in, so they cannot require a token.
     ("/auth/", Access::Open),
-    // These describe the program and return no tenant data.
+    // These routes describe the program and return no tenant data.
     ("/api/v1/openapi.json", Access::AnyToken),
     ("/api/v1/status/buildinfo", Access::AnyToken),
     ("/capabilities.v1.FeatureFlagsService/", Access::AnyToken),
@@ -87,7 +87,7 @@ const PATHS: &[(&str, Access)] = &[
     ("/api/v1/delete", DELETE),
     ("/api/v1/delete/", DELETE),
     ("/debuginfo.v1alpha1.DebuginfoService/DeleteDebuginfo", DELETE),
-    // These concern the process as a whole, not a tenant.
+    // These routes affect the whole process, not a single tenant.
     ("/api/v1/status/config", ADMIN),
     ("/api/v1/status/config/", ADMIN),
     ("/compactor/status", ADMIN),

@@ -20,9 +20,9 @@ const TEXT_PROBE_BYTES: usize = 4096;
 /// The memory per input byte: for text in addition to its frames, and for other formats in total.
 const TEXT_FACTOR: usize = 2;
 const BINARY_FACTOR: usize = 10;
-/// By default, `/ingest` accepts profiles of this size. It reads any file within that limit, because most of a file only repeats stacks.
+/// The default maximum profile size of `/ingest`. Much larger files usually fit within it, because most of a file only repeats stacks.
 const PUSH_PROFILE_BYTES_MAX: usize = 4 << 20;
-/// The memory for building the tables of a profile of that size.
+/// The memory for building the tables of a profile of `PUSH_PROFILE_BYTES_MAX`.
 const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
 /// The memory for a parsed JSON array or object, and for any other JSON value.
 const JSON_CONTAINER_BYTES: usize = 64;
@@ -44,14 +44,14 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         return Err(capture.to_string());
     }
     if is_compressed(&plain) {
-        return Err("the file is packed by Zstandard or LZ4, or too often: unpack it, or pack it by gzip".to_owned());
+        return Err("the file is compressed with Zstandard or LZ4, or too many times: decompress it, or compress it once with gzip".to_owned());
     }
     let worst_bytes = decoded_bytes_estimate(&plain);
     let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes_estimate(&plain)).min(worst_bytes);
     let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.take(usual_bytes).map_err(|error| error.message)?;
     let format = Format::of(&plain).map_err(|error| error.to_string());
-    // Only a format that is converted can be limited by the size of its profile. For the others, charge the worst case.
+    // Decoding can be stopped at a profile size only for formats that are converted. For pprof and unknown formats, charge the worst case.
     if matches!(format, Ok(Format::Pprof) | Err(_)) {
         take_the_rest()?;
     }
@@ -73,7 +73,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let decoded = match read(if usual_bytes < worst_bytes { PUSH_PROFILE_BYTES_MAX } else { LIMITS.bytes_max }) {
         Ok(decoded) if decoded.skipped.is_empty() || usual_bytes == worst_bytes => decoded,
         Err(refused) if usual_bytes == worst_bytes => return Err(refused.to_string()),
-        // Only a file with a larger profile is charged for the worst case.
+        // The profile exceeds the usual size, so charge the worst-case memory and decode the file again.
         _ => take_the_rest().and_then(|()| read(LIMITS.bytes_max).map_err(|refused| refused.to_string()))?,
     };
     let series_pprofs = |series: PushSeries| {
@@ -129,7 +129,7 @@ mod tests {
         );
         assert_eq!(names(&gzip(&gzip(b"main;a 3\n", 1), 1)), ["process_cpu"]);
         for packed in [b"\x28\xb5\x2f\xfd", b"\x04\x22\x4d\x18"] {
-            assert!(of(packed).err().is_some_and(|error| error.contains("pack it by gzip")), "{packed:?}");
+            assert!(of(packed).err().is_some_and(|error| error.contains("once with gzip")), "{packed:?}");
         }
         for bad in [&b""[..], b"a picture is worth a thousand words", b"\x1f\x8bxx"] {
             assert!(of(bad).is_err(), "{bad:?}");

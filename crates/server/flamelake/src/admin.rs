@@ -21,9 +21,9 @@ use serde_json::json;
 
 use crate::contribution::Contribution;
 
-/// The state that these routes report.
+/// The state from which the status routes respond.
 #[derive(Clone)]
-pub(crate) struct Admin {
+pub(crate) struct StatusState {
     pub(crate) readiness: Arc<Readiness>,
     pub(crate) registry: Registry,
     /// The exemplars of traced requests.
@@ -41,20 +41,20 @@ pub(crate) struct ConfigTexts {
     pub(crate) defaults: String,
 }
 
-/// Returns the routes and methods for operators. Those of [`rpc`] and [`routes`] are for all clients.
-pub(crate) fn contribution(admin: Admin) -> Contribution {
+/// Returns the routes and RPC methods that only operators may call. [`rpc`] and [`routes`] return those that all clients may call.
+pub(crate) fn contribution(admin: StatusState) -> Contribution {
     let operators = App::new().rpc(config_rpc(&admin.config));
     let operators = operators.plain(operator_routes(admin.clone())).plain(config_routes(admin));
     Contribution { operators, ..Contribution::default() }
 }
 
-/// The routes that change something.
-fn operator_routes(admin: Admin) -> Router {
+/// The operator routes that change state.
+fn operator_routes(admin: StatusState) -> Router {
     Router::new().route("/ingester/flush", post(flush)).with_state(admin)
 }
 
 /// The routes that every client may call, and that already respond while the process starts.
-pub(crate) fn starting_routes(admin: Admin) -> Router {
+pub(crate) fn starting_routes(admin: StatusState) -> Router {
     Router::new()
         .route("/ready", get(ready))
         .route("/healthz", get(async || "ok\n"))
@@ -63,7 +63,7 @@ pub(crate) fn starting_routes(admin: Admin) -> Router {
 }
 
 /// The routes that both the public port and the admin port serve.
-pub(crate) fn routes(admin: Admin) -> Router {
+pub(crate) fn routes(admin: StatusState) -> Router {
     starting_routes(admin)
         .route("/api/v1/status/buildinfo", get(build_info))
         .route("/api/v1/openapi.json", get(async || Json(&*OPENAPI)))
@@ -111,16 +111,19 @@ pub(crate) fn rpc() -> RpcRouter {
 }
 
 /// The routes that show the configuration.
-fn config_routes(admin: Admin) -> Router {
+fn config_routes(admin: StatusState) -> Router {
     Router::new()
         .route("/config", get(config))
-        .route("/api/v1/status/config", get(async |State(admin): State<Admin>| yaml(&admin.config.all)))
-        .route("/api/v1/status/config/diff", get(async |State(admin): State<Admin>| yaml(&admin.config.diff)))
-        .route("/api/v1/status/config/default", get(async |State(admin): State<Admin>| yaml(&admin.config.defaults)))
+        .route("/api/v1/status/config", get(async |State(admin): State<StatusState>| yaml(&admin.config.all)))
+        .route("/api/v1/status/config/diff", get(async |State(admin): State<StatusState>| yaml(&admin.config.diff)))
+        .route(
+            "/api/v1/status/config/default",
+            get(async |State(admin): State<StatusState>| yaml(&admin.config.defaults)),
+        )
         .with_state(admin)
 }
 
-async fn ready(State(admin): State<Admin>) -> Response {
+async fn ready(State(admin): State<StatusState>) -> Response {
     match admin.readiness.check() {
         Ok(()) => "ready\n".into_response(),
         Err(missing) => {
@@ -132,7 +135,7 @@ async fn ready(State(admin): State<Admin>) -> Response {
 /// Serves the Prometheus text format, or OpenMetrics if there are exemplars and the client accepts it. Tenants are named only to callers
 /// who may see them.
 async fn metrics(
-    State(admin): State<Admin>,
+    State(admin): State<StatusState>,
     visible: Option<Extension<VisibleTenants>>,
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
@@ -141,7 +144,7 @@ async fn metrics(
     flamelake_rpc::large_answers::run_blocking(move || encode_metrics(&admin, &visible, &headers)).await?
 }
 
-fn encode_metrics(admin: &Admin, visible: &VisibleTenants, headers: &HeaderMap) -> Result<Response, HttpError> {
+fn encode_metrics(admin: &StatusState, visible: &VisibleTenants, headers: &HeaderMap) -> Result<Response, HttpError> {
     let text = flamelake_telemetry::encode_for(&admin.registry, &|tenant| visible.has(tenant))
         .map_err(|error| StatusError::internal(error.to_string()))?;
     let accepted = headers.get(header::ACCEPT).and_then(|value| value.to_str().ok()).unwrap_or_default();
@@ -157,7 +160,7 @@ struct ConfigMode {
     mode: String,
 }
 
-async fn config(State(admin): State<Admin>, Query(query): Query<ConfigMode>) -> Result<Response, HttpError> {
+async fn config(State(admin): State<StatusState>, Query(query): Query<ConfigMode>) -> Result<Response, HttpError> {
     match query.mode.as_str() {
         "" => Ok(yaml(&admin.config.all)),
         "diff" => Ok(yaml(&admin.config.diff)),
@@ -192,11 +195,14 @@ struct FlushScope {
 }
 
 /// Writes the heads as blocks, and responds when they are committed. The status reflects the result.
-async fn flush(State(admin): State<Admin>, Query(scope): Query<FlushScope>) -> Result<Response, HttpError> {
+async fn flush(State(admin): State<StatusState>, Query(scope): Query<FlushScope>) -> Result<Response, HttpError> {
     let tenant = scope.tenant.as_deref().map(TenantId::parse).transpose();
     let tenant = tenant.map_err(|error| StatusError::invalid_argument(error.to_string()))?;
     let Some(ingester) = &admin.ingester else {
-        return Err(StatusError::unimplemented("no ingester runs in this process: ask one that --target names").into());
+        return Err(StatusError::unimplemented(
+            "no ingester runs in this process: send the request to a process whose --target includes the ingester",
+        )
+        .into());
     };
     ingester.flush(tenant).await?;
     Ok(StatusCode::NO_CONTENT.into_response())

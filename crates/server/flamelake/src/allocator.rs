@@ -53,7 +53,7 @@ impl Arenas {
 /// A failed setting only costs memory, so it is logged and otherwise ignored.
 fn log_failure(result: Result<(), tikv_jemalloc_ctl::Error>) {
     if let Err(error) = result {
-        debug!(%error, "jemalloc takes no advice");
+        debug!(%error, "cannot apply a jemalloc setting");
     }
 }
 

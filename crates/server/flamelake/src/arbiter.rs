@@ -40,10 +40,13 @@ pub(crate) fn check(settings: &ServerSettings) -> anyhow::Result<()> {
     match settings.journal.arbiter.as_str() {
         "" => {}
         "etcd" => {
-            ensure!(!settings.ring.etcd.endpoints.is_empty(), "log.arbiter is etcd: give ring.etcd.endpoints too");
+            ensure!(
+                !settings.ring.etcd.endpoints.is_empty(),
+                "log.arbiter is etcd, which requires ring.etcd.endpoints to be set"
+            );
             ensure!(
                 settings.storage.backend != "filesystem",
-                "log.arbiter is etcd: a folder needs none, leave it empty"
+                "log.arbiter is etcd, but the filesystem backend needs no arbiter: leave it empty"
             );
         }
         other => bail!("log.arbiter is {other:?}: leave it empty, or use etcd"),
@@ -61,19 +64,20 @@ pub(crate) fn open_existing_bucket(
     let folder = &settings.storage.filesystem.dir;
     ensure!(
         settings.storage.backend != "filesystem" || Path::new(folder).is_dir(),
-        "the folder {folder} does not exist: specify the server's with --storage.filesystem.dir or --config.file"
+        "the folder {folder} does not exist: specify the server's data folder with --storage.filesystem.dir or --config.file"
     );
     open_bucket(settings, clock, registry)
 }
 
-/// Checks the store before the first write. While that takes long, the server logs say what the start waits for.
+/// Checks that the object store supports conditional creates, before the first write. If the check is slow, it logs periodically that
+/// startup is waiting.
 pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, clock: &SharedClock) -> anyhow::Result<()> {
     let backend = settings.storage.backend.as_str();
     if backend != "filesystem" {
         info!(backend, "checking the object store with concurrent creates below probe/");
     }
     let mut check = Box::pin(async {
-        bucket.probe_put_if_absent().await.context("check the store")?;
+        bucket.probe_put_if_absent().await.context("check the object store")?;
         sweep(bucket).await;
         warn_of_versions(bucket, settings).await;
         anyhow::Ok(())
@@ -84,16 +88,25 @@ pub(crate) async fn check_store(bucket: &Bucket, settings: &ServerSettings, cloc
             return result;
         }
         let waited_seconds = clock.monotonic().saturating_sub(begun).as_secs();
-        info!(backend, waited_seconds, "the start is waiting for the object store to answer its check");
+        info!(
+            backend,
+            waited_seconds, "startup is waiting for the object store to respond to the check of conditional creates"
+        );
     }
 }
 
-/// Removes what crashed puts left behind. Does nothing without an arbiter. After a failure, the next start tries again.
+/// Removes the arbiter entries and objects that interrupted puts have left behind. Does nothing without an arbiter. After a failure, the
+/// next start tries again.
 async fn sweep(bucket: &Bucket) {
     match bucket.sweep_arbiter(ABANDONED_AFTER).await {
         Ok((0, 0)) => {}
-        Ok((names, objects)) => info!(names, objects, "what crashed puts left was swept"),
-        Err(error) => warn!(error = &error as &dyn std::error::Error, "what crashed puts left was not swept"),
+        Ok((names, objects)) => {
+            info!(names, objects, "removed the leftovers of interrupted writes from etcd and the bucket")
+        }
+        Err(error) => warn!(
+            error = &error as &dyn std::error::Error,
+            "cannot remove the leftovers of interrupted writes; the next start retries"
+        ),
     }
 }
 
@@ -106,7 +119,10 @@ async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
         Ok(true) => warn!("{KEEPS_VERSIONS}"),
         Ok(false) => {}
         Err(error) => {
-            warn!(error = &error as &dyn std::error::Error, "whether the bucket keeps old versions is not known")
+            warn!(
+                error = &error as &dyn std::error::Error,
+                "cannot determine whether the bucket keeps old object versions"
+            )
         }
     }
 }

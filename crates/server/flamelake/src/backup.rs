@@ -1,4 +1,4 @@
-//! `flamelake admin backup`, `snapshots` and `restore`: opens both places and their logs from the flags, and prints the progress.
+//! `flamelake admin backup`, `snapshots` and `restore`: opens the storage, the backup and their write-ahead logs, and prints the progress.
 
 mod command;
 mod status;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::ensure;
 use flamelake_backup::{
-    Backup, Event, Place, Progress, Report, Restore, Restored, SnapshotSummary, list_snapshots, show_time,
+    Backup, Event, Place, Progress, Reporter, Restore, RestoreCounts, SnapshotSummary, format_timestamp, list_snapshots,
 };
 use flamelake_cli::terminal::{print, remark};
 use flamelake_journal::{FileLogStore, JournalMetrics, LogStore, ObjectLogStore, log_folder};
@@ -34,19 +34,19 @@ use crate::single::recorded_disks;
 const LINE_EVERY: Duration = Duration::from_secs(30);
 const REDRAW_EVERY: Duration = Duration::from_millis(200);
 
-/// `backup` has only the settings of its storage.
+/// Runs a backup command. In `backup`, only the storage settings are used, which describe the backup's location.
 pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &ServerSettings) -> anyhow::Result<()> {
     let Command { tenants, action } = command;
     let progress = Progress::default();
     let bar = ProgressBar::new_spinner();
-    // The copy goes on if the reader of the output has gone.
+    // Ignore write errors, so that the copy continues if standard output is closed.
     let listener = |event: Event| drop(bar.suspend(|| print(&describe(event))));
-    let report = Report { progress: &progress, listener: &listener };
+    let report = Reporter { progress: &progress, listener: &listener };
     let work = async {
         match action {
             Action::List { is_json } => {
                 let place = to_place(open_backup(backup)?, Vec::new(), backup);
-                let report = Report { listener: &|event| remark(describe(event).trim_end()), ..report };
+                let report = Reporter { listener: &|event| remark(describe(event).trim_end()), ..report };
                 let snapshots = list_snapshots(&place, &Vec::from_iter(tenants), report).await?;
                 print(&if is_json { format!("{:#}\n", serde_json::json!(snapshots)) } else { tabulate(&snapshots) })?;
                 Ok(None)
@@ -59,13 +59,21 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
                 let source = open_backup(backup)?;
                 let bucket = open_target(server)?;
                 let exclusion = exclude_servers(server, &bucket).await?;
-                let sign_of_use = exclusion.as_ref().err().cloned();
+                let evidence_of_use = exclusion.as_ref().err().cloned();
                 let source = to_place(source.clone(), open_logs(backup, &source).await?, backup);
                 // The logs show which profiles a tenant has that are not in blocks yet.
                 let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
-                let restore =
-                    Restore { backup: &source, storage: &storage, tenants, new_name, at_ms, undo, sign_of_use, report };
-                let Restored { expected, found } = restore.run().await?;
+                let restore = Restore {
+                    backup: &source,
+                    storage: &storage,
+                    tenants,
+                    new_name,
+                    at_ms,
+                    undo,
+                    evidence_of_use,
+                    report,
+                };
+                let RestoreCounts { expected, found } = restore.run().await?;
                 anyhow::Ok(Some(format!("restored and verified. Profiles expected: {expected}, found: {found}")))
             }
         }
@@ -81,29 +89,31 @@ pub(crate) async fn run(command: Command, server: &ServerSettings, backup: &Serv
     print(&format!("{what}. Objects copied: {objects} ({}), removed: {removed}\n", HumanBytes(bytes)))
 }
 
-/// Takes a snapshot, records how that has ended for each tenant, and fails if it has for any.
+/// Takes a snapshot, and records the outcome for each tenant in the storage. Fails if any tenant has failed.
 async fn back_up(
     tenants: BTreeSet<TenantId>,
     flags: BackupFlags,
     server: &ServerSettings,
     backup: &ServerSettings,
-    report: Report<'_>,
+    report: Reporter<'_>,
 ) -> anyhow::Result<()> {
-    let BackupFlags { keep, replaces, verifies, is_watched } = flags;
+    let BackupFlags { keep, force_replace, verify_all, is_watched } = flags;
     let job = Job { place: name_place(backup), tenants: tenants.clone(), is_watched, began_ms: now_ms() };
     let bucket = open_existing_bucket(server, &SystemClock::shared(), &Registry::new())?;
     let take_snapshot = async {
         let target = to_place(open_target(backup)?, Vec::new(), backup);
         let storage = to_place(bucket.clone(), open_logs(server, &bucket).await?, server);
-        Backup { storage: &storage, backup: &target, tenants, keep, replaces, verifies, report }.run().await
+        Backup { storage: &storage, backup: &target, tenants, keep, force_replace, verify_all, report }.run().await
     };
     let outcomes = take_snapshot.await;
     if let Err(error) = backup_status::record(&bucket, &job.to_run(outcomes.as_ref().ok(), now_ms())).await {
-        (report.listener)(Event::Note(format!("the alerts on backups do not see this run: {error}")));
+        (report.listener)(Event::Note(format!(
+            "cannot store the status of this run, so backup alerts will not see it: {error}"
+        )));
     }
 
     let outcomes = outcomes?;
-    let advice = "correct what the lines with FAILED name, and run the command again";
+    let advice = "fix the errors in the lines marked FAILED, and run the command again";
     let failed = Vec::from_iter(outcomes.failed.iter().map(TenantId::as_str));
     ensure!(failed.is_empty(), "the backup of {} has failed: {advice}", failed.join(", "));
     ensure!(!outcomes.has_shared_fault, "the backup is incomplete: {advice}");
@@ -124,7 +134,7 @@ fn open_backup(settings: &ServerSettings) -> anyhow::Result<Bucket> {
 fn open_target(settings: &ServerSettings) -> anyhow::Result<Bucket> {
     ensure!(
         settings.storage.backend != "in-memory",
-        "the backend in-memory would lose the copy when this command ends"
+        "cannot write to the in-memory backend, because the copy would be lost when this command ends"
     );
     open_bucket(settings, &SystemClock::shared(), &Registry::new())
 }
@@ -144,7 +154,7 @@ fn name_place(settings: &ServerSettings) -> String {
     format!("{root}/{}", storage.prefix.trim_matches('/')).trim_end_matches('/').to_owned()
 }
 
-/// Follows links as far as the path exists. A volume that is not mounted must have the same name as in the runs that succeed.
+/// Resolves symbolic links in the part of the path that exists. The result is thus the same whether or not the backup volume is mounted.
 fn resolve_folder(folder: &Path) -> PathBuf {
     let absolute = std::path::absolute(folder).unwrap_or_else(|_| folder.to_owned());
     let resolve = |ancestor: &Path| Some(ancestor.canonicalize().ok()?.join(absolute.strip_prefix(ancestor).ok()?));
@@ -157,12 +167,12 @@ fn tabulate(snapshots: &[SnapshotSummary]) -> String {
     };
     let row = |SnapshotSummary { at_ms, source, profiles, bytes, .. }: &SnapshotSummary| {
         let [tenants, profiles] = [profiles.len() as u64, profiles.values().sum()].map(|count| count.to_string());
-        line([&show_time(*at_ms), &tenants, &profiles, &HumanBytes(*bytes).to_string(), source])
+        line([&format_timestamp(*at_ms), &tenants, &profiles, &HumanBytes(*bytes).to_string(), source])
     };
     [line(["TIME", "TENANTS", "PROFILES", "SIZE", "SOURCE"])].into_iter().chain(snapshots.iter().map(row)).collect()
 }
 
-/// Opens the logs in the bucket and on this machine, and names those on other disks.
+/// Opens the write-ahead logs in the bucket and on this machine. Prints a note for each log on another machine's disk.
 async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result<Vec<Arc<dyn LogStore>>> {
     let clock = SystemClock::shared();
     let metrics = JournalMetrics::register(&Registry::new());
@@ -188,7 +198,7 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
         } else {
             let folder = folder.display();
             print(&describe(Event::Note(format!(
-                "the log of {owner} is in {folder} on another disk: profiles that are not in blocks yet are left out"
+                "the write-ahead log of {owner} is in {folder} on another disk: profiles that are not in blocks yet are left out"
             ))))?;
         }
     }
@@ -201,17 +211,19 @@ async fn open_logs(settings: &ServerSettings, bucket: &Bucket) -> anyhow::Result
     Ok(logs)
 }
 
-/// Reads the ring. Without etcd, it has no keys. A copy must also work while etcd is down, which only costs a check.
+/// Lists the ring's entries in etcd. If etcd is unreachable, prints a note and returns no entries, so that backups and restores still work.
 async fn ring_keys(settings: &ServerSettings) -> anyhow::Result<Vec<Change>> {
     match open_member_store(&settings.ring, &SystemClock::shared())?.list().await {
         Ok(listing) => Ok(listing.keys),
-        Err(error) => print(&describe(Event::Note(format!("the members of the cluster are unknown: {error}"))))
-            .map(|()| Vec::new()),
+        Err(error) => {
+            print(&describe(Event::Note(format!("cannot read the members of the cluster from etcd: {error}"))))
+                .map(|()| Vec::new())
+        }
     }
 }
 
-/// The inner error says how a server shows that it uses the storage. For a folder that has had one, the result is the lock that keeps
-/// servers from starting.
+/// Checks that no server uses the storage. The inner error describes the evidence of a running server. On success, returns the lock that
+/// keeps servers from starting, if the storage is a folder that a server has used.
 async fn exclude_servers(
     settings: &ServerSettings,
     bucket: &Bucket,
@@ -222,7 +234,7 @@ async fn exclude_servers(
         }
     }
     if !recorded_disks(bucket).await?.is_empty() {
-        return Ok(Err("a server has its log on a disk".to_owned()));
+        return Ok(Err("a server has its write-ahead log on a local disk".to_owned()));
     }
     let lock = |folder: PathBuf| {
         FileLogStore::open(&folder, 0, SystemClock::shared(), JournalMetrics::register(&Registry::new()))
@@ -237,7 +249,7 @@ fn describe(event: Event) -> String {
             format!("done    {tenant}: blocks: {blocks}, profiles: {profiles}\n")
         }
         Event::Counted { tenant, snapshot_ms, expected, found } => {
-            let time = show_time(snapshot_ms);
+            let time = format_timestamp(snapshot_ms);
             format!("counted {tenant}: profiles of the snapshot of {time} expected: {expected}, found: {found}\n")
         }
         Event::Note(text) => format!("note    {text}\n"),

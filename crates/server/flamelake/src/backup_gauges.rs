@@ -1,4 +1,5 @@
-//! Exports how the last backups ended. The command exits before anything could scrape it, so compactors read its status from the storage.
+//! Exports the outcomes of the last backups as metrics. The backup command exits before it could be scraped, so compactors read its status
+//! from the storage.
 
 use std::time::Duration;
 
@@ -9,10 +10,10 @@ use flamelake_runtime::clock::SharedClock;
 use prometheus::Registry;
 use tracing::warn;
 
-/// A day between two runs, and half a day for the second one.
+/// The default maximum age of a backup: one day between runs, plus half a day for a run to finish.
 const NIGHTLY_AGE_MAX: Duration = Duration::from_secs(36 * 3600);
 
-/// Maximum number of places and tenants that get series of their own. Failed ones come first.
+/// Maximum number of pairs of backup location and tenant that get their own series. Failed backups take priority.
 const ENTRIES_MAX: usize = 1000;
 
 flamelake_runtime::metrics! {
@@ -51,7 +52,7 @@ impl Gauges {
     }
 }
 
-/// Registers the gauges, and returns the endless work that renews them once per `compactor.cleanup-interval`.
+/// Registers the gauges, and returns a task that updates them once per `compactor.cleanup-interval`. The task never ends.
 pub(crate) fn export(
     config: &CompactorConfig,
     bucket: Bucket,
@@ -68,7 +69,7 @@ pub(crate) fn export(
                 Ok(status) => {
                     let age_max = if age_max.is_zero() && status.is_some() { NIGHTLY_AGE_MAX } else { age_max };
                     let status = status.unwrap_or_default();
-                    // A scrape between the reset of the series and their return would end an alert, so that is kept rare.
+                    // Update only after a change, because a scrape during the update would miss the series and resolve an alert.
                     if status != shown {
                         gauges.show(&status);
                         shown = status;

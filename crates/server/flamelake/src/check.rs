@@ -76,7 +76,7 @@ const SIZES_MIN: [(&str, ByteSize); 9] = [
 ];
 
 /// Returns the warnings, or the first reason why the settings cannot work. Requires a Tokio runtime, because it builds clients.
-pub(crate) fn settings(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
+pub(crate) fn check_settings(settings: &ServerSettings, values: &Values) -> anyhow::Result<Vec<String>> {
     Roles::parse(&settings.target, settings.has_peers())?;
     flamelake_telemetry::check(&settings.telemetry)?;
     let mut warnings = check_values(settings, values)?;
@@ -132,7 +132,7 @@ fn check_values(settings: &ServerSettings, values: &Values) -> anyhow::Result<Ve
         let key = spec.key;
         let origin = values.origin(spec.key);
         if ABOVE_ZERO.contains(&key) && parse_duration(&text).is_some_and(|value| value.is_zero()) {
-            bail!("{key} is 0 in {origin}, and cannot work so: set a value above 0, or leave the key out");
+            bail!("{key} is 0 in {origin}, but must not be 0: set a value above 0, or leave the key out");
         }
         if spec.kind == "decimal" && text.starts_with('-') {
             warnings.push(format!("{key} is {text} in {origin}, and should not be negative"));
@@ -171,8 +171,8 @@ fn warn_of_retention(name: &str, limits: &Limits) -> Option<String> {
 }
 
 fn check_storage(settings: &ServerSettings, values: &Values) -> anyhow::Result<()> {
-    // YAML has turned these names into numbers. Using the original spelling now would silently move an existing installation to an empty
-    // folder.
+    // YAML can read an unquoted folder name as a number and change its spelling. Earlier releases used the changed spelling, so using the
+    // original one now would silently switch an existing installation to an empty folder.
     for key in ["storage.prefix", "storage.filesystem.dir"] {
         if let Some((written, number)) = values.spellings(key) {
             bail!(
@@ -222,7 +222,7 @@ mod tests {
         for key in keys {
             let mut values = Values::new(ServerSettings::keys());
             values.add_flags(Flags::parse(&[format!("--{key}=0")], &ServerSettings::keys()).unwrap()).unwrap();
-            let checked = settings(&ServerSettings::load(&mut values).unwrap(), &values);
+            let checked = check_settings(&ServerSettings::load(&mut values).unwrap(), &values);
             assert!(checked.as_ref().is_ok_and(Vec::is_empty), "{key}: {checked:?}");
         }
     }

@@ -89,7 +89,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
         return print(&show(&settings, &values, Show::All));
     }
     if check_only.is_some() {
-        for warning in runtime(1)?.block_on(async { check::settings(&settings, &values) })? {
+        for warning in runtime(1)?.block_on(async { check::check_settings(&settings, &values) })? {
             print(&format!("warning: {warning}\n"))?;
         }
         return print("the configuration is valid\n");
@@ -101,7 +101,7 @@ pub(crate) fn run(arguments: &[String]) -> anyhow::Result<()> {
             return error;
         }
         tracing::error!("{error:#}");
-        error.context(Logged)
+        error.context(AlreadyLogged)
     })
 }
 
@@ -109,15 +109,16 @@ fn run_admin(words: &[&str], mut flags: Flags) -> anyhow::Result<()> {
     let Some(command) = backup::Command::take(words, &mut flags)? else {
         return runtime(1)?.block_on(offline::run(words, &load(flags)?.0));
     };
-    let (place, _) = load(backup::take_place(&mut flags)?).context("the flags --backup.… stand for --storage.…")?;
+    let (place, _) = load(backup::take_place(&mut flags)?)
+        .context("invalid --backup.* flag (these flags have the same names as --storage.*)")?;
     runtime(1)?.block_on(backup::run(command, &load(flags)?.0, &place))
 }
 
 /// Marks an error that is already in the server logs, so that it is not printed a second time.
 #[derive(Debug)]
-pub(crate) struct Logged;
+pub(crate) struct AlreadyLogged;
 
-impl std::fmt::Display for Logged {
+impl std::fmt::Display for AlreadyLogged {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.write_str("the server stopped")
     }

@@ -19,7 +19,7 @@ pub(crate) struct Contribution {
     pub(crate) public: App,
     /// Only the query API, which the tools of `/mcp` call.
     pub(crate) queries: Option<App>,
-    /// The list of refused pushes, which those tools call too.
+    /// The routes that report refused pushes, which the tools of `/mcp` also call.
     pub(crate) refusals: Router,
     /// Routes for operators, on the admin port, or on the public port if no admin port is configured.
     pub(crate) operators: App,
@@ -27,14 +27,14 @@ pub(crate) struct Contribution {
     pub(crate) guarded: Router,
     /// Services for other members of the cluster, on the internal port.
     pub(crate) members: App,
-    /// What the roles count for the usage of tenants.
+    /// The usage counters of the roles, from which each tenant's usage is computed.
     pub(crate) meters: Vec<Arc<Meter>>,
     pub(crate) tasks: Vec<Task>,
 }
 
 impl Contribution {
     /// Adds a task that runs until the token is cancelled.
-    pub(crate) fn task<F: Future<Output = ()> + Send + 'static>(
+    pub(crate) fn with_task<F: Future<Output = ()> + Send + 'static>(
         self,
         name: &'static str,
         work: impl FnOnce(CancellationToken) -> F + Send + 'static,
@@ -43,8 +43,8 @@ impl Contribution {
     }
 
     /// Adds a task that may finish early without stopping the process, for example because it has nothing to do here.
-    pub(crate) fn finite_task(self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) -> Self {
-        self.task(name, |stop| async move {
+    pub(crate) fn with_finite_task(self, name: &'static str, work: impl Future<Output = ()> + Send + 'static) -> Self {
+        self.with_task(name, |stop| async move {
             stop.run_until_cancelled(work).await;
             stop.cancelled().await;
         })

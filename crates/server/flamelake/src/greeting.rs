@@ -8,10 +8,10 @@ use flamelake_telemetry::BuildInfo;
 use tracing::{info, warn};
 
 use crate::config::ServerSettings;
-use crate::ports::Listening;
+use crate::ports::ListenAddresses;
 
 /// Prints where to view and where to push profiles, and warns if the port is unprotected. With JSON logs, it only logs.
-pub(crate) fn greet(settings: &ServerSettings, listening: &Listening, took: Duration) {
+pub(crate) fn greet(settings: &ServerSettings, listening: &ListenAddresses, took: Duration) {
     warn_if_open(settings, listening.public);
     let scheme = if listening.has_tls { "https" } else { "http" };
     let url = format!("{scheme}://{}", reachable(listening.public));
@@ -51,7 +51,7 @@ fn warn_if_open(settings: &ServerSettings, address: SocketAddr) {
     if !asks && !address.ip().to_canonical().is_loopback() {
         warn!(
             %address,
-            "the public port is open to the network and asks for no tokens: every client that reaches it can push and query. Set auth.tokens-file, or \
+            "the public port is open to the network and requires no tokens: every client that reaches it can push and query. Set auth.tokens-file, or \
              server.http-listen-address=127.0.0.1 (docs/security.md)"
         );
     }

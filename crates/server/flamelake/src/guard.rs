@@ -10,18 +10,18 @@ use crate::contribution::Contribution;
 use crate::process::Process;
 use crate::reload::Reloader;
 use crate::sign_on;
-use crate::wiring::System;
+use crate::wiring::BuiltRoles;
 
 /// Returns the guard, and the routes of single sign-on if it is enabled.
 pub(crate) fn open(
     process: &Process,
-    system: &System,
+    system: &BuiltRoles,
     reloader: &mut Reloader,
 ) -> anyhow::Result<(Guard, Contribution)> {
     let Process { settings, clock, registry, .. } = process;
     let tokens = system.tokens.clone();
     if let Some(tokens) = &tokens {
-        reloader.tokens(tokens);
+        reloader.watch_tokens(tokens);
     }
     let sign_on = SignOn::new(&settings.sign_on, tokens.as_ref(), clock)?;
     let operators = if settings.auth_open_admin { Operators::Everybody } else { Operators::Local };

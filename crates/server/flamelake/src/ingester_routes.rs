@@ -33,8 +33,12 @@ impl IngesterControl {
     }
 
     fn ingester(&self) -> Result<&Arc<Ingester>, HttpError> {
-        let none =
-            || StatusError::unimplemented("no ingester runs in this process: ask one that --target names").into();
+        let none = || {
+            StatusError::unimplemented(
+                "no ingester runs in this process: send the request to a process whose --target includes the ingester",
+            )
+            .into()
+        };
         self.ingester.as_ref().ok_or_else(none)
     }
 }
@@ -59,13 +63,12 @@ fn routes(control: IngesterControl) -> Router {
 /// SIGTERM.
 async fn shutdown(State(control): State<IngesterControl>) -> Result<Response, HttpError> {
     let ingester = control.ingester()?;
-    info!("shutdown of the ingester was asked for");
+    info!("shutdown of the ingester was requested");
     control.readiness.set("ingester", false);
     control.cluster.retire().await;
     let finished = control.cluster.leave(Some(ingester), Duration::ZERO).await;
     if !finished {
-        let message =
-            "not everything could be committed: the log has it still; see the log of this process, and try again";
+        let message = "some profiles could not be written to blocks, but remain in the write-ahead log: check the server logs, and try again";
         return Err(StatusError::unavailable(message).into());
     }
     Ok(StatusCode::NO_CONTENT.into_response())

@@ -10,7 +10,7 @@ use tracing::{info, warn};
 
 use crate::config::ServerSettings;
 
-/// In a folder that the members of a ring share, others may still be writing. No write takes this long.
+/// The age above which an unfinished file counts as abandoned in a shared folder, where other members may still be writing.
 const WRITE_TIME_MAX: Duration = Duration::from_secs(24 * 3600);
 
 /// The folders that this server writes in a bucket. Users may have their own files beside them, because many projects already have a folder
@@ -32,13 +32,14 @@ pub(crate) async fn remove(settings: &ServerSettings, clock: &SharedClock) {
     };
     match flamelake_runtime::spawn_blocking(clean).await {
         Ok(Ok(0)) => {}
-        Ok(Ok(files)) => info!(files, "unfinished files of a killed process are removed"),
-        Ok(Err(error)) => warn!(%error, "unfinished files of a killed process cannot be removed"),
-        Err(error) => warn!(%error, "unfinished files of a killed process were not looked for"),
+        Ok(Ok(files)) => info!(files, "removed unfinished files that a killed process left behind"),
+        Ok(Err(error)) => warn!(%error, "cannot remove unfinished files that a killed process left behind"),
+        Err(error) => warn!(%error, "the task that removes unfinished files of killed processes failed"),
     }
 }
 
-/// The time that a folder gives to a new file. By its own clock alone, a member that is ahead would remove what others are writing.
+/// Returns the current time by the file system's clock. A member whose own clock is ahead would otherwise remove files that others are
+/// still writing.
 fn read_clock_of(folder: &Path) -> io::Result<SystemTime> {
     tempfile::tempfile_in(folder)?.metadata()?.modified()
 }

@@ -56,7 +56,7 @@ fn main() -> ExitCode {
     match cli::run(&arguments) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            if !error.is::<cli::Logged>() {
+            if !error.is::<cli::AlreadyLogged>() {
                 terminal::say_error(&error);
             }
             Exit::code(&error)

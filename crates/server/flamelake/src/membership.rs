@@ -78,7 +78,7 @@ fn address(settings: &ServerSettings) -> anyhow::Result<String> {
 
 fn host_name() -> anyhow::Result<String> {
     let name = flamelake_runtime::system::host_name();
-    name.context("this machine does not tell its name: set ring.instance-id and ring.instance-addr")
+    name.context("cannot determine the host name of this machine: set ring.instance-id and ring.instance-addr")
 }
 
 #[cfg(test)]

@@ -17,7 +17,8 @@ const UNKNOWN_BYTES: u64 = 4 << 30;
 const KERNEL_RESERVE_DIVISOR: u64 = 16;
 /// The denominator of all shares.
 const PARTS: u64 = 64;
-/// A process needs a large part of this much memory for requests and merges, whose shares have a maximum. Caches get more of the rest.
+/// Up to this much of the memory limit, caches get a smaller share, because requests and merges need most of it. Caches get more of the
+/// memory above it.
 const BASE_BYTES: u64 = 1 << 30;
 
 /// The rule that gives a key its value if the operator has not set it.
@@ -28,9 +29,10 @@ struct DerivedLimit {
 }
 
 enum Share {
-    /// A size: the 64ths of the limit with and without an ingester in the process, and a maximum in bytes (0 = no maximum).
+    /// A size: its share of the limit in 64ths, with and without an ingester in the process, and its maximum in bytes (0 = no maximum).
     Bytes([u64; 2], u64),
-    /// The size of a cache: its 64ths of the limit up to [`BASE_BYTES`], and of the rest. Each is given with and without an ingester.
+    /// A cache size: its share in 64ths of the memory up to [`BASE_BYTES`], and of the memory above that. Each is given with and without an
+    /// ingester.
     Growing([u64; 2], [u64; 2]),
     /// A count: the bytes of the limit that each item needs, and the maximum number of items.
     Count(u64, u64),
@@ -56,13 +58,14 @@ const SHARES: [DerivedLimit; 7] = [
 ];
 
 const WITHIN_OTHERS: [DerivedLimit; 7] = [
-    // Part of the head's share. At the maximum, the same rows take several GiB in the log, which a restart must read.
+    // This memory is part of the head's share. At the maximum, the same rows take several GiB in the write-ahead log, which a restart must
+    // read.
     bytes("ingester.flush-bytes", [2, 2], 512 << 20, |to, max| to.ingester.flush_bytes = ByteSize(max)),
-    // The size of the file while it is converted. Its sections may decompress to more.
+    // This limit is the size of the uploaded file, which is in memory during its conversion. Its sections may decompress to more.
     bytes("symbolizer.max-symbol-size-bytes", [8, 8], 512 << 20, |to, max| {
         to.symbolizer.file_bytes_max = ByteSize(max)
     }),
-    // Part of the share of profiles in flight.
+    // This memory is part of `distributor.inflight-bytes-max`.
     bytes("log.queue-bytes", [8, 8], 128 << 20, |to, max| to.journal.queue_bytes = ByteSize(max)),
     // A decoded profile takes up to twelve times its size. Agents must be able to send 4 MiB to the smallest server.
     count("validation.max-profile-size-bytes", 64, 32 << 20, |to, max| {
@@ -153,7 +156,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     }
 }
 
-/// Requests are refused above seven eighths of the limit, which leaves room for those already in flight.
+/// Returns the threshold above which requests are refused: seven eighths of the limit, which leaves room for requests in flight.
 pub(crate) fn pressure(settings: &ServerSettings) -> MemoryPressure {
     MemoryPressure::above(settings.memory_limit.0 / 8 * 7)
 }

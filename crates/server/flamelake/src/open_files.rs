@@ -13,7 +13,10 @@ pub(crate) fn connections_max(wanted: usize) -> usize {
     };
     let connections = wanted.min(open_files / 4).max(1);
     if open_files < OPEN_FILES_RECOMMENDED {
-        warn!(open_files, connections, "few files may be open, and so few connections: raise it with ulimit -n");
+        warn!(
+            open_files,
+            connections, "the open-file limit is low, which also limits connections: raise it with `ulimit -n`"
+        );
     }
     connections
 }

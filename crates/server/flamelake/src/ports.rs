@@ -14,7 +14,7 @@ use flamelake_ring::Role;
 use flamelake_rpc::{AllowedHosts, App, Health, PathPrefix, RpcRouter, Server, ServerConfig, ServerMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-use crate::admin::{self, Admin, starting_routes};
+use crate::admin::{self, StatusState, starting_routes};
 use crate::config::ServerSettings;
 use crate::contribution::Contribution;
 use crate::memory;
@@ -37,12 +37,12 @@ pub(crate) struct Ports {
     admin: DeferredRoutes,
     /// Bound but not served during startup, because other members call only processes that are in the ring. `None` without a ring.
     internal: Option<Server>,
-    pub(crate) listening: Listening,
+    pub(crate) listening: ListenAddresses,
 }
 
 /// The addresses on which the ports listen.
 #[derive(Clone, Debug)]
-pub(crate) struct Listening {
+pub(crate) struct ListenAddresses {
     pub(crate) public: SocketAddr,
     /// Whether the public port uses TLS.
     pub(crate) has_tls: bool,
@@ -55,7 +55,7 @@ impl Ports {
     pub(crate) async fn open(
         lifecycle: &mut Lifecycle,
         process: &Process,
-        admin: &Admin,
+        admin: &StatusState,
         values: &Values,
     ) -> anyhow::Result<Self> {
         let Process { settings, tls, clock, registry, .. } = process;
@@ -82,7 +82,7 @@ impl Ports {
         let ports = [("public", Some(&public)), ("internal", internal.as_ref()), ("admin", admin.as_ref())];
         let ports = ports.into_iter().filter_map(|(name, port)| Some(format!("{name} {}", port?.local_addr())));
         let ports = ports.collect::<Vec<_>>().join(", ");
-        let listening = Listening { public: public.local_addr(), has_tls: tls.http.is_some(), ports };
+        let listening = ListenAddresses { public: public.local_addr(), has_tls: tls.http.is_some(), ports };
         let public_routes = DeferredRoutes::new(Arc::clone(clock));
         let admin_routes = DeferredRoutes::new(Arc::clone(clock));
         run(lifecycle, "public port", &base, public, public_routes.router(early.clone()));
@@ -100,7 +100,7 @@ impl Ports {
         settings: &ServerSettings,
         guard: Guard,
         health: &Health,
-        admin: &Admin,
+        admin: &StatusState,
         parts: Contribution,
     ) -> anyhow::Result<()> {
         let hosts = AllowedHosts::parse(&settings.allowed_hosts).map_err(anyhow::Error::msg)?;
@@ -123,7 +123,7 @@ impl Ports {
         let (public, operators) = if settings.admin_listen_port == 0 {
             (public.merge(operators).plain(guarded), App::new())
         } else {
-            // With tokens, those who have the right can use them through the public port.
+            // If tokens are required, also serve the guarded routes on the public port, where the token's rights protect them.
             let own = if settings.auth_tokens_file.is_empty() { Router::new() } else { guarded.clone() };
             (public.plain(own), for_clients().plain(flamelake_web::admin_root()).merge(operators).plain(guarded))
         };

@@ -22,11 +22,13 @@ pub(crate) fn restrict(settings: &ServerSettings) {
             let _ = DirBuilder::new().recursive(true).mode(OWNER).create(&folder);
         } else if is_world_accessible(&folder) && is_data_folder(&folder) {
             match fs::set_permissions(&folder, Permissions::from_mode(OWNER)) {
-                Ok(()) => info!(what, folder = %folder.display(), "closed a folder that every user could read"),
+                Ok(()) => {
+                    info!(what, folder = %folder.display(), "restricted a world-accessible data folder to its owner (mode 700)")
+                }
                 // The root of a volume belongs to root, so a pod cannot change it. The kubelet keeps other users of the node away from it.
                 Err(error) if error.kind() == ErrorKind::PermissionDenied && is_in_pod() => {}
                 Err(error) => {
-                    warn!(what, folder = %folder.display(), %error, "every user of this machine can read the data: chmod 700");
+                    warn!(what, folder = %folder.display(), %error, "cannot restrict the data folder, so every user of this machine can read the data: run `chmod 700` on it");
                 }
             }
         }

@@ -20,7 +20,8 @@ struct BudgetMetrics {
     updating: std::sync::Mutex<()>,
 }
 
-/// Queries may hold five eighths of `memory.limit`. They stop growing a sixteenth below the point at which pushes are refused.
+/// Installs the budget. Queries may hold five eighths of `memory.limit`. They stop growing when the process uses 13/16 of it, before pushes
+/// are refused at 14/16.
 pub(crate) fn install(process: &Process) {
     let limit = process.settings.memory_limit.0;
     let budget = QueryBudget::new(limit / 8 * 5, MemoryPressure::above(limit / 16 * 13), Arc::clone(&process.clock));

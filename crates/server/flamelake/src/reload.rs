@@ -77,15 +77,15 @@ impl Reloader {
         Self { files: Vec::new(), good }
     }
 
-    pub(crate) fn limits(&mut self, limits: &Arc<TenantLimits>) {
+    pub(crate) fn watch_limits(&mut self, limits: &Arc<TenantLimits>) {
         self.add("limits", Arc::clone(limits) as _);
     }
 
-    pub(crate) fn tokens(&mut self, tokens: &Arc<Tokens>) {
+    pub(crate) fn watch_tokens(&mut self, tokens: &Arc<Tokens>) {
         self.add("tokens", Arc::clone(tokens) as _);
     }
 
-    pub(crate) fn tls(&mut self, tls: &Tls) {
+    pub(crate) fn watch_tls(&mut self, tls: &Tls) {
         for (name, port) in [("tls-http", &tls.http), ("tls-grpc", &tls.grpc), ("tls-admin", &tls.admin)] {
             if let Some(port) = port {
                 self.add(name, Arc::clone(port) as _);
@@ -103,7 +103,7 @@ impl Reloader {
 
     /// Returns the task that reloads the files while the process runs.
     pub(crate) fn contribution(self, clock: SharedClock) -> Contribution {
-        Contribution::default().task("reloader", |stop| self.run(clock, stop))
+        Contribution::default().with_task("reloader", |stop| self.run(clock, stop))
     }
 
     /// Checks the files periodically until `stop` is cancelled.
@@ -120,7 +120,7 @@ impl Reloader {
             match work.await {
                 Ok(reloader) => self = reloader,
                 Err(panic) => {
-                    error!(%panic, "files are no longer read again");
+                    error!(%panic, "the task that reloads limits, tokens and certificates failed, so changes to these files are ignored until a restart");
                     return;
                 }
             }
@@ -142,7 +142,11 @@ impl Reloader {
                     good.set(0);
                     let text = with_causes(&*error);
                     if *last_error != text {
-                        error!(file = *name, error = text, "a file is broken; the last good one holds");
+                        error!(
+                            file = *name,
+                            error = text,
+                            "cannot reload an invalid file; its last valid version stays in use"
+                        );
                         *last_error = text;
                     }
                 }

@@ -7,19 +7,20 @@ use flamelake_config::{ByteSize, Values};
 
 use crate::config::ServerSettings;
 
-/// The log gets this fraction of the size.
+/// The write-ahead log gets `1 / LOG_SHARE` of `compactor.retention-size`.
 const LOG_SHARE: u64 = 32;
-/// A smaller log fills up during a flush, so it gets this size, but not more than `1 / SMALL_LOG_SHARE` of the whole.
+/// The minimum size of the write-ahead log, because a smaller log fills up during a flush. It is capped at `1 / SMALL_LOG_SHARE` of the
+/// total size.
 const SMALL_LOG_BYTES: u64 = 64 << 20;
 const SMALL_LOG_SHARE: u64 = 6;
 /// During a flush, the rows of the log are stored twice.
 const LOG_COPIES: u64 = 2;
-/// The log frees space file by file, so it has at least this number of files.
+/// The minimum number of files into which the write-ahead log is divided, because it frees space only in whole files.
 const LOG_FILES: u64 = 8;
 /// The share of a disk, in percent, above which the reserve and a merge no longer fit beside the data.
 const DISK_PERCENT_MAX: u64 = 85;
 
-/// Lowers the limits of the log that the operator has not set.
+/// Lowers the size limits of the write-ahead log to fit `compactor.retention-size`, unless the operator has set them.
 pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     let size = settings.compactor.retention_size.0;
     if size == 0 {
@@ -35,7 +36,7 @@ pub(crate) fn derive(settings: &mut ServerSettings, values: &Values) {
     }
 }
 
-/// What the log leaves for the data of the tenants. `None` if the size is not limited.
+/// Returns the space that remains for tenants' data after subtracting the write-ahead log. `None` if the size is not limited.
 pub(crate) fn bytes_for_tenants(settings: &ServerSettings) -> Option<u64> {
     let size = settings.compactor.retention_size.0;
     (size > 0).then(|| size.saturating_sub(settings.journal.bytes_max.0.saturating_mul(LOG_COPIES)))

@@ -17,7 +17,7 @@ use flamelake_rpc::App;
 use crate::contribution::Contribution;
 use crate::process::Process;
 use cpu::CpuProfiler;
-use push::{Origin, Pusher};
+use push::{ProcessLabels, Pusher};
 use routes::routes;
 
 /// Returns the routes and the push task. `instance` is the name of this process in the ring.
@@ -26,9 +26,9 @@ pub(crate) fn contribution(process: &Process, instance: String) -> anyhow::Resul
     let profiler = Arc::new(CpuProfiler::new(Arc::clone(clock)));
     let operators = App::new().plain(routes(Arc::clone(&profiler), Arc::clone(clock)));
     let contribution = Contribution { operators, ..Contribution::default() };
-    let origin = Origin { role: settings.target.to_string(), instance };
+    let origin = ProcessLabels { role: settings.target.to_string(), instance };
     Ok(match Pusher::new(&settings.self_profiling, origin, profiler, Arc::clone(clock), registry)? {
-        Some(pusher) => contribution.task("self-profiling", |stop| pusher.run(stop)),
+        Some(pusher) => contribution.with_task("self-profiling", |stop| pusher.run(stop)),
         None => contribution,
     })
 }

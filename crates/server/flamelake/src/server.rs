@@ -13,7 +13,7 @@ use flamelake_telemetry::{Exemplars, TelemetryGuard};
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::admin::{self, Admin, ConfigTexts};
+use crate::admin::{self, ConfigTexts, StatusState};
 use crate::certificates;
 use crate::check;
 use crate::config::ServerSettings;
@@ -33,7 +33,7 @@ use crate::self_profiling;
 use crate::single::Ownership;
 use crate::target::Roles;
 use crate::tls::Tls;
-use crate::wiring::{self, System};
+use crate::wiring::{self, BuiltRoles};
 
 /// The conditions that a process can be waiting for, as `/ready` names them.
 const RING: &str = "ring (etcd)";
@@ -48,7 +48,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     crate::retention_size::derive(&mut settings, values);
     let roles = Roles::parse(&settings.target, settings.has_peers())?;
     let _telemetry = start_telemetry(&settings)?;
-    for warning in check::settings(&given, values)? {
+    for warning in check::check_settings(&given, values)? {
         warn!("{warning}");
     }
     flamelake_runtime::system::warn_of_missing_facts();
@@ -62,7 +62,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     let mut lifecycle = Lifecycle::new(Arc::clone(clock));
 
     // 1. Open the ports, which report the progress of the startup.
-    let admin = Admin {
+    let admin = StatusState {
         readiness: Arc::clone(&state.readiness),
         registry: registry.clone(),
         exemplars: Exemplars::default(),
@@ -86,7 +86,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     state.readiness.set(REPLAY, true);
 
     // 4. Serve the routes of all parts, and start their tasks.
-    let admin = Admin { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
+    let admin = StatusState { ingester: ingester.clone().map(|ingester| ingester as _), ..admin };
     let (guard, mut parts) = parts(&process, &cluster, &admin, system)?;
     let tasks = std::mem::take(&mut parts.tasks);
     ports.serve(&mut lifecycle, settings, guard, &state.health, &admin, parts)?;
@@ -109,7 +109,7 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
     };
     tokio::select! {
         stopped = lifecycle.run(&cluster, ingester.as_ref(), ready, stop_requested) => stopped?,
-        signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start reads the log"),
+        signal = wait_for_second_signal(&stopping) => warn!(signal = signal?, "stopping at once after the second signal: the next start replays the write-ahead log"),
     }
     if let Some(ownership) = ownership.filter(|_| ingester.is_some_and(|ingester| ingester.has_deleted_logs())) {
         ownership.release_disks().await;
@@ -122,15 +122,15 @@ pub(crate) async fn run(given: ServerSettings, values: &Values) -> anyhow::Resul
 fn parts(
     process: &Process,
     cluster: &Arc<Cluster>,
-    admin: &Admin,
-    system: System,
+    admin: &StatusState,
+    system: BuiltRoles,
 ) -> anyhow::Result<(Guard, Contribution)> {
     let Process { settings, tls, clock, registry, .. } = process;
     disks::register(settings, registry);
     certificates::register(settings, tls, registry);
     let mut reloader = Reloader::new(registry);
-    reloader.limits(&system.limits);
-    reloader.tls(tls);
+    reloader.watch_limits(&system.limits);
+    reloader.watch_tls(tls);
     let (guard, sign_on) = guard::open(process, &system, &mut reloader)?;
     let control = IngesterControl::new(cluster, system.ingester.as_ref(), &admin.readiness);
     let parts = [
@@ -211,7 +211,7 @@ fn config_texts(given: &ServerSettings, settings: &ServerSettings, values: &Valu
 async fn wait_for_stop(cluster: &Cluster) {
     let signal = tokio::select! {
         signal = stop_signal() => signal.unwrap_or("signals cannot be received"),
-        () = cluster.superseded() => "another process has this one's ring.instance-id",
+        () = cluster.superseded() => "another process uses the same ring.instance-id",
     };
     info!(signal, "stopping");
 }

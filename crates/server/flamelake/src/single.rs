@@ -48,7 +48,7 @@ impl Takeover {
             let config = JournalConfig { url, ..journal.clone() };
             open_log_store(&config, bucket, Arc::clone(clock), registry).map_err(explain_lock)
         };
-        // Only the log that gets the pushes exports its metrics.
+        // Only the write-ahead log that receives new pushes exports its metrics.
         let open = |url: String| open_with(url, &Registry::new());
         let open_folder = |folder: &Path| open(format!("file://{}", folder.display()));
         let current = open_with(journal.url.clone(), registry)?;
@@ -69,7 +69,7 @@ impl Takeover {
             if !is_beside_blocks(&disk.folder) {
                 others.push(open_folder(&disk.folder)?);
             }
-            info!(folder = %disk.folder.display(), "the log of an earlier log.url is taken over");
+            info!(folder = %disk.folder.display(), "taking over the write-ahead log from an earlier log.url");
             disks.push(disk.clone());
         }
         let has_earlier_disks = disks.len() > usize::from(own_disk.is_some());
@@ -89,7 +89,9 @@ impl Takeover {
         if self.has_earlier_disks {
             match ingester.flush(None).await {
                 Ok(()) => self.ownership.record(Vec::from_iter(self.own_disk)).await?,
-                Err(error) => warn!(%error, "the log of an earlier log.url is still needed: keep its folder"),
+                Err(error) => {
+                    warn!(%error, "cannot flush the write-ahead log from an earlier log.url, so it is still needed: keep its folder")
+                }
             }
         }
         Ok(())
@@ -100,7 +102,7 @@ impl Takeover {
 pub(crate) async fn abandon_logs(bucket: &Bucket, clock: &SharedClock) -> anyhow::Result<Vec<PathBuf>> {
     let (number, previous) = ServerRecord::newest(bucket).await?;
     if previous.disks.is_empty() {
-        bail!("no server has left a log on a disk of its own, so there is nothing to abandon");
+        bail!("no server has left a write-ahead log on a separate disk, so there is nothing to abandon");
     }
     Ownership::new(bucket.clone(), Arc::clone(clock), number, true).record(Vec::new()).await?;
     Ok(previous.disks.into_iter().map(|disk| disk.folder).collect())

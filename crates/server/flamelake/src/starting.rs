@@ -58,7 +58,7 @@ impl DeferredRoutes {
             None => Ok((
                 StatusCode::SERVICE_UNAVAILABLE,
                 [(header::RETRY_AFTER, RETRY_AFTER_SECONDS)],
-                "this process is starting: /ready says what it waits for\n",
+                "this process is starting: /ready shows what it is waiting for\n",
             )
                 .into_response()),
         }

@@ -26,7 +26,7 @@ impl Roles {
         let roles: Vec<Role> = Role::ALL.into_iter().filter(|role| wanted.contains(role)).collect();
         if roles.len() < Role::ALL.len() && !has_ring {
             bail!(
-                "target {text:?} is a part of a cluster, which meets in etcd: set ring.etcd.endpoints, or use --target=all"
+                "target {text:?} runs only some roles, and needs etcd to find the others: set ring.etcd.endpoints, or use --target=all"
             );
         }
         Ok(Self(roles))

@@ -38,14 +38,17 @@ impl WarmUp {
         match self.catalog.newest_blocks(BLOCKS_MAX, is_own).await {
             Ok(blocks) => {
                 let loaded = self.gateway.warm_up(blocks).await;
-                info!(blocks = loaded, "indexes of the newest blocks are loaded");
+                info!(blocks = loaded, "preloaded the indexes of the newest blocks");
             }
-            Err(error) => warn!(error = &error as &dyn std::error::Error, "no indexes of blocks are loaded ahead"),
+            Err(error) => warn!(
+                error = &error as &dyn std::error::Error,
+                "cannot preload block indexes, so the first queries may be slower"
+            ),
         }
     }
 }
 
-/// The tokens of each store-gateway that is at work. Nothing else in the ring decides who owns a block.
+/// The hash-ring tokens of each usable store-gateway. Only these tokens determine which store-gateway owns a block.
 #[derive(Debug, PartialEq, Eq)]
 struct Owners(BTreeMap<MemberId, Vec<u32>>);
 
@@ -55,7 +58,7 @@ impl Owners {
         Self(usable.map(|seen| (seen.member.id.clone(), seen.member.tokens.clone())).collect())
     }
 
-    /// If the ring has no store-gateway, this process is alone and owns every block.
+    /// Whether `own` is one of the owners. If the ring has no store-gateway, this process runs alone and owns every block.
     fn include(&self, own: &MemberId) -> bool {
         self.0.is_empty() || self.0.contains_key(own)
     }

@@ -34,7 +34,7 @@ use crate::single::Ownership;
 use crate::target::Roles;
 
 /// The roles of this process.
-pub(crate) struct System {
+pub(crate) struct BuiltRoles {
     /// The combined routes and tasks of all roles.
     pub(crate) contribution: Contribution,
     pub(crate) ingester: Option<Arc<Ingester>>,
@@ -46,7 +46,7 @@ pub(crate) struct System {
 }
 
 /// Builds the roles of this process. When it returns, older logs have been replayed and the roles can serve requests.
-pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::Result<System> {
+pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::Result<BuiltRoles> {
     let Process { settings, roles, clock, registry, .. } = process;
     let limits_file = Some(&settings.runtime_config_file).filter(|file| !file.is_empty()).map(Into::into);
     let limits = Arc::new(TenantLimits::open(settings.limits.clone(), limits_file)?);
@@ -57,7 +57,8 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     let inquiries = RingInquiries::new(cluster.handle(), cluster.own_id().clone(), peers);
     let deps = Deps { settings, roles, cluster, clock, registry, limits: Arc::clone(&limits) as _, inquiries };
     let (store, fetching_symbols) = store::open(&deps, &limits).await?;
-    // Build these two first, because the other roles call them. A role that does not run in this process contributes nothing.
+    // Build the ingester and the store-gateway first, because the other roles call them. A role that does not run in this process
+    // contributes nothing.
     let (ingester, ingesting) = ingester::build(&deps, &store).await?;
     let (gateway, answering_for_blocks) = store_gateway::build(&deps, &store).await?;
     let local = LocalRoles { ingester: ingester.as_ref().map(|built| Arc::clone(&built.api)), gateway };
@@ -73,9 +74,16 @@ pub(crate) async fn build(process: &Process, cluster: &Arc<Cluster>) -> anyhow::
     ]);
     let (ingester, ownership) = ingester.map(|built| (built.ingester, built.ownership)).unzip();
     let (admin, operating) =
-        admin::build(&deps, &store, &local, ingester.clone(), (tokens.clone(), serving.meters.clone())).await;
+        admin::build(&deps, &store, &local, ingester.clone(), tokens.clone(), serving.meters.clone()).await;
     let contribution = Contribution::from_iter([serving, operating, compactor::build(&deps, &store, &local, admin)]);
-    Ok(System { contribution, ingester, ownership: ownership.flatten(), limits, tokens, directory: store.directory })
+    Ok(BuiltRoles {
+        contribution,
+        ingester,
+        ownership: ownership.flatten(),
+        limits,
+        tokens,
+        directory: store.directory,
+    })
 }
 
 /// The dependencies that the builders of all roles share.

@@ -68,7 +68,10 @@ fn the_page_of_keys_is_up_to_date() {
         std::fs::write(&page, &expected).unwrap();
     }
     let written = std::fs::read_to_string(&page).unwrap_or_default();
-    assert!(written == expected, "docs/configuration.md is old; UPDATE_GOLDEN=1 writes it anew");
+    assert!(
+        written == expected,
+        "docs/configuration.md is out of date; run this test with UPDATE_GOLDEN=1 to regenerate it"
+    );
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! Parses the words and flags of the commands for backups.
+//! Parses the arguments of `flamelake admin backup`, `snapshots` and `restore`.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use flamelake_model::TenantId;
 
 use super::now_ms;
 
-/// One of these commands, without the flags that name its places.
+/// A parsed backup command, without the flags that locate the storage and the backup.
 #[derive(Debug)]
 pub(crate) struct Command {
     pub(super) tenants: BTreeSet<TenantId>,
@@ -28,14 +28,14 @@ pub(super) enum Action {
 #[derive(Clone, Copy, Debug)]
 pub(super) struct BackupFlags {
     pub(super) keep: Option<Duration>,
-    pub(super) replaces: bool,
-    pub(super) verifies: bool,
-    /// Whether the alerts should expect further runs for these tenants and this place.
+    pub(super) force_replace: bool,
+    pub(super) verify_all: bool,
+    /// Whether alerts should expect regular runs for these tenants and this location. `--no-alerts` turns it off.
     pub(super) is_watched: bool,
 }
 
 impl Command {
-    /// Removes the command's own flags. Returns `None` if the words are those of another command.
+    /// Parses a backup command, and removes its flags from `flags`. Returns `None` if `words` name a different command.
     pub(crate) fn take(words: &[&str], flags: &mut Flags) -> anyhow::Result<Option<Self>> {
         let action = match words.first() {
             Some(&"backup") => take_backup(flags)?,
@@ -43,7 +43,7 @@ impl Command {
             Some(&"snapshots") => match flags.take("output").map(|it| it.to_ascii_lowercase()).as_deref() {
                 None | Some("text" | "table") => Action::List { is_json: false },
                 Some("json") => Action::List { is_json: true },
-                Some(other) => bail!(Exit::Usage(format!("--output {other:?}: write text or json"))),
+                Some(other) => bail!(Exit::Usage(format!("--output {other:?}: expected text or json"))),
             },
             _ => return Ok(None),
         };
@@ -57,13 +57,14 @@ impl Command {
 
 fn take_backup(flags: &mut Flags) -> anyhow::Result<Action> {
     let parse = |text: String| {
-        parse_duration(&text.to_ascii_lowercase())
-            .ok_or_else(|| Exit::usage(format!("--keep {text:?}: write a duration such as 7d, or 0 for one snapshot")))
+        parse_duration(&text.to_ascii_lowercase()).ok_or_else(|| {
+            Exit::usage(format!("--keep {text:?}: expected a duration such as 7d, or 0 for one snapshot"))
+        })
     };
     Ok(Action::Backup(BackupFlags {
         keep: flags.take("keep").map(parse).transpose()?,
-        replaces: take_switch(flags, "replace")?,
-        verifies: take_switch(flags, "verify")?,
+        force_replace: take_switch(flags, "replace")?,
+        verify_all: take_switch(flags, "verify")?,
         is_watched: !take_switch(flags, "no-alerts")?,
     }))
 }
@@ -74,7 +75,7 @@ fn take_restore(flags: &mut Flags) -> anyhow::Result<Action> {
         undo.add(&text).map_err(Exit::usage)?;
     }
     let parse = |text: String| parse_time(&text, now_ms()).map_err(|why| Exit::usage(format!("--at: {why}")));
-    // A time without a fraction stands for its whole second.
+    // A time without fractional seconds includes snapshots from that whole second.
     let at_ms = flags.take("at").map(parse).transpose()?.map(|ms| if ms % 1000 == 0 { ms + 999 } else { ms });
     Ok(Action::Restore { at_ms, new_name: flags.take("as").map(|name| parse_tenant(&name)).transpose()?, undo })
 }
@@ -95,7 +96,7 @@ fn parse_tenant(name: &str) -> anyhow::Result<TenantId> {
 pub(crate) fn take_place(flags: &mut Flags) -> anyhow::Result<Flags> {
     let own = flags.given.extract_if(.., |(key, _)| key.starts_with("backup."));
     let rename = |key: String| key.replacen("backup.", if key == "backup.config.file" { "" } else { "storage." }, 1);
-    // `--backup.s3.insecure` was not known to be a switch when it was parsed.
+    // The flag parser does not know that keys such as `--backup.s3.insecure` are booleans, so supply their value here.
     let is_switch = |key: &str| key.ends_with(".insecure") || key.ends_with(".force-path-style");
     let given: Vec<_> =
         own.map(|(key, value)| {
@@ -107,7 +108,7 @@ pub(crate) fn take_place(flags: &mut Flags) -> anyhow::Result<Flags> {
         .any(|(key, _)| matches!(key.as_str(), "storage.backend" | "storage.filesystem.dir" | "config.file"))
     {
         bail!(Exit::usage(
-            "say where the backup is: with --backup.filesystem.dir=FOLDER, or with --backup.backend and its flags (docs/runbooks/backup.md)"
+            "specify the location of the backup with --backup.filesystem.dir=FOLDER, or with --backup.backend and its flags (docs/runbooks/backup.md)"
         ));
     }
     Ok(Flags { given })

@@ -1,4 +1,4 @@
-//! Leaves the outcome of a backup in its storage, where compactors turn it into metrics.
+//! Builds the status record of a backup run. It is written to the storage, and compactors export it as metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,18 +6,18 @@ use flamelake_backup::BackupOutcomes;
 use flamelake_model::TenantId;
 use flamelake_object_storage::backup_status::{ALL_TENANTS, BackupOutcome, BackupRun};
 
-/// What a run was asked to do.
+/// The location and the tenants of a backup run.
 #[derive(Debug)]
 pub(super) struct Job {
     pub(super) place: String,
-    /// Empty: all.
+    /// The tenants to back up. An empty set means all tenants.
     pub(super) tenants: BTreeSet<TenantId>,
     pub(super) is_watched: bool,
     pub(super) began_ms: i64,
 }
 
 impl Job {
-    /// `outcomes` is `None` if the run has failed as a whole.
+    /// Builds the status record. `outcomes` is `None` if the whole run has failed.
     pub(super) fn to_run(&self, outcomes: Option<&BackupOutcomes>, ended_ms: i64) -> BackupRun {
         let common = match outcomes {
             _ if !self.is_watched => BackupOutcome::Retired,

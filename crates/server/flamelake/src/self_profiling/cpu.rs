@@ -28,7 +28,7 @@ pub(crate) struct CpuProfiler {
     clock: SharedClock,
     turn: Mutex<()>,
     requests: Semaphore,
-    /// Tells continuous profiling that a request is waiting.
+    /// Notifies continuous profiling that a request is waiting.
     request_waiting: Notify,
     symbols: Arc<OwnSymbols>,
 }
@@ -44,7 +44,7 @@ impl CpuProfiler {
     /// Takes a profile for a request, ending a running slice early. Returns gzipped pprof.
     pub(crate) async fn profile(&self, time: Duration) -> Result<Vec<u8>, StatusError> {
         let Ok(_request) = self.requests.try_acquire() else {
-            let message = "others take CPU profiles of this process already: ask again when they are done";
+            let message = "too many CPU profiles of this process are being recorded: try again later";
             return Err(StatusError::resource_exhausted(message));
         };
         self.request_waiting.notify_one();

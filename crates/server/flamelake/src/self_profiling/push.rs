@@ -22,7 +22,7 @@ const SERVICE: &str = "flamelake";
 
 /// The labels that identify this process in its profiles.
 #[derive(Clone, Debug)]
-pub(crate) struct Origin {
+pub(crate) struct ProcessLabels {
     /// The configured value of `target`.
     pub(crate) role: String,
     /// The name of this process in the ring.
@@ -33,7 +33,7 @@ pub(crate) struct Origin {
 pub(crate) struct Pusher {
     client: PushClient,
     interval: Duration,
-    origin: Origin,
+    origin: ProcessLabels,
     cpu: Arc<CpuProfiler>,
     clock: SharedClock,
     pushed: IntCounterVec,
@@ -45,7 +45,7 @@ impl Pusher {
     /// Returns `None` if `self-profiling.push-url` is not set.
     pub(crate) fn new(
         config: &SelfProfilingConfig,
-        origin: Origin,
+        origin: ProcessLabels,
         cpu: Arc<CpuProfiler>,
         clock: SharedClock,
         registry: &Registry,
@@ -75,9 +75,9 @@ impl Pusher {
                 continue;
             }
             if last_error.is_empty() {
-                info!("profiles of this process are pushed again");
+                info!("self-profiling pushes succeed again");
             } else {
-                warn!(error = last_error, "a profile of this process is not pushed");
+                warn!(error = last_error, "self-profiling failed to push a profile");
             }
             self.last_error = last_error;
         }
@@ -103,7 +103,7 @@ impl Pusher {
         }
         match tokio::time::timeout(self.interval, self.client.push(series)).await {
             Ok(answer) => answer,
-            Err(_) => anyhow::bail!("no answer within {:?}", self.interval),
+            Err(_) => anyhow::bail!("the server at self-profiling.push-url did not respond within {:?}", self.interval),
         }
     }
 

@@ -38,7 +38,10 @@ struct Seconds {
 async fn profile(State(cpu): State<Arc<CpuProfiler>>, Query(params): Query<Seconds>) -> Result<Response, HttpError> {
     let seconds = params.seconds.unwrap_or(SECONDS_DEFAULT);
     if !(1..=SECONDS_MAX).contains(&seconds) {
-        return Err(StatusError::invalid_argument(format!("seconds is {seconds}: use 1 to {SECONDS_MAX}")).into());
+        return Err(StatusError::invalid_argument(format!(
+            "parameter `seconds` must be from 1 to {SECONDS_MAX}, got {seconds}"
+        ))
+        .into());
     }
     Ok(file("profile.pb.gz", cpu.profile(Duration::from_secs(seconds)).await?))
 }

@@ -65,8 +65,9 @@ impl Stacks {
     /// Encodes the profile and compresses it with gzip, as readers of pprof expect.
     pub(super) fn finish(mut self, timing: ProfileTiming) -> std::io::Result<Vec<u8>> {
         let ProfileTiming { time_nanos, duration_nanos, period } = timing;
-        (self.profile.time_nanos, self.profile.duration_nanos, self.profile.period) =
-            (time_nanos, duration_nanos, period);
+        self.profile.time_nanos = time_nanos;
+        self.profile.duration_nanos = duration_nanos;
+        self.profile.period = period;
         let mut packed = GzEncoder::new(Vec::new(), Compression::fast());
         packed.write_all(&self.profile.encode_to_vec())?;
         packed.finish()

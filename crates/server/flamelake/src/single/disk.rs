@@ -40,7 +40,7 @@ impl LogDisk {
     pub(super) fn require_reachable(&self) -> anyhow::Result<()> {
         ensure!(
             read_id(&self.folder).as_ref() == Some(&self.id),
-            "the last server on this storage has its log in {}, on a disk that this one does not have, and it has not stopped cleanly. \
+            "the last server on this storage did not stop cleanly, and its write-ahead log is in {}, on a disk that this server does not have. \
              If it still runs, stop it first. Otherwise mount that disk at the same path, so that its profiles are taken over. If the disk \
              is lost, run `flamelake admin log abandon` with the flags of the storage",
             self.folder.display()

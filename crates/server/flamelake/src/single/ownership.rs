@@ -1,4 +1,4 @@
-//! A single server's ownership of its bucket, which lasts until the record after its own exists.
+//! A single server's ownership of its bucket. It ends when another server writes the next numbered record in `server/`.
 //!
 //! Every query checks this after it has arrived. Ownership therefore does not depend on clocks, and a replaced server never returns a
 //! result that lacks its successor's rows.
@@ -66,7 +66,7 @@ impl Ownership {
         if let Err(error) = release.await {
             warn!(
                 error = format!("{error:#}"),
-                "the clean stop was not recorded: the next start needs the disk of the log"
+                "cannot record the clean shutdown, so the next start needs the disk with the write-ahead log"
             );
         }
     }

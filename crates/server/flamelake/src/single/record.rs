@@ -56,7 +56,7 @@ impl ServerRecord {
     pub(super) async fn create(&self, bucket: &Bucket, number: u64) -> anyhow::Result<bool> {
         let bytes = serde_json::to_vec(self)?;
         let put = bucket.put_if_absent(&key(number), bytes.clone().into()).await?;
-        // After a lost response, a retry finds the name taken by this very record.
+        // If a response was lost, the retry finds that the key exists, so check whether it holds this record.
         Ok(put == PutOutcome::Created || bucket.get(&key(number)).await? == bytes)
     }
 }

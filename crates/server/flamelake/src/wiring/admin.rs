@@ -1,4 +1,4 @@
-//! Builds the admin API with its pages. Every process has them.
+//! Builds the admin API and its web pages, which every process serves.
 
 use std::sync::Arc;
 
@@ -20,7 +20,8 @@ pub(super) async fn build(
     store: &Store,
     local: &LocalRoles,
     ingester: Option<Arc<Ingester>>,
-    (token_file, meters): (Option<Arc<Tokens>>, Vec<Arc<Meter>>),
+    token_file: Option<Arc<Tokens>>,
+    meters: Vec<Arc<Meter>>,
 ) -> (Arc<Admin>, Contribution) {
     let members = deps.cluster.members();
     let ring = deps.cluster.handle();
@@ -48,5 +49,5 @@ pub(super) async fn build(
         members: App::new().grpc(Arc::clone(&deps.inquiries).service()),
         ..Contribution::default()
     };
-    (Arc::clone(&admin), contribution.task("admin API", |stop| admin.run(stop)))
+    (Arc::clone(&admin), contribution.with_task("admin API", |stop| admin.run(stop)))
 }

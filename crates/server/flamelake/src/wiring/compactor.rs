@@ -47,8 +47,8 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
     let backups =
         backup_gauges::export(&deps.settings.compactor, store.bucket.clone(), Arc::clone(deps.clock), deps.registry);
     contribution
-        .task("compactor", |stop| async move { compactor.run(stop).await })
-        .finite_task("backup gauges", backups)
+        .with_task("compactor", |stop| async move { compactor.run(stop).await })
+        .with_finite_task("backup gauges", backups)
 }
 
 /// In a cluster, the ring assigns the blocks of each tenant to one compactor.

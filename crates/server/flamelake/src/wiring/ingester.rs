@@ -45,7 +45,7 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
 async fn start(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Ingester, Option<Arc<Ownership>>)> {
     let settings = deps.settings;
     let journal = JournalConfig { url: log_url(settings), ..settings.journal.clone() };
-    // After this, no other process holds the log. Without a ring, the same is true of the storage folder.
+    // After this step, no other process can write to the write-ahead log. For a single server, that also holds for the storage folder.
     let takeover = match deps.cluster.is_alone() {
         true => Some(Takeover::begin(settings, &journal, &store.bucket, deps.clock, deps.registry).await?),
         false => None,

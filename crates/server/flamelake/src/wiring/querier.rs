@@ -36,7 +36,7 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles) -> anyho
         forgetting,
         Contribution { meters: vec![Arc::clone(querier.meter())], ..queries(deps, store, &querier, &findings) },
         mcp_queries(deps, &querier, &findings),
-        Contribution::default().task("findings", |stop| findings.run(stop)),
+        Contribution::default().with_task("findings", |stop| findings.run(stop)),
         recording_rules(deps, store, querier)?,
         public(App::new().plain(flamelake_web::routes())),
         public(App::new().rpc(settings.rpc())),
@@ -84,7 +84,7 @@ fn queries(deps: &Deps<'_>, store: &Store, querier: &Querier, findings: &Finding
         .rpc(querier.rpc(async_queries.clone().map(|queries| Arc::new(queries) as _), has_rules))
         .plain(plain_routes(deps, querier, findings));
     match async_queries {
-        Some(async_queries) => public(app).task("asynchronous queries", |stop| async_queries.run(stop)),
+        Some(async_queries) => public(app).with_task("asynchronous queries", |stop| async_queries.run(stop)),
         None => public(app),
     }
 }
@@ -105,7 +105,7 @@ fn plain_routes(deps: &Deps<'_>, querier: &Querier, findings: &Findings) -> axum
 }
 
 fn findings(deps: &Deps<'_>, store: &Store, querier: &Querier) -> anyhow::Result<Findings> {
-    // The querier that evaluates a tenant's recording rules also watches it.
+    // The querier that evaluates a tenant's recording rules also looks for its findings.
     let owned = OwnedTenants::new(deps, store);
     let owns: Ownership = Arc::new(move |tenant| owned.owns(tenant));
     let findings_deps = FindingsDeps {
@@ -135,7 +135,7 @@ fn recording_rules(deps: &Deps<'_>, store: &Store, querier: Querier) -> anyhow::
             registry: deps.registry.clone(),
         },
     )?;
-    Ok(public(App::new().rpc(rules.rpc())).task("recording rules", |stop| rules.run(stop)))
+    Ok(public(App::new().rpc(rules.rpc())).with_task("recording rules", |stop| rules.run(stop)))
 }
 
 /// In a cluster, the ring assigns the rules of each active tenant to one querier.

@@ -1,4 +1,5 @@
-//! Empties the caches of the read path of a tenant that has been removed. No query can reach these entries, but they hold its names.
+//! Clears the query caches of removed tenants. No query can reach these entries, but they still contain the tenant's data, such as function
+//! names.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +11,7 @@ use crate::contribution::Contribution;
 
 const CHECK_EVERY: Duration = Duration::from_secs(5);
 
-/// Returns a task that calls `forget` whenever the life of a tenant has ended.
+/// Returns a task that calls `forget` for each tenant that is erased.
 pub(super) fn watch<F: Future<Output = ()> + Send + 'static>(
     deps: &Deps<'_>,
     name: &'static str,
@@ -29,5 +30,5 @@ pub(super) fn watch<F: Future<Output = ()> + Send + 'static>(
             }
         }
     };
-    Contribution::default().finite_task(name, watch)
+    Contribution::default().with_finite_task(name, watch)
 }

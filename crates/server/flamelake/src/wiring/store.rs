@@ -22,7 +22,7 @@ pub(super) struct Store {
     pub(super) symboliser: Option<Symboliser>,
 }
 
-/// Also returns the tasks of the symboliser.
+/// Opens the bucket, the catalogs, the directory and the symboliser. Also returns the background tasks of the symboliser.
 pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow::Result<(Store, Contribution)> {
     let bucket = arbiter::open_bucket(deps.settings, deps.clock, deps.registry)?;
     // Only roles that write check the store, so that a read-only process needs no write permission.
@@ -35,7 +35,7 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let catalog = match (deps.cluster.is_alone(), deps.cluster.members()) {
         (true, _) => catalog.with_members(|| Some(FORMAT_MAX), drop),
         (false, members) => {
-            // The members lead to the local ingester, and so back to this catalog.
+            // Use weak references to avoid a cycle: the members hold the local ingester, which holds this catalog.
             let asked = Arc::downgrade(&members);
             let told = Arc::downgrade(&members);
             let announce = move |format| told.upgrade().iter().for_each(|members| members.announce_format(format));
@@ -52,7 +52,7 @@ pub(super) async fn open(deps: &Deps<'_>, limits: &Arc<TenantLimits>) -> anyhow:
     let symboliser = symbolizer.enabled.then(|| Symboliser::new(symbolizer, symboliser_deps()));
     let (symboliser, debuginfod) = symboliser.unzip();
     let fetching =
-        debuginfod.flatten().map(|debuginfod| Contribution::default().finite_task("debuginfod", debuginfod.run()));
+        debuginfod.flatten().map(|debuginfod| Contribution::default().with_finite_task("debuginfod", debuginfod.run()));
     let forgetting = symboliser.clone().map(|symboliser| {
         removed_tenants::watch(deps, "symbols of removed tenants", move |tenant| {
             let symboliser = symboliser.clone();

@@ -49,11 +49,11 @@ pub(super) async fn build(deps: &Deps<'_>, store: &Store) -> anyhow::Result<(Opt
     deps.cluster.members().set_gateway(Arc::clone(&api));
     let service = store_gateway_service(Arc::clone(&api), deps.message_bytes_max());
     let contribution = Contribution { members: App::new().grpc(service), ..forgetting };
-    let contribution = contribution.finite_task("warm-up", warm_up.run());
+    let contribution = contribution.with_finite_task("warm-up", warm_up.run());
     Ok((
         Some(api),
         match cache {
-            Some(cache) => contribution.finite_task("local cache", cache.run()),
+            Some(cache) => contribution.with_finite_task("local cache", cache.run()),
             None => contribution,
         },
     ))

@@ -11,7 +11,8 @@ fn read(output: Output) -> (Option<i32>, String, String) {
     (output.status.code(), String::from_utf8(output.stdout).unwrap(), String::from_utf8(output.stderr).unwrap())
 }
 
-/// Writes one file for each speed of the machine, in percent. `parse` has this many samples, and calls this library.
+/// Writes one profile for each entry of `speeds`, which scales all samples in percent. The function `main.parse` has `parse` samples and
+/// calls `library`.
 fn write_runs(folder: &Path, speeds: &[usize], parse: usize, library: &str) {
     std::fs::create_dir(folder).unwrap();
     std::fs::write(folder.join("README"), "These are the runs.\n").unwrap();

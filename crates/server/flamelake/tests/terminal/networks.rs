@@ -10,7 +10,7 @@ use flamelake_testkit::ProfileBuilder;
 
 use super::Server;
 
-/// Returns the address of a program, and a channel with the path of each request.
+/// Starts a fake program to scrape. Returns its address, and a channel that receives the path of each request.
 #[expect(clippy::disallowed_methods, reason = "the scripted program runs beside the test until its process ends")]
 fn program(answer: fn(&str) -> (u16, Vec<u8>)) -> (String, Receiver<String>) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
@@ -23,7 +23,7 @@ fn program(answer: fn(&str) -> (u16, Vec<u8>)) -> (String, Receiver<String>) {
             let path = head.split(' ').nth(1).unwrap_or_default();
             let _ = sender.send(path.to_owned());
             let (status, body) = answer(path);
-            // The pause is the timeout of the proxy. An error that comes at once does not count as one.
+            // The pause simulates the proxy's timeout. An immediate error would not be treated as a timeout.
             if status == 504 {
                 std::thread::sleep(Duration::from_millis(1100));
             }
@@ -34,7 +34,7 @@ fn program(answer: fn(&str) -> (u16, Vec<u8>)) -> (String, Receiver<String>) {
     (address, paths)
 }
 
-/// Scrapes with a proxy in the environment, which must see nothing, until `wait` returns.
+/// Runs `flamelake scrape` until `wait` returns. The environment names a proxy, which must not receive any request.
 fn scrape(server: &Server, words: &str, wait: impl FnOnce()) {
     let (proxy, seen) = program(|_| (502, Vec::new()));
     let mut command = Command::new(env!("CARGO_BIN_EXE_flamelake"));

@@ -87,7 +87,7 @@ impl Person {
 /// Writes a folder of profiles whose paths give their labels:
 ///
 /// - `shop` in two versions, profiled for 10 s of each of the last minutes before `now_ns`. They use 0.0556 and 0.0756 cores.
-/// - The same a day earlier, when `json.Marshal` cost less.
+/// - The same service a day earlier, when `json.Marshal` cost less.
 /// - Two services with memory profiles, of which the smaller one is profiled more often.
 pub(crate) fn profiles(folder: &Path, now_ns: i64) {
     let write = |name: String, profile: ProfileBuilder, time_ns: i64| {

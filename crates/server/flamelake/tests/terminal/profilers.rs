@@ -1,4 +1,4 @@
-//! Tests what a person reads after pushing the files of other profilers: names, kinds, times and counters.
+//! Tests the output of the commands after pushing files of other profilers: names, profile types, times and counters.
 
 use flamelake_testkit::ProfileBuilder;
 use serde_json::{Value, json};
@@ -50,7 +50,7 @@ fn one_function_has_one_name_and_two_have_two() {
     let stacks = "draw (p.py:2) 5\ndraw (p.py:3) 4\n__init__ (cart.py:4) 7\nsave (/a/x/m.py:1) 6\nsave (/a/y/m.py:1) 5\nfill<00000000000011e0> 1\n";
     desk.push("a --kind alloc_space", [stacks]);
     assert_eq!(desk.top("a"), ["draw 9", "__init__ (cart.py) 7", "save (x/m.py) 6", "save (y/m.py) 5", "fill 1"]);
-    // The names of an SDK stay as they are, like those that earlier releases stored.
+    // Function names from an SDK are not rewritten, so they match the names that earlier releases stored.
     desk.push("b -l version=1 -l pyroscope_spy=pyspy --now", [ProfileBuilder::cpu().folded(stacks).plain()]);
     desk.push("b -l version=2 --now", [ProfileBuilder::cpu().folded(stacks).plain()]);
     assert_eq!(desk.rows("query diff b version=2 --against version=1 --same-load --fail-over 1%").len(), 4);

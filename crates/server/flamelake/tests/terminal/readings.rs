@@ -15,7 +15,7 @@ use super::{Server, failure, push};
 const SECOND: i64 = 1_000_000_000;
 const DAY: i64 = 86_400 * SECOND;
 
-/// Pushes profiles with these labels. Each comes with its age.
+/// Pushes profiles with these labels. Each profile is paired with its age in nanoseconds.
 fn push_aged(server: &Server, labels: &[&str], profiles: impl IntoIterator<Item = (i64, ProfileBuilder)>) {
     let folder = tempfile::tempdir().unwrap();
     let now = SystemClock::shared().unix_nanos();

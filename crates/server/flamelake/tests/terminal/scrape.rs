@@ -71,7 +71,7 @@ fn a_program_is_scraped_through_its_restart() {
         .stderr(Stdio::piped())
         .spawn()
         .unwrap();
-    // The next request shows that the last profile of the script has been handled.
+    // Wait for one more request, which shows that the last scripted profile has been processed.
     heaps.iter().find(|number| *number > ALLOCATED.len()).unwrap();
     assert!(Command::new("kill").arg(scrape.id().to_string()).status().unwrap().success());
     let output = scrape.wait_with_output().unwrap();
