@@ -17,32 +17,33 @@ pub struct Layout {
 /// A loadable segment.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Segment {
-    /// Its offset in the file.
+    /// The segment's offset in the file.
     pub offset: u64,
-    /// Its size in the file; 0 in a separate debug file.
+    /// The segment's size in the file. It is 0 in a separate debug file.
     pub file_bytes: u64,
-    /// Its virtual address.
+    /// The segment's virtual address.
     pub address: u64,
-    /// Its size in memory.
+    /// The segment's size in memory.
     pub memory_bytes: u64,
-    /// Whether it contains code.
+    /// Whether the segment contains code.
     pub is_executable: bool,
 }
 
 impl Layout {
-    /// Whether the addresses are lines and columns of a script.
-    pub(crate) fn is_of_source_map(&self) -> bool {
+    /// Whether the table comes from a source map, so that its addresses encode lines and columns of a script.
+    pub(crate) fn is_from_source_map(&self) -> bool {
         self.is_fixed && self.segments.is_empty()
     }
 
     /// Whether the address is within an executable segment.
-    pub(crate) fn holds(&self, address: u64) -> bool {
+    pub(crate) fn contains_code(&self, address: u64) -> bool {
         let holds = |segment: &Segment| address.wrapping_sub(segment.address) < segment.memory_bytes;
         self.segments.iter().any(|segment| segment.is_executable && holds(segment))
     }
 
     /// Translates a process address to the file's virtual address. Returns `None` if it is outside the mapping or the file.
     pub(crate) fn address_in_file(&self, address: u64, mapping: &MappingView<'_>) -> Option<u64> {
+        // Without a start address, the profiler has already translated the address. A fixed executable needs no translation.
         if mapping.memory_start == 0 || self.is_fixed {
             return Some(address);
         }
@@ -55,6 +56,8 @@ impl Layout {
         if let Some(segment) = self.segments.iter().find(holds) {
             return (offset - segment.offset).checked_add(segment.address);
         }
+        // A separate debug file has no valid file offsets. If it has exactly one executable segment, assume that the mapping starts at that
+        // segment's page.
         let mut executable = self.segments.iter().filter(|segment| segment.is_executable);
         let (segment, None) = (executable.next()?, executable.next()) else { return None };
         (segment.address / PAGE * PAGE).checked_add(in_mapping)

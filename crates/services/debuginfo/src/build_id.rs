@@ -17,9 +17,9 @@ impl BuildId {
         is_hex.then(|| Self(text.to_ascii_lowercase()))
     }
 
-    /// Parses the build id of a mapping. It is either hex, or the JSON into which the labels of the service's version were folded
-    /// (docs/compatibility/ingest.md#source-code-labels).
-    pub(crate) fn of_mapping(text: &str) -> Option<Self> {
+    /// Parses the build id field of a mapping. The field is either hex, or a JSON object that combines the build id with the source code
+    /// labels (docs/compatibility/ingest.md#source-code-labels).
+    pub(crate) fn from_mapping(text: &str) -> Option<Self> {
         #[derive(Deserialize)]
         struct Folded {
             #[serde(default)]
@@ -48,7 +48,7 @@ mod tests {
 
     #[test]
     fn of_mappings() {
-        let of = |text| BuildId::of_mapping(text).map(|id| id.to_string());
+        let of = |text| BuildId::from_mapping(text).map(|id| id.to_string());
         assert_eq!(of("AB12"), Some("ab12".to_owned()));
         assert_eq!(of(r#"{"repository":"r","build_id":"ab12"}"#), Some("ab12".to_owned()));
         for bad in ["", "a", "../ab", "xy", r#"{"repository":"r"}"#, r#"{"build_id":"#, &"a".repeat(129)] {

@@ -32,7 +32,7 @@ const LOOKUPS_PER_CONTEXT: usize = 1 << 16;
 const TABLE_BYTES_MAX: usize = 256 << 20;
 /// Maximum number of frames per address. Further frames are dropped.
 const DEPTH_MAX: usize = 256;
-/// A longer path of a supplementary file is cut.
+/// Maximum length of the path of a supplementary debug file. Longer paths are truncated.
 const PATH_BYTES_MAX: usize = 4096;
 /// The segment flag `PF_X`.
 const EXECUTABLE: u32 = 1;
@@ -51,13 +51,19 @@ pub struct Conversion {
 }
 
 impl Conversion {
-    /// Returns the table's metadata and bytes for storage. `times_ms` are the start and end of the upload, in Unix milliseconds.
-    pub(crate) fn into_stored(self, file: FileMetadata, file_bytes: u64, times_ms: (i64, i64)) -> (StoredTable, Bytes) {
+    /// Returns the table's metadata and bytes for storage. The times are the start and end of the upload, in Unix milliseconds.
+    pub(crate) fn into_stored(
+        self,
+        file: FileMetadata,
+        file_bytes: u64,
+        started_at_ms: i64,
+        finished_at_ms: i64,
+    ) -> (StoredTable, Bytes) {
         let bytes = Bytes::from(self.table);
         let table = StoredTable {
             file,
-            started_at_ms: times_ms.0,
-            finished_at_ms: times_ms.1,
+            started_at_ms,
+            finished_at_ms,
             file_bytes,
             rows: self.rows,
             crc32c: format!("{:08x}", crc32c::crc32c(&bytes)),
@@ -115,7 +121,7 @@ pub fn convert(file: &[u8], build_id: &str, unpacked_bytes_max: u64) -> Result<C
     Ok(Conversion { rows, table: writer.finish()?, layout, missing_supplement })
 }
 
-/// The supplementary file of `dwz` to which an ELF file refers.
+/// Returns an ELF file's link to its supplementary debug file, which `dwz` creates for debug information that several binaries share.
 pub(crate) fn supplement_link(file: &[u8]) -> Option<SupplementLink> {
     link_of(&object::File::parse(file).ok()?)
 }
@@ -126,7 +132,7 @@ fn link_of(elf: &object::File<'_>) -> Option<SupplementLink> {
     Some(link)
 }
 
-/// Returns `None` for any other file than the one that the link names, because its names would be wrong.
+/// Parses a supplementary debug file. Returns `None` if its id differs from the link's, because it would then give wrong names.
 fn open_supplement<'a>(file: &'a [u8], link: &SupplementLink) -> Option<object::File<'a>> {
     let elf = object::File::parse(file).ok()?;
     let debug_sup = elf.section_by_name(".debug_sup").and_then(|section| section.data().ok());
@@ -142,7 +148,7 @@ fn layout(elf: &object::File<'_>) -> Layout {
     Layout { is_fixed: elf.kind() == ObjectKind::Executable, segments: elf.segments().map(segment).collect() }
 }
 
-/// Adds the size of the sections to `unpacked`.
+/// Loads and decompresses the DWARF sections, and adds their size to `unpacked`. Fails if that total exceeds `unpacked_bytes_max`.
 fn debug_sections<'a>(
     elf: &object::File<'a>,
     unpacked: &mut u64,
@@ -153,7 +159,7 @@ fn debug_sections<'a>(
         let data = section.compressed_data()?;
         *unpacked = unpacked.saturating_add(data.uncompressed_size);
         if *unpacked > unpacked_bytes_max {
-            let what = "bytes of unpacked debug sections";
+            let what = "bytes of decompressed debug sections";
             return Err(ConvertError::TooLarge { what, found: *unpacked, max: unpacked_bytes_max });
         }
         if data.format != object::CompressionFormat::None {
@@ -176,9 +182,10 @@ struct Boundaries<'a> {
 }
 
 impl Boundaries<'_> {
-    /// Adds both ends of a range, unless it is outside all executable segments, as functions are that the linker has discarded.
+    /// Adds both ends of a range. Ranges outside all executable segments are skipped, because they belong to functions that the linker has
+    /// discarded.
     fn range(&mut self, start: u64, end: u64) -> Result<(), ConvertError> {
-        if start < end && self.layout.holds(start) {
+        if start < end && self.layout.contains_code(start) {
             self.addresses.extend([start, end]);
         }
         if self.addresses.len() > self.charged {
@@ -190,7 +197,7 @@ impl Boundaries<'_> {
             self.addresses.dedup();
             let found = self.addresses.len();
             if found > BOUNDARIES_MAX / 2 {
-                let what = "intervals of the debug information";
+                let what = "address intervals in the debug information";
                 return Err(ConvertError::TooLarge { what, found: found as u64, max: BOUNDARIES_MAX as u64 / 2 });
             }
         }
@@ -248,7 +255,7 @@ impl<'a> Symbols<'a> {
             .symbols()
             .chain(elf.dynamic_symbols())
             .filter(|symbol| {
-                symbol.is_definition() && symbol.kind() == SymbolKind::Text && layout.holds(symbol.address())
+                symbol.is_definition() && symbol.kind() == SymbolKind::Text && layout.contains_code(symbol.address())
             })
             .filter_map(|symbol| Some((symbol.address(), symbol.size(), symbol.name().ok()?)))
             .filter(|(_, _, name)| !name.is_empty())
@@ -392,9 +399,9 @@ impl TableBuilder<'_> {
 
     fn close(&mut self) -> Result<(), ConvertError> {
         let Some(open) = self.open.take() else { return Ok(()) };
-        self.writer.interval(open.start, open.end, open.frames.iter().map(Frame::view))?;
+        self.writer.add_interval(open.start, open.end, open.frames.iter().map(Frame::view))?;
         if self.writer.bytes() > TABLE_BYTES_MAX {
-            let what = "bytes of the table";
+            let what = "bytes of the symbol table";
             let found = self.writer.bytes() as u64;
             return Err(ConvertError::TooLarge { what, found, max: TABLE_BYTES_MAX as u64 });
         }

@@ -19,11 +19,12 @@ use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
 use crate::convert::{convert, supplement_link};
 use crate::error::ConvertError;
-use crate::known::KnownIds;
+use crate::known::TableListingCache;
 use crate::metrics::Metrics;
 use crate::store::{FileMetadata, Store};
 
-/// The pause after each build id. A first query of a whole node finds hundreds, and public servers are run by volunteers.
+/// The pause between fetches, which limits the load on public servers. The first query of a whole machine's profiles can queue hundreds of
+/// build ids.
 const FETCH_PAUSE: Duration = Duration::from_millis(200);
 /// The capacity of the fetch queue. Build ids that do not fit are queued again by later queries.
 const QUEUE_CAPACITY: usize = 256;
@@ -59,7 +60,7 @@ pub struct Debuginfod {
     config: SymbolizerConfig,
     store: Store,
     clock: SharedClock,
-    known: KnownIds,
+    known: TableListingCache,
     metrics: Metrics,
     queue: mpsc::Receiver<FetchRequest>,
 }
@@ -67,17 +68,17 @@ pub struct Debuginfod {
 /// Why a fetch failed.
 #[derive(Debug, thiserror::Error)]
 enum FetchError {
-    #[error("ask {url}")]
+    #[error("the request to {url} failed")]
     Http {
         url: String,
         #[source]
         source: reqwest::Error,
     },
-    #[error("{url} answered {status}")]
+    #[error("{url} returned status {status}")]
     Status { url: String, status: http::StatusCode },
-    #[error("{url} sends more than {max} bytes (symbolizer.max-symbol-size-bytes)")]
+    #[error("the file at {url} is larger than {max} bytes (symbolizer.max-symbol-size-bytes)")]
     TooLarge { url: String, max: u64 },
-    #[error("no thread could convert it: {0}")]
+    #[error("the task that converts the file to a symbol table failed: {0}")]
     Thread(String),
     #[error(transparent)]
     Convert(#[from] ConvertError),
@@ -105,7 +106,7 @@ impl Debuginfod {
         config: SymbolizerConfig,
         store: Store,
         clock: SharedClock,
-        known: KnownIds,
+        known: TableListingCache,
         metrics: Metrics,
         queue: mpsc::Receiver<FetchRequest>,
     ) -> Self {
@@ -123,7 +124,7 @@ impl Debuginfod {
                 Ok(true) => "found",
                 Ok(false) => "absent",
                 Err(error) => {
-                    tracing::warn!(%tenant, build_id = %id, error = &error as &dyn std::error::Error, "no debug information by debuginfod");
+                    tracing::warn!(%tenant, build_id = %id, error = &error as &dyn std::error::Error, "cannot fetch debug information from debuginfod");
                     "failed"
                 }
             };
@@ -163,7 +164,8 @@ impl Debuginfod {
         last
     }
 
-    /// A server has the supplementary files of `dwz` under their own build ids.
+    /// Fetches the file's supplementary debug file (from `dwz`), if it refers to one, and attaches it. Servers store such files under their
+    /// own build ids.
     async fn with_supplement(&self, server: &str, file: Bytes) -> Result<Bytes, FetchError> {
         let Some(id) = supplement_link(&file).and_then(|link| BuildId::parse(&link.id)) else { return Ok(file) };
         let Some(supplement) = self.file(&url_of(server, &id, "debuginfo")).await? else { return Ok(file) };
@@ -199,7 +201,7 @@ impl Debuginfod {
         let converted = converted.map_err(|error| FetchError::Thread(error.to_string()))??;
         let finished_at_ms = self.clock.unix_nanos() / 1_000_000;
         let metadata = FileMetadata { name: "debuginfod".to_owned(), ..FileMetadata::default() };
-        let (table, bytes) = converted.into_stored(metadata, file_bytes, (started_at_ms, finished_at_ms));
+        let (table, bytes) = converted.into_stored(metadata, file_bytes, started_at_ms, finished_at_ms);
         Ok(self.store.finish(tenant, id, &table, bytes).await?)
     }
 }

@@ -10,7 +10,7 @@ pub enum ConvertError {
     Elf(#[from] object::Error),
     /// The file has a different build id than the uploader stated.
     #[error(
-        "the file bears the build id {found}, not {claimed}: upload the file that the process runs, or its debug file"
+        "the file has the build id {found}, not {claimed}: upload the file that the process runs, or its debug file"
     )]
     OtherBinary {
         /// The build id that the uploader stated.
@@ -20,30 +20,30 @@ pub enum ConvertError {
     },
     /// The file contains no names for any address.
     #[error(
-        "the file has neither debug information nor function symbols: upload the one that was not stripped, or its debug file"
+        "the file has neither debug information nor function symbols: upload the unstripped binary, or its debug file"
     )]
     NoSymbols,
-    /// The file is JSON, but no source map.
+    /// The file is JSON, but not a valid source map.
     #[error("not a readable source map: {0}")]
     SourceMap(String),
     /// A size limit was exceeded.
-    #[error("{what} ({found}) are more than {max}")]
+    #[error("too many {what}: {found}, but the limit is {max}")]
     TooLarge {
         /// The quantity that is too large.
         what: &'static str,
-        /// Its actual value.
+        /// The actual value of the quantity.
         found: u64,
-        /// Its limit.
+        /// The maximum allowed value.
         max: u64,
     },
     /// The request could not get more memory.
     #[error("{0}")]
     Memory(StatusError),
     /// The Parquet writer failed.
-    #[error("write the table: {0}")]
+    #[error("cannot write the symbol table: {0}")]
     Table(#[from] parquet::errors::ParquetError),
     /// Building the Arrow arrays failed.
-    #[error("write the table: {0}")]
+    #[error("cannot write the symbol table: {0}")]
     Arrow(#[from] arrow_schema::ArrowError),
 }
 

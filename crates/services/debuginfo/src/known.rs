@@ -1,4 +1,4 @@
-//! Knows which of a tenant's build ids have a symbol table, and which upload each table comes from
+//! Caches which of a tenant's build ids have a symbol table, and which upload each table came from
 //! (docs/formats/debuginfo.md#names-are-a-version).
 
 use std::collections::BTreeMap;
@@ -13,18 +13,19 @@ use parking_lot::Mutex;
 use tokio::sync::OnceCell;
 
 use crate::build_id::BuildId;
-use crate::store::{Stamp, Store};
+use crate::store::{Store, TableStamp};
 
 /// Maximum number of tenants in the cache. At this limit, the cache is cleared.
 const TENANTS_MAX: usize = 10_000;
-/// Object stores list times in whole seconds, so two uploads in quick succession can have the same stamp. After this time they cannot.
+/// Object stores list modification times in whole seconds, so two uploads in quick succession can look identical. A stamp that was listed
+/// for this long is reliable.
 const STAMP_SETTLES_AFTER: Duration = Duration::from_secs(2);
 
-/// Tells the table of one upload from the other tables that its build id has had.
+/// Identifies one upload of a symbol table. It changes when the table of a build id is replaced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct TableVersion(CacheKey);
 
-/// One listing of a tenant's symbol tables. It gives the same answers for as long as it is held.
+/// One listing of a tenant's symbol tables. Its contents do not change, so a query that holds it sees a consistent state.
 #[derive(Debug)]
 pub(crate) struct KnownTables {
     store: Store,
@@ -35,10 +36,10 @@ pub(crate) struct KnownTables {
 
 #[derive(Debug)]
 struct KnownTable {
-    stamp: Stamp,
-    /// When a listing first had this stamp.
+    stamp: TableStamp,
+    /// When this stamp first appeared in a listing.
     first_listed_at: Duration,
-    /// It is read when a query first needs it. `None` if the table has been deleted since the listing.
+    /// The table's version, which is read when a query first needs it. It holds `None` if the table was deleted after the listing.
     version: OnceCell<Option<TableVersion>>,
 }
 
@@ -51,14 +52,14 @@ impl KnownTables {
         self.tables.contains_key(id)
     }
 
-    /// Returns `None` if the build id has no table.
+    /// Returns the version of a build id's symbol table, or `None` if it has no table.
     pub(crate) async fn version_of(&self, id: &BuildId) -> Result<Option<TableVersion>, StatusError> {
         let Some(table) = self.tables.get(id) else { return Ok(None) };
         table.version.get_or_try_init(|| self.read_version(id, table.stamp)).await.copied()
     }
 
-    async fn read_version(&self, id: &BuildId, stamp: Stamp) -> Result<Option<TableVersion>, StatusError> {
-        let upload = match self.store.table(&self.tenant, id).await {
+    async fn read_version(&self, id: &BuildId, stamp: TableStamp) -> Result<Option<TableVersion>, StatusError> {
+        let upload = match self.store.read_table(&self.tenant, id).await {
             Ok(Some(stored)) => Some((stored.crc32c, stored.finished_at_ms)),
             Ok(None) => return Ok(None),
             // The damage is reported when the table is loaded.
@@ -68,8 +69,8 @@ impl KnownTables {
         Ok(Some(TableVersion(CacheKey::of(&(stamp, upload)))))
     }
 
-    /// Returns what still holds of a table that a later listing shows with this stamp.
-    fn carry_over(&self, id: &BuildId, stamp: Stamp) -> Option<KnownTable> {
+    /// Returns the cached entry for reuse in a newer listing, or `None` if the table's stamp has changed.
+    fn carry_over(&self, id: &BuildId, stamp: TableStamp) -> Option<KnownTable> {
         let known = self.tables.get(id).filter(|known| known.stamp == stamp)?;
         let is_settled = self.listed_at.saturating_sub(known.first_listed_at) >= STAMP_SETTLES_AFTER;
         let version = known.version.get().copied().filter(|version| is_settled && version.is_some());
@@ -79,7 +80,7 @@ impl KnownTables {
 
 /// The tables of each tenant, listed from the bucket at most once per refresh interval. Clones share the cache.
 #[derive(Clone, Debug)]
-pub(crate) struct KnownIds {
+pub(crate) struct TableListingCache {
     store: Store,
     clock: SharedClock,
     lives: Lives,
@@ -90,11 +91,11 @@ pub(crate) struct KnownIds {
 #[derive(Debug, Default)]
 struct Listings {
     by_tenant: HashMap<TenantLife, Arc<KnownTables>>,
-    /// Counts the calls of [`KnownIds::invalidate`]. A listing that began before one of them may lack its change.
+    /// The number of calls of [`TableListingCache::invalidate`]. A listing that overlaps such a call may be outdated, and is not cached.
     changes: u64,
 }
 
-impl KnownIds {
+impl TableListingCache {
     pub(crate) fn new(store: Store, clock: SharedClock, lives: Lives, refresh_interval: Duration) -> Self {
         Self { store, clock, lives, refresh_interval, tenants: Arc::default() }
     }

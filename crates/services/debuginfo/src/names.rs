@@ -1,4 +1,5 @@
-//! The debug information that one query uses. The query sees one version of it, so what it caches is stored under the right key.
+//! The debug information that one query uses. The query sees a single version of it, so that its cached results are stored under the right
+//! key.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,7 +16,7 @@ use crate::symboliser::Symboliser;
 /// Maximum number of versions that one query reads from the bucket at the same time.
 const READS_MAX: usize = 16;
 
-/// The symbol tables of some build ids, in the order of these.
+/// A list of build ids, each with the version of its symbol table.
 #[derive(Debug, Default, Hash)]
 pub(crate) struct TableList(pub(crate) Vec<(BuildId, TableVersion)>);
 
@@ -25,32 +26,34 @@ impl TableList {
     }
 }
 
-/// A tenant's symbol tables, as one query sees them. They are listed only if the query meets native addresses.
+/// A tenant's symbol tables, as one query sees them. They are listed only when the query encounters native addresses.
 #[derive(Debug)]
 pub struct QueryNames {
     pub(crate) tenant: TenantId,
-    /// With `None`, addresses get no names.
+    /// `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(crate) symboliser: Option<Symboliser>,
     known: OnceCell<Arc<KnownTables>>,
 }
 
 impl QueryNames {
-    /// Begins a query.
+    /// Creates the view for one query. This sends no request to the bucket.
     pub fn new(tenant: &TenantId, symboliser: Option<&Symboliser>) -> Self {
         Self { tenant: tenant.clone(), symboliser: symboliser.cloned(), known: OnceCell::new() }
     }
 
-    /// Identifies the tables of these build ids, which are spelled as in mappings. Returns `None` if they have none.
+    /// Returns a cache key for the current symbol tables of these build ids, which are given as in pprof mappings. Returns `None` if none
+    /// of them has a table.
     pub async fn version_of(&self, build_ids: &[Arc<str>]) -> Result<Option<CacheKey>, StatusError> {
         Ok(self.find_tables(build_ids).await?.version())
     }
 
-    /// Build ids without a table are requested from debuginfod servers, for later queries.
+    /// Finds the symbol tables of these build ids. Missing tables are requested from debuginfod servers, so that later queries can use
+    /// them.
     pub(crate) async fn find_tables(&self, build_ids: &[Arc<str>]) -> Result<TableList, StatusError> {
         let mut tables = TableList::default();
-        let ids = BTreeSet::from_iter(build_ids.iter().filter_map(|id| BuildId::of_mapping(id)));
+        let ids = BTreeSet::from_iter(build_ids.iter().filter_map(|id| BuildId::from_mapping(id)));
         let Some(symboliser) = self.symboliser.as_ref().filter(|_| !ids.is_empty()) else { return Ok(tables) };
-        let known = self.known.get_or_try_init(|| symboliser.known().get(&self.tenant)).await?;
+        let known = self.known.get_or_try_init(|| symboliser.listing_cache().get(&self.tenant)).await?;
         let (listed, missing): (Vec<BuildId>, Vec<BuildId>) = ids.into_iter().partition(|id| known.contains(id));
         missing.iter().for_each(|id| symboliser.request_fetch(&self.tenant, id));
         for ids in listed.chunks(READS_MAX) {

@@ -12,33 +12,33 @@ use hashbrown::HashMap;
 
 use crate::table::FrameView;
 
-/// The memory of a text besides its bytes: its header, and its entries in a list and in a map.
+/// The memory overhead of one string: its header, and its entries in a list and in a map.
 const TEXT_BYTES: usize = 64;
 
 /// A [`SymbolSource`] that extends `base` with names for its unresolved locations.
 pub(crate) struct Overlay {
     pub(crate) base: Arc<dyn SymbolSource>,
-    /// It has at least the stacks of `base`.
+    /// The resolved names. The layer covers at least all stacks of `base`.
     pub(crate) layer: Arc<NameLayer>,
 }
 
-/// The names that some symbol tables give to the stacks of one partition.
+/// The function names that symbol tables provide for the stacks of one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct NameLayer {
     id: TableId,
-    /// Function ids from this one up belong to the layer. It is above all that the locations of the base use.
+    /// The first function id that belongs to the layer. It is higher than all function ids that the base's locations use.
     first_function: u32,
     functions: Vec<Function>,
     function_ids: HashMap<Function, u32>,
-    /// The names of the function tree, and the other texts of `functions`.
+    /// The interned strings: the names in the function tree, and the linker names and file names of `functions`.
     texts: Vec<Arc<str>>,
     text_ids: HashMap<Arc<str>, u32>,
     text_bytes: usize,
-    /// By location id. `None` until a stack has used the location.
+    /// The locations, indexed by id. An entry is `None` until a stack uses that location.
     locations: Vec<Option<Location>>,
     /// The frames of the resolved locations.
     lines: Vec<LineView>,
-    /// The names that each location adds to a path, the outermost first.
+    /// The names that each location adds to a call path, outermost first.
     path_names: Vec<u32>,
     /// For each mapping, whether the layer has resolved any of its addresses.
     named_mappings: Vec<bool>,
@@ -48,11 +48,11 @@ pub(crate) struct NameLayer {
     is_unnamed: Vec<bool>,
     /// The parent and name of each function node.
     nodes: Vec<(u32, u32)>,
-    /// Finds the nodes that do not directly follow their parent.
+    /// Maps a parent and a name to the child node, for nodes that are not stored directly after their parent.
     later_children: HashMap<(u32, u32), u32>,
 }
 
-/// Its texts are given by their ids.
+/// A resolved function. Each field is an index into the layer's strings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Function {
     name: u32,
@@ -62,9 +62,9 @@ struct Function {
 
 #[derive(Clone, Copy, Debug, Default)]
 struct Location {
-    /// A range of `lines`. It is empty unless the layer has resolved the location.
+    /// The start and end index in the layer's `lines`. The range is empty unless the layer has resolved the location.
     lines: [u32; 2],
-    /// A range of `path_names`.
+    /// The start and end index in the layer's `path_names`.
     path: [u32; 2],
     has_function: bool,
 }
@@ -121,7 +121,7 @@ impl NameLayer {
         self.stack_nodes.len() as u32
     }
 
-    /// Step 1 of an extension: lists the locations that only the new stacks of `base` use.
+    /// Step 1 of extending the layer: lists the locations that appear for the first time in the new stacks of `base`.
     pub(crate) fn find_new_locations(&mut self, base: &dyn SymbolSource) -> Vec<NewLocation> {
         let mut found = Vec::new();
         let mut first_function = self.first_function;
@@ -139,13 +139,15 @@ impl NameLayer {
             first_function = lines.iter().map(|line| line.function + 1).fold(first_function, u32::max);
             found.push(NewLocation { location, mapping, address, has_lines: !lines.is_empty() });
         }
+        // The base may have gained functions. Renumber the layer's functions so that their ids stay above those of the base.
         let shift = first_function - self.first_function;
         self.lines.iter_mut().for_each(|line| line.function += shift);
         self.first_function = first_function;
         found
     }
 
-    /// Step 2: appends a frame to a new location. The frames of a location must come one after the other, the innermost first.
+    /// Step 2 of extending the layer: appends a frame to a new location. All frames of a location must be added consecutively, innermost
+    /// first.
     pub(crate) fn add_frame(&mut self, at: NewLocation, frame: FrameView<'_>) {
         let function = Function {
             name: self.intern(frame.function),
@@ -172,7 +174,7 @@ impl NameLayer {
         !self.lines_of(at.location).is_empty()
     }
 
-    /// Step 3: adds the new stacks to the function tree.
+    /// Step 3 of extending the layer: adds the new stacks to the function tree.
     pub(crate) async fn add_stacks(&mut self, base: &dyn SymbolSource, locations: &[NewLocation]) {
         locations.iter().for_each(|at| self.add_path(base, *at));
         for stack in self.stack_count()..base.stack_count() {

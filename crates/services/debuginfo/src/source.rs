@@ -55,7 +55,8 @@ impl<'a> SymbolisedSource<'a> {
 
     async fn overlay(&self, part: u32, tables: &TableList) -> Result<Overlay, SourceError> {
         let base = self.source.symbols(part, SymbolDetail::Locations).await?;
-        // The symbols of a block get a new id whenever they are decoded. Those of a head outlast its rows.
+        // Key a block's layer by the block, because its symbols get a new id whenever they are decoded. Key a head's layer by its symbol
+        // table, which outlives flushes.
         let key = match self.native(part).and_then(|partition| partition.rows_id) {
             Some(block @ RowsId::Block(..)) => Some(CacheKey::of(&(block, tables))),
             _ => base.table_id().map(|id| CacheKey::of(&(id, tables))),
@@ -81,7 +82,7 @@ impl<'a> SymbolisedSource<'a> {
         let locations = layer.find_new_locations(base);
         let mut by_id: BTreeMap<BuildId, Vec<NewLocation>> = BTreeMap::new();
         for at in locations.iter().filter(|at| !at.has_lines) {
-            if let Some(id) = BuildId::of_mapping(base.mapping(at.mapping).build_id) {
+            if let Some(id) = BuildId::from_mapping(base.mapping(at.mapping).build_id) {
                 by_id.entry(id).or_default().push(*at);
             }
         }
@@ -97,7 +98,7 @@ impl<'a> SymbolisedSource<'a> {
     }
 }
 
-/// Gives frames to the locations of one binary. An address that its table lacks is named by its place in the file.
+/// Adds frames for the locations of one binary. An address that is not in the symbol table is named after the binary and the address.
 async fn resolve(
     symboliser: &Symboliser,
     table: &Arc<LoadedTable>,

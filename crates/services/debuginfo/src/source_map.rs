@@ -23,26 +23,26 @@ use crate::convert::Conversion;
 use crate::error::ConvertError;
 use crate::symboliser::Symboliser;
 use crate::table::{FrameView, TableWriter};
-use crate::uses::Use;
+use crate::uses::UseOutcome;
 
-/// A larger map is refused.
+/// Maximum size of a source map file.
 const MAP_BYTES_MAX: usize = 128 << 20;
-/// A position takes a few bytes in the file and 24 in memory, but most of a file is text.
+/// The estimated memory for converting one byte of a source map. A position grows from a few bytes to 24, but most of a file is plain text.
 const MEMORY_PER_BYTE: usize = 4;
-/// Longer names and paths are left out, because a small map can use one very often.
+/// Maximum length of a name or path. Longer ones are dropped, because a small map could repeat one very often and produce a huge table.
 const TEXT_BYTES_MAX: usize = 512;
-/// How long a push waits for its maps.
+/// How long a push waits for its source maps to load.
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// Marks the start of a word for which the map has no other name.
+/// The placeholder name for the start of a token that has no original name in the source map.
 const SAME_NAME: &str = ".";
-/// The longest name that a minifier gives. With these, it can name 200,000 variables of one scope.
+/// Maximum length of a minified name. Three characters are enough for 200,000 variables in one scope.
 const MINIFIED_LENGTH_MAX: usize = 3;
-/// The most that a minified script has from the keyword of a function to its first parameter: `async function*abc(`.
+/// Maximum distance in a minified script from a function's keyword to its first parameter, as in `async function*abc(`.
 const KEYWORD_LENGTH_MAX: u64 = 19;
-/// What can stand between the name of a function and the place where V8 says that it begins.
+/// The texts that can appear between a function's name and the start position that V8 reports for the function.
 const GAPS: [&str; 6] = ["", "=", "=function", "=function*", "=async", "=async function"];
 
-/// Whether a file is JSON, perhaps behind a byte order mark or the line that keeps browsers from running it.
+/// Whether a file looks like JSON. It may start with a byte order mark, or with the `)]}` line that prevents browsers from executing it.
 pub(crate) fn is_source_map(file: &[u8]) -> bool {
     let text = without_mark(file).trim_ascii_start();
     text.starts_with(b"{") || text.starts_with(b")]}")
@@ -52,7 +52,8 @@ fn without_mark(file: &[u8]) -> &[u8] {
     file.strip_prefix("\u{feff}".as_bytes()).unwrap_or(file)
 }
 
-/// Builds the table of a map. A name covers only the first column of its word, so that a lookup cannot find the word before a function.
+/// Converts a source map to a symbol table. A name covers only the first column of its token, so that a lookup cannot match the token that
+/// precedes a function.
 pub(crate) fn convert(file: &[u8]) -> Result<Conversion, ConvertError> {
     if file.len() > MAP_BYTES_MAX {
         return Err(ConvertError::TooLarge {
@@ -82,7 +83,7 @@ pub(crate) fn convert(file: &[u8]) -> Result<Conversion, ConvertError> {
             let system_name = if declared.is_empty() { function } else { declared };
             let line = position.source_line.saturating_add(1);
             if from < until {
-                writer.interval(
+                writer.add_interval(
                     from,
                     until,
                     [FrameView { function, system_name, filename: trim_path(filename), line }].into_iter(),
@@ -94,13 +95,12 @@ pub(crate) fn convert(file: &[u8]) -> Result<Conversion, ConvertError> {
     Ok(Conversion { rows: writer.rows(), table: writer.finish()?, layout, missing_supplement: None })
 }
 
-/// Lines and columns count from 0.
+/// Encodes a zero-based line and column as an address of the symbol table.
 fn to_address(line: u32, column: u32) -> u64 {
     u64::from(line) << 32 | u64::from(column)
 }
 
-/// Bundlers write paths from the folder of the bundle, or behind a scheme of their own: `webpack://shop/./src/cart.ts`,
-/// `turbopack:///[project]/src/cart.ts`.
+/// Removes the prefixes that bundlers add to source paths, such as `../`, `webpack://shop/./` and `turbopack:///[project]/`.
 fn trim_path(path: &str) -> &str {
     let path = path.split_once("://").map_or(path, |(_, path)| path.split_once("/./").map_or(path, |(_, path)| path));
     let path = path.strip_prefix("/[project]/").unwrap_or(path);
@@ -116,7 +116,7 @@ impl SourceMaps for Symboliser {
         version: &str,
         frames: &[ScriptFrame],
     ) -> Originals {
-        // A table that is still loading stays in the cache only if its loading goes on without this push.
+        // Look up in a separate task, so that a slow table keeps loading into the cache after this push has timed out.
         let this = self.clone();
         let tenant = tenant.clone();
         let frames = frames.to_vec();
@@ -127,9 +127,9 @@ impl SourceMaps for Symboliser {
             Ok(Ok(Ok(originals))) => return originals,
             Ok(Ok(Err(error))) => error.to_string(),
             Ok(Err(error)) => error.to_string(),
-            Err(_) => format!("no answer within {WAIT_MAX:?}"),
+            Err(_) => format!("timed out after {WAIT_MAX:?}"),
         };
-        tracing::warn!(why, "source maps could not be read, so a profile keeps the names of its bundle");
+        tracing::warn!(why, "source maps could not be read, so a profile keeps its minified function names");
         Originals { frames: Vec::new(), problem: Some(format!("source maps could not be read: {why}")) }
     }
 }
@@ -142,7 +142,7 @@ impl Symboliser {
         version: &str,
         frames: &[ScriptFrame],
     ) -> Result<Originals, StatusError> {
-        let known = self.known().get(tenant).await?;
+        let known = self.listing_cache().get(tenant).await?;
         let mut by_file: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, frame) in frames.iter().enumerate().filter(|_| !known.is_empty()) {
             by_file.entry(&frame.file).or_default().push(at);
@@ -151,7 +151,8 @@ impl Symboliser {
         let mut problems = Vec::new();
         for (file, mut numbers) in by_file {
             numbers.retain(|at| frames[*at].start_column > 0);
-            // The bundle runs in another folder than it was built in, so the longest end of its path that has a map counts.
+            // A bundle usually runs in a different folder than it was built in, so use the longest suffix of its path that has a source
+            // map.
             let path = to_path(file);
             let ends = std::iter::once(&*path).chain(path.match_indices('/').map(|(at, _)| &path[at + 1..]));
             let mut ids = ends.filter_map(|end| BuildId::parse(&source_map_id(service, version, end)));
@@ -170,38 +171,40 @@ impl Symboliser {
                 originals[*at] = to_original(&frames[*at], found);
             }
             let outcome = match numbers.iter().any(|at| originals[*at].is_some()) {
-                true => Use::Named,
-                false if numbers.is_empty() => Use::NoColumns,
-                false => Use::NoMatch,
+                true => UseOutcome::Named,
+                false if numbers.is_empty() => UseOutcome::NoColumns,
+                false => UseOutcome::NoMatch,
             };
             table.uses.record(outcome);
             let why = outcome.explain_for_map();
             problems.extend(why.map(|why| (outcome, format!("the source map of {path} was not used: {why}"))));
         }
-        // In some scripts, only the bundler's own code runs. That is not worth a message if the other maps fit.
+        // In some scripts, only the bundler's own code runs, so their maps match nothing. Do not report that if other maps match.
         let fits_build = originals.iter().any(Option::is_some);
-        let problem = problems.into_iter().find(|(outcome, _)| *outcome == Use::NoColumns || !fits_build);
+        let problem = problems.into_iter().find(|(outcome, _)| *outcome == UseOutcome::NoColumns || !fits_build);
         let problem = problem.map(|(_, text)| text);
         Ok(Originals { frames: originals, problem })
     }
 }
 
-/// Node.js names a module by its URL, in which spaces and brackets are encoded.
+/// Converts a script's name to a path. Node.js names modules by their URLs, which must be percent-decoded.
 fn to_path(file: &str) -> String {
     let path = file.split(['?', '#']).next().unwrap_or_default().replace('\\', "/");
     if path.contains("://") { percent_decode_str(&path).decode_utf8_lossy().into_owned() } else { path }
 }
 
-/// Lists the start of the function, its sampled line, and the places where its name can be.
+/// Lists the addresses to look up for a frame: the start of its function, its sampled line, and each position where the function's name
+/// could start.
 fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
     let line = frame.start_line.saturating_sub(1);
     let column = frame.start_column.saturating_sub(1);
     let start = to_address(line, column);
     let sampled =
         if frame.line == frame.start_line { start } else { to_address(frame.line.saturating_sub(1), u32::MAX - 1) };
-    // V8 counts in UTF-16. An anonymous function has no name in the text.
+    // V8 counts columns in UTF-16 code units. An anonymous function has no name in the script.
     let length = if frame.function.starts_with('(') { 0 } else { frame.function.encode_utf16().count() };
-    // A longer name can be one that V8 has put together, and the word at that distance would be another one.
+    // V8 may have inferred a longer name from several tokens. The token at that distance would then be unrelated, so allow a gap only for
+    // short names.
     let is_possible = |gap: &str| length > 0 && (gap.is_empty() || length <= MINIFIED_LENGTH_MAX);
     let name_column = |gap: &str| column.checked_sub((length + gap.len()) as u32).filter(|_| is_possible(gap));
     [start, sampled]
@@ -209,18 +212,19 @@ fn list_addresses(frame: &ScriptFrame) -> impl Iterator<Item = u64> {
         .chain(GAPS.map(|gap| name_column(gap).map_or(u64::MAX, |column| to_address(line, column))))
 }
 
-/// What the table has for one address.
+/// The original source position that the symbol table gives for one address.
 #[derive(Clone)]
 struct Place {
-    /// The original of the word that starts here, or empty within a word.
+    /// The original name of the token that starts at this address. Empty if the address is inside a token.
     word: String,
-    /// The name of a function that begins here.
+    /// The declared name of the function that begins at this address, if any.
     declared: Option<String>,
     file: String,
     line: u32,
 }
 
-/// `found` has a place for each of [`list_addresses`]. Methods keep their names in a bundle, so maps have none.
+/// Translates a frame to the original source. `found` has one entry per address of [`list_addresses`]. If the map has no name, as for
+/// methods, the frame keeps its name.
 fn to_original(frame: &ScriptFrame, found: &[Option<Place>]) -> Option<ScriptFrame> {
     let [Some(start), sampled, names @ ..] = found else { return None };
     let nearest_word = names.iter().flatten().map(|place| &place.word).find(|word| !word.is_empty());

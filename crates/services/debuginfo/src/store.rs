@@ -27,13 +27,14 @@ pub(crate) struct FileMetadata {
 }
 
 impl FileMetadata {
-    /// Whether it is that of a source map which states its content. The id of a map names only its script, so its content can change.
+    /// Whether the file is a source map whose metadata includes a hash of its content. A map's build id identifies only its script, so the
+    /// content can change.
     pub(crate) fn is_map_with_content_id(&self) -> bool {
         self.kind == 0 && self.name.ends_with(".map") && !self.otel_file_id.is_empty()
     }
 
-    /// Whether an upload of this file takes the place of one with the same id. That of a binary never does, because an agent could
-    /// replace debug information by the stripped program.
+    /// Whether this upload replaces `other`, which has the same build id. Only source maps are replaced, because an agent could otherwise
+    /// replace debug information with a stripped binary.
     pub(crate) fn replaces(&self, other: &Self) -> bool {
         self.is_map_with_content_id() && self.otel_file_id != other.otel_file_id
     }
@@ -57,25 +58,25 @@ pub(crate) struct StoredTable {
     pub(crate) rows: u64,
     /// The checksum of the table, as eight hex digits.
     pub(crate) crc32c: String,
-    /// The path of the supplementary file of `dwz`, if the binary refers to one that the server did not get.
+    /// The path of the supplementary debug file (from `dwz`), if the binary refers to one that was not uploaded.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub(crate) missing_supplement: String,
     #[serde(flatten)]
     pub(crate) layout: Layout,
 }
 
-/// What a listing shows of a table: the size and the time of its marker, and of its symbols.
+/// The sizes and modification times of a symbol table's two objects, by which a listing reveals that the table has changed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub(crate) struct Stamp {
+pub(crate) struct TableStamp {
     marker: (u64, i64),
     symbols: (u64, i64),
 }
 
 /// The objects that are stored for one build id.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Listing {
+pub(crate) struct StoredObjects {
     pub(crate) has_table: bool,
-    pub(crate) stamp: Stamp,
+    pub(crate) stamp: TableStamp,
     pub(crate) has_upload: bool,
     /// The size of each uploaded part, by offset.
     pub(crate) parts: BTreeMap<u64, u64>,
@@ -83,7 +84,7 @@ pub(crate) struct Listing {
     pub(crate) uses: Vec<String>,
 }
 
-impl Listing {
+impl StoredObjects {
     /// The number of contiguous bytes from the start of the file.
     pub(crate) fn bytes(&self) -> u64 {
         self.parts.iter().fold(0, |at, (offset, bytes)| if *offset == at { at + bytes } else { at })
@@ -102,18 +103,18 @@ impl Store {
     }
 
     /// Lists the objects of all build ids of a tenant.
-    pub(crate) async fn list(&self, tenant: &TenantId) -> Result<BTreeMap<BuildId, Listing>, StatusError> {
+    pub(crate) async fn list(&self, tenant: &TenantId) -> Result<BTreeMap<BuildId, StoredObjects>, StatusError> {
         self.list_below(&folder(tenant)).await
     }
 
     /// Lists the objects of one build id.
-    pub(crate) async fn list_one(&self, tenant: &TenantId, id: &BuildId) -> Result<Listing, StatusError> {
+    pub(crate) async fn list_one(&self, tenant: &TenantId, id: &BuildId) -> Result<StoredObjects, StatusError> {
         let found = self.list_below(&format!("{}{id}/", folder(tenant))).await?;
         Ok(found.into_values().next().unwrap_or_default())
     }
 
-    async fn list_below(&self, prefix: &str) -> Result<BTreeMap<BuildId, Listing>, StatusError> {
-        let mut out: BTreeMap<BuildId, Listing> = BTreeMap::new();
+    async fn list_below(&self, prefix: &str) -> Result<BTreeMap<BuildId, StoredObjects>, StatusError> {
+        let mut out: BTreeMap<BuildId, StoredObjects> = BTreeMap::new();
         for entry in self.bucket.list(prefix).await.map_err(status)? {
             let Some((_, rest)) = entry.key.split_once("/debuginfo/") else { continue };
             let Some((id, name)) = rest.split_once('/') else { continue };
@@ -136,11 +137,15 @@ impl Store {
         Ok(out)
     }
 
-    pub(crate) async fn upload(&self, tenant: &TenantId, id: &BuildId) -> Result<Option<PendingUpload>, StatusError> {
+    pub(crate) async fn read_pending_upload(
+        &self,
+        tenant: &TenantId,
+        id: &BuildId,
+    ) -> Result<Option<PendingUpload>, StatusError> {
         self.json(&key(tenant, id, UPLOAD)).await
     }
 
-    pub(crate) async fn table(&self, tenant: &TenantId, id: &BuildId) -> Result<Option<StoredTable>, StatusError> {
+    pub(crate) async fn read_table(&self, tenant: &TenantId, id: &BuildId) -> Result<Option<StoredTable>, StatusError> {
         self.json(&key(tenant, id, TABLE)).await
     }
 
@@ -155,12 +160,12 @@ impl Store {
         let Some(bytes) = self.get(&key).await? else { return Ok(None) };
         let found = format!("{:08x}", crc32c::crc32c(&bytes));
         if found != crc32c {
-            return Err(damaged(&key, format!("its checksum is {found}, not {crc32c}")));
+            return Err(damaged(&key, format!("checksum mismatch: found {found}, expected {crc32c}")));
         }
         Ok(Some(bytes))
     }
 
-    pub(crate) async fn begin(
+    pub(crate) async fn begin_upload(
         &self,
         tenant: &TenantId,
         id: &BuildId,
@@ -183,13 +188,23 @@ impl Store {
         self.put(&key(tenant, id, &format!("{USES}{name}")), Bytes::new()).await
     }
 
-    pub(crate) async fn drop_uses(&self, tenant: &TenantId, id: &BuildId, listed: &Listing) -> Result<(), StatusError> {
+    pub(crate) async fn drop_uses(
+        &self,
+        tenant: &TenantId,
+        id: &BuildId,
+        listed: &StoredObjects,
+    ) -> Result<(), StatusError> {
         let keys = Vec::from_iter(listed.uses.iter().map(|name| key(tenant, id, &format!("{USES}{name}"))));
         self.bucket.delete_all(&keys).await.map_err(status)
     }
 
     /// Assembles the uploaded file from its parts, up to the first gap.
-    pub(crate) async fn file(&self, tenant: &TenantId, id: &BuildId, listed: &Listing) -> Result<Vec<u8>, StatusError> {
+    pub(crate) async fn read_file(
+        &self,
+        tenant: &TenantId,
+        id: &BuildId,
+        listed: &StoredObjects,
+    ) -> Result<Vec<u8>, StatusError> {
         let mut file = Vec::with_capacity(usize::try_from(listed.bytes()).unwrap_or(0));
         let offsets: Vec<u64> = listed.parts.keys().copied().collect();
         for offsets in offsets.chunks(REQUESTS_MAX) {
@@ -220,7 +235,7 @@ impl Store {
         &self,
         tenant: &TenantId,
         id: &BuildId,
-        listed: &Listing,
+        listed: &StoredObjects,
     ) -> Result<(), StatusError> {
         let keys: Vec<String> = listed.parts.keys().map(|offset| part_key(tenant, id, *offset)).collect();
         self.bucket.delete_all(&keys).await.map_err(status)?;
@@ -232,14 +247,14 @@ impl Store {
         &self,
         tenant: &TenantId,
         id: &BuildId,
-        listed: &Listing,
+        listed: &StoredObjects,
     ) -> Result<(), StatusError> {
         self.drop_parts(tenant, id, listed).await?;
         self.bucket.delete_all(&[key(tenant, id, UPLOAD)]).await.map_err(status)?;
         Ok(())
     }
 
-    /// Makes readers ignore the table, so that it can be replaced.
+    /// Deletes the table's marker, so that readers ignore the table while it is replaced.
     pub(crate) async fn drop_marker(&self, tenant: &TenantId, id: &BuildId) -> Result<(), StatusError> {
         self.bucket.delete_all(&[key(tenant, id, TABLE)]).await.map_err(status)?;
         Ok(())

@@ -14,11 +14,11 @@ use crate::address::Layout;
 use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
 use crate::debuginfod::{self, Debuginfod, FetchQueue};
-use crate::known::{KnownIds, TableVersion};
+use crate::known::{TableListingCache, TableVersion};
 use crate::metrics::Metrics;
 use crate::store::Store;
-use crate::table::{FrameView, Group, Table};
-use crate::uses::{Use, UseRecorder};
+use crate::table::{FrameView, RowGroup, Table};
+use crate::uses::{UseOutcome, UseRecorder};
 
 /// Maximum number of decoded row groups cached per table. Each takes a few megabytes.
 const GROUPS_MAX: usize = 16;
@@ -32,7 +32,7 @@ pub struct SymboliserDeps {
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
-    /// Keeps the symbols of a removed tenant from the next one of its name.
+    /// Part of the cache keys, so that a new tenant never sees the symbols of a removed tenant with the same name.
     pub lives: Lives,
 }
 
@@ -45,7 +45,7 @@ pub struct Symboliser {
 #[derive(Debug)]
 struct Inner {
     store: Store,
-    known: KnownIds,
+    known: TableListingCache,
     lives: Lives,
     tables: moka::future::Cache<TableKey, Arc<LoadedTable>>,
     metrics: Metrics,
@@ -62,11 +62,11 @@ pub(crate) struct LoadedTable {
     pub(crate) layout: Layout,
     pub(crate) uses: UseRecorder,
     table: Table,
-    groups: Mutex<HashMap<usize, Arc<Group>>>,
+    groups: Mutex<HashMap<usize, Arc<RowGroup>>>,
 }
 
 impl LoadedTable {
-    fn group(&self, group: usize) -> Result<Arc<Group>, parquet::errors::ParquetError> {
+    fn group(&self, group: usize) -> Result<Arc<RowGroup>, parquet::errors::ParquetError> {
         if let Some(group) = self.groups.lock().get(&group) {
             return Ok(Arc::clone(group));
         }
@@ -98,7 +98,8 @@ impl Symboliser {
         let metrics = Metrics::register(&deps.registry);
         start_at_zero(&metrics.addresses, &["named", "unknown"]);
         start_at_zero(&metrics.debuginfod, &["found", "absent", "failed"]);
-        let known = KnownIds::new(store.clone(), Arc::clone(&clock), deps.lives.clone(), config.refresh_interval);
+        let known =
+            TableListingCache::new(store.clone(), Arc::clone(&clock), deps.lives.clone(), config.refresh_interval);
         let (fetch_queue, receiver) = debuginfod::fetch_queue(config).unzip();
         let client = receiver.map(|fetch_queue| {
             Debuginfod::new(config.clone(), store.clone(), clock, known.clone(), metrics.clone(), fetch_queue)
@@ -115,11 +116,11 @@ impl Symboliser {
     }
 
     /// The cache of build ids that have a symbol table.
-    pub(crate) fn known(&self) -> &KnownIds {
+    pub(crate) fn listing_cache(&self) -> &TableListingCache {
         &self.inner.known
     }
 
-    /// Drops what is cached of a removed tenant.
+    /// Drops the cached listings and symbol tables of a removed tenant.
     pub async fn forget(&self, tenant: &TenantId) {
         self.inner.known.invalidate(tenant);
         let keys = self.inner.tables.iter().map(|(key, _)| key);
@@ -155,9 +156,9 @@ impl Symboliser {
 
     async fn load(&self, key: TableKey) -> Result<Arc<LoadedTable>, StatusError> {
         let (TenantLife { tenant, .. }, id, _) = &key;
-        let gone = || StatusError::new(ErrorCode::NotFound, "deleted");
+        let gone = || StatusError::new(ErrorCode::NotFound, "the symbol table was deleted");
         let store = &self.inner.store;
-        let stored = store.table(tenant, id).await?.ok_or_else(gone)?;
+        let stored = store.read_table(tenant, id).await?.ok_or_else(gone)?;
         let uses = UseRecorder::new(store, tenant, id, &stored);
         let bytes = store.table_bytes(tenant, id, &stored.crc32c).await?.ok_or_else(gone)?;
         let table = Table::open(bytes).map_err(|error| StatusError::new(ErrorCode::DataLoss, error.to_string()))?;
@@ -174,7 +175,7 @@ impl Symboliser {
         let mut order: Vec<usize> = (0..addresses.len()).collect();
         order.sort_unstable_by_key(|at| addresses[*at]);
         let mut named = 0_u64;
-        let mut decoded: Option<(usize, Arc<Group>)> = None;
+        let mut decoded: Option<(usize, Arc<RowGroup>)> = None;
         for at in order {
             let Some(group) = loaded_table.table.group_of(addresses[at]) else { continue };
             if decoded.as_ref().is_none_or(|(known, _)| *known != group) {
@@ -193,9 +194,10 @@ impl Symboliser {
             }
             named += found;
         }
-        // One frame of a script takes several addresses, so only the caller knows whether a map has named it.
-        if !loaded_table.layout.is_of_source_map() && !addresses.is_empty() {
-            loaded_table.uses.record(if named > 0 { Use::Named } else { Use::NoMatch });
+        // For source maps, the caller records the use. One script frame needs several lookups, so a match here does not mean that a frame
+        // was named.
+        if !loaded_table.layout.is_from_source_map() && !addresses.is_empty() {
+            loaded_table.uses.record(if named > 0 { UseOutcome::Named } else { UseOutcome::NoMatch });
         }
         let count = |outcome: &str, by: u64| self.inner.metrics.addresses.with_label_values(&[outcome]).inc_by(by);
         count("named", named);

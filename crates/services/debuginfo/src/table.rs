@@ -76,7 +76,7 @@ impl TableWriter {
     }
 
     /// Appends the interval `[start, end)` with its frames, innermost first.
-    pub(crate) fn interval<'a>(
+    pub(crate) fn add_interval<'a>(
         &mut self,
         start: u64,
         end: u64,
@@ -152,8 +152,9 @@ impl Table {
             _ => None,
         };
         let first_addresses: Option<Vec<u64>> = metadata.metadata().row_groups().iter().map(first).collect();
-        let first_addresses =
-            first_addresses.ok_or_else(|| ParquetError::General("a group does not say where it starts".to_owned()))?;
+        let first_addresses = first_addresses.ok_or_else(|| {
+            ParquetError::General("a row group of the symbol table has no statistics for its start address".to_owned())
+        })?;
         Ok(Self { bytes, metadata, first_addresses })
     }
 
@@ -163,7 +164,7 @@ impl Table {
     }
 
     /// Decodes a row group.
-    pub(crate) fn group(&self, group: usize) -> Result<Group, ParquetError> {
+    pub(crate) fn group(&self, group: usize) -> Result<RowGroup, ParquetError> {
         let rows = self.metadata.metadata().row_group(group).num_rows();
         let reader = ParquetRecordBatchReaderBuilder::new_with_metadata(self.bytes.clone(), self.metadata.clone())
             .with_row_groups(vec![group])
@@ -171,8 +172,9 @@ impl Table {
             .build()?
             .next()
             .transpose()?;
-        let batch = reader.ok_or_else(|| ParquetError::General(format!("group {group} is empty")))?;
-        Ok(Group::of(&batch)?)
+        let batch =
+            reader.ok_or_else(|| ParquetError::General(format!("row group {group} of the symbol table is empty")))?;
+        Ok(RowGroup::of(&batch)?)
     }
 
     /// The memory used by the file and its metadata.
@@ -183,7 +185,7 @@ impl Table {
 
 /// The decoded rows of one row group.
 #[derive(Debug)]
-pub(crate) struct Group {
+pub(crate) struct RowGroup {
     starts: UInt64Array,
     ends: UInt64Array,
     functions: StringColumn,
@@ -208,12 +210,15 @@ impl StringColumn {
     }
 }
 
-impl Group {
+impl RowGroup {
     fn of(batch: &RecordBatch) -> Result<Self, ArrowError> {
         let column = |name: &str| {
-            batch.column_by_name(name).ok_or_else(|| ArrowError::SchemaError(format!("column {name} is missing")))
+            batch
+                .column_by_name(name)
+                .ok_or_else(|| ArrowError::SchemaError(format!("column {name} is missing from the symbol table")))
         };
-        let other = |name: &str| ArrowError::SchemaError(format!("column {name} has another type"));
+        let other =
+            |name: &str| ArrowError::SchemaError(format!("column {name} of the symbol table has an unexpected type"));
         let addresses = |name: &str| column(name)?.as_primitive_opt::<UInt64Type>().cloned().ok_or_else(|| other(name));
         let texts = |name: &str| {
             let rows = column(name)?.as_dictionary_opt::<Int32Type>().cloned().ok_or_else(|| other(name))?;
@@ -271,14 +276,14 @@ mod tests {
             let inner = FrameView { function: "inlined", system_name: "_inlined", filename: "a.h", line: at as u32 };
             let outer = FrameView { function: name, system_name: name, filename: "", line: 0 };
             // Twelve bytes, then a gap of four.
-            writer.interval(start, start + 12, [inner, outer].into_iter()).unwrap();
+            writer.add_interval(start, start + 12, [inner, outer].into_iter()).unwrap();
         }
         assert_eq!(writer.rows(), 100_000);
         let table = Table::open(writer.finish().unwrap().into()).unwrap();
         assert_eq!(table.first_addresses.len(), 2);
         let at = |address| {
             let group = table.group_of(address).map(|group| table.group(group).unwrap());
-            let frames = |group: Group| -> Vec<(String, u32)> {
+            let frames = |group: RowGroup| -> Vec<(String, u32)> {
                 group.frames(address).map(|frame| (frame.function.to_owned(), frame.line)).collect()
             };
             group.map(frames).unwrap_or_default()

@@ -16,7 +16,7 @@ use crate::build_id::BuildId;
 use crate::config::SymbolizerConfig;
 use crate::convert::convert;
 use crate::source_map;
-use crate::store::{FileMetadata, Listing, PendingUpload, Store, StoredTable};
+use crate::store::{FileMetadata, PendingUpload, Store, StoredObjects, StoredTable};
 use crate::symboliser::Symboliser;
 use crate::uses::describe_use;
 
@@ -49,11 +49,11 @@ impl Uploads {
         tenant: &TenantId,
         request: v1::ShouldInitiateUploadRequest,
     ) -> Result<v1::ShouldInitiateUploadResponse, StatusError> {
-        let file = request.file.ok_or_else(|| StatusError::invalid_argument("no file is given"))?;
+        let file = request.file.ok_or_else(|| StatusError::invalid_argument("the request has no `file` field"))?;
         let id = parse(&file.gnu_build_id)?;
         let texts = [&file.go_build_id, &file.otel_file_id, &file.name];
         if texts.iter().any(|text| text.len() > TEXT_BYTES_MAX) {
-            let why = format!("a text of the file's metadata is longer than {TEXT_BYTES_MAX} bytes");
+            let why = format!("a string in the file's metadata is longer than {TEXT_BYTES_MAX} bytes");
             return Err(StatusError::invalid_argument(why));
         }
         let no = |reason: &str| {
@@ -63,40 +63,40 @@ impl Uploads {
         let v1::FileMetadata { go_build_id, otel_file_id, name, r#type: kind, .. } = file;
         let file = FileMetadata { go_build_id, otel_file_id, name, kind };
         if listed.has_table && !self.replaces_table(tenant, &id, &file).await? {
-            return no("debug information of this build id is there already");
+            return no("debug information for this build id has already been uploaded");
         }
         let now_ms = self.now_ms();
-        if let Some(pending) = self.store.upload(tenant, &id).await?
+        if let Some(pending) = self.store.read_pending_upload(tenant, &id).await?
             && now_ms - pending.started_at_ms < self.config.upload_timeout.as_millis() as i64
             && !file.replaces(&pending.file)
         {
-            return no("another client is uploading it");
+            return no("another client is uploading this file");
         }
         let files = if listed.has_upload || listed.has_table { 0 } else { self.store.list(tenant).await?.len() };
         if files >= self.config.files_max {
             let why = format!(
-                "the tenant has debug information of {files} files (symbolizer.max-files-per-tenant): delete some"
+                "the tenant already has debug information for {files} files, which is the limit (symbolizer.max-files-per-tenant): delete some"
             );
             return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
         }
-        self.store.begin(tenant, &id, &PendingUpload { file, started_at_ms: now_ms }).await?;
+        self.store.begin_upload(tenant, &id, &PendingUpload { file, started_at_ms: now_ms }).await?;
         Ok(v1::ShouldInitiateUploadResponse { should_initiate_upload: true, reason: String::new() })
     }
 
-    /// Whether the file is a corrected source map, which takes the place of the stored table.
+    /// Whether the file is a changed source map, which must replace the stored table.
     async fn replaces_table(&self, tenant: &TenantId, id: &BuildId, file: &FileMetadata) -> Result<bool, StatusError> {
         if !file.is_map_with_content_id() {
             return Ok(false);
         }
-        Ok(self.store.table(tenant, id).await?.is_none_or(|stored| file.replaces(&stored.file)))
+        Ok(self.store.read_table(tenant, id).await?.is_none_or(|stored| file.replaces(&stored.file)))
     }
 
     /// Whether the build id has a table that no upload in progress will replace.
-    async fn is_complete(&self, tenant: &TenantId, id: &BuildId, listed: &Listing) -> Result<bool, StatusError> {
+    async fn is_complete(&self, tenant: &TenantId, id: &BuildId, listed: &StoredObjects) -> Result<bool, StatusError> {
         if !(listed.has_table && listed.has_upload) {
             return Ok(listed.has_table);
         }
-        let Some(upload) = self.store.upload(tenant, id).await? else { return Ok(true) };
+        let Some(upload) = self.store.read_pending_upload(tenant, id).await? else { return Ok(true) };
         Ok(!self.replaces_table(tenant, id, &upload.file).await?)
     }
 
@@ -118,7 +118,10 @@ impl Uploads {
         if offset == 0 {
             self.store.drop_parts(tenant, &id, &listed).await?;
         } else if offset != listed.bytes() {
-            let why = format!("the upload goes on at {}, not at {offset}: ask with HEAD", listed.bytes());
+            let why = format!(
+                "the upload must continue at offset {}, not {offset}: send a HEAD request to get the current offset",
+                listed.bytes()
+            );
             return Err(StatusError::new(ErrorCode::OutOfRange, why));
         }
         let mut at = offset;
@@ -155,11 +158,11 @@ impl Uploads {
         if self.is_complete(tenant, &id, &listed).await? {
             return Ok(v1::UploadFinishedResponse {});
         }
-        let upload = self.store.upload(tenant, &id).await?;
-        let upload =
-            upload.ok_or_else(|| StatusError::new(ErrorCode::NotFound, format!("no upload of {id} was begun")))?;
+        let upload = self.store.read_pending_upload(tenant, &id).await?;
+        let upload = upload
+            .ok_or_else(|| StatusError::new(ErrorCode::NotFound, format!("no upload was started for build id {id}")))?;
         if listed.bytes() == 0 {
-            let why = format!("no byte of {id} has come: POST the file first");
+            let why = format!("no data was uploaded for build id {id}: POST the file first");
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
         let (table, bytes) = self.convert_upload(tenant, &id, &listed, upload).await?;
@@ -169,11 +172,11 @@ impl Uploads {
         self.store.finish(tenant, &id, &table, bytes).await?;
         self.store.drop_uses(tenant, &id, &listed).await?;
         if let Err(error) = self.store.drop_upload(tenant, &id, &listed).await {
-            tracing::info!(%tenant, %id, error = &error as &dyn std::error::Error, "the uploaded file stays until it is deleted");
+            tracing::info!(%tenant, %id, error = &error as &dyn std::error::Error, "cannot remove the uploaded binary after its conversion; it stays in the bucket until this debug information is deleted");
         }
-        tracing::info!(%tenant, build_id = %id, name = table.file.name, rows = table.rows, "debug information is there");
+        tracing::info!(%tenant, build_id = %id, name = table.file.name, rows = table.rows, "stored uploaded debug information");
         if let Some(symboliser) = &self.symboliser {
-            symboliser.known().invalidate(tenant);
+            symboliser.listing_cache().invalidate(tenant);
         }
         Ok(v1::UploadFinishedResponse {})
     }
@@ -182,13 +185,13 @@ impl Uploads {
         &self,
         tenant: &TenantId,
         id: &BuildId,
-        listed: &Listing,
+        listed: &StoredObjects,
         upload: PendingUpload,
     ) -> Result<(StoredTable, Bytes), StatusError> {
         let _turn = self.conversions.acquire().await.map_err(|error| StatusError::internal(error.to_string()))?;
         let memory = RequestMemory::current();
         memory.take(usize::try_from(listed.bytes()).unwrap_or(usize::MAX))?;
-        let file = self.store.file(tenant, id, listed).await?;
+        let file = self.store.read_file(tenant, id, listed).await?;
         if upload.file.is_map_with_content_id() && content_id(&file) != upload.file.otel_file_id {
             let why = "the source map is incomplete, or another map of this script was uploaded at the same time: upload it again";
             self.store.drop_upload(tenant, id, listed).await?;
@@ -215,14 +218,14 @@ impl Uploads {
             }
         };
         let PendingUpload { file, started_at_ms } = upload;
-        Ok(converted.into_stored(file, file_bytes, (started_at_ms, self.now_ms())))
+        Ok(converted.into_stored(file, file_bytes, started_at_ms, self.now_ms()))
     }
 
     pub(crate) async fn list(&self, tenant: &TenantId) -> Result<v1::ListDebuginfoResponse, StatusError> {
         let mut object = Vec::new();
         for (id, listed) in self.store.list(tenant).await? {
             if listed.has_table
-                && let Some(table) = self.store.table(tenant, &id).await?
+                && let Some(table) = self.store.read_table(tenant, &id).await?
             {
                 let (is_used, note) = describe_use(&table, &listed);
                 object.push(v1::ObjectMetadata {
@@ -234,7 +237,7 @@ impl Uploads {
                     finished_at: Some(timestamp(table.finished_at_ms)),
                     size_bytes: i64::try_from(table.file_bytes).unwrap_or(i64::MAX),
                 });
-            } else if let Some(upload) = self.store.upload(tenant, &id).await? {
+            } else if let Some(upload) = self.store.read_pending_upload(tenant, &id).await? {
                 object.push(v1::ObjectMetadata {
                     is_used: false,
                     note: "the upload has not finished".to_owned(),
@@ -253,17 +256,17 @@ impl Uploads {
     pub(crate) async fn delete(&self, tenant: &TenantId, id: &str) -> Result<v1::DeleteDebuginfoResponse, StatusError> {
         self.store.delete(tenant, &parse(id)?).await?;
         if let Some(symboliser) = &self.symboliser {
-            symboliser.known().invalidate(tenant);
+            symboliser.listing_cache().invalidate(tenant);
         }
         Ok(v1::DeleteDebuginfoResponse {})
     }
 
-    async fn pending(&self, tenant: &TenantId, id: &BuildId) -> Result<Listing, StatusError> {
+    async fn pending(&self, tenant: &TenantId, id: &BuildId) -> Result<StoredObjects, StatusError> {
         let listed = self.store.list_one(tenant, id).await?;
         if listed.has_upload && !self.is_complete(tenant, id, &listed).await? {
             return Ok(listed);
         }
-        let why = format!("no upload of {id} is under way: call ShouldInitiateUpload first");
+        let why = format!("no upload is in progress for build id {id}: call ShouldInitiateUpload first");
         Err(StatusError::new(ErrorCode::FailedPrecondition, why))
     }
 

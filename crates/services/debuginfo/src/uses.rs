@@ -1,19 +1,20 @@
-//! Records what a table has done for profiles, so that `flamelake debuginfo list` can say whether an upload is used, and why not.
+//! Records whether a symbol table has resolved any frames, so that `flamelake debuginfo list` can show whether an upload is used, and why
+//! not.
 //!
-//! Each outcome is an empty object beside the table, so a listing shows what all processes have found. Its name has the checksum of the
-//! table, which keeps it from counting for a replacement.
+//! Each outcome is stored as an empty object beside the table, so one listing shows the outcomes of all processes. The object's name
+//! contains the table's checksum, so that it does not apply to a table that replaces it.
 
 use std::sync::Once;
 
 use flamelake_model::TenantId;
 
 use crate::build_id::BuildId;
-use crate::store::{Listing, Store, StoredTable};
+use crate::store::{Store, StoredObjects, StoredTable};
 
-/// What came of applying a table to a profile.
+/// The outcome of applying a symbol table to a profile.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Use {
-    /// It named at least one frame.
+pub(crate) enum UseOutcome {
+    /// The table resolved at least one frame.
     Named,
     /// The table has none of the profile's addresses or positions.
     NoMatch,
@@ -21,7 +22,7 @@ pub(crate) enum Use {
     NoColumns,
 }
 
-impl Use {
+impl UseOutcome {
     fn object_name(self, crc32c: &str) -> String {
         let word = match self {
             Self::Named => "named",
@@ -31,7 +32,7 @@ impl Use {
         format!("{crc32c}-{word}")
     }
 
-    /// Says why a source map was not applied. Returns `None` if it was.
+    /// Returns the reason why a source map had no effect, or `None` if it resolved a frame.
     pub(crate) fn explain_for_map(self) -> Option<&'static str> {
         match self {
             Self::Named => None,
@@ -43,7 +44,7 @@ impl Use {
     }
 }
 
-/// Writes each outcome once for as long as its table is in memory.
+/// Records the outcomes of a symbol table in the bucket. Each outcome is written at most once while the table is cached.
 #[derive(Debug)]
 pub(crate) struct UseRecorder {
     store: Store,
@@ -64,8 +65,8 @@ impl UseRecorder {
         }
     }
 
-    /// Returns at once, because no push or query may wait for this or fail by it.
-    pub(crate) fn record(&self, outcome: Use) {
+    /// Writes the outcome in the background, so that the write can neither delay nor fail a push or a query.
+    pub(crate) fn record(&self, outcome: UseOutcome) {
         self.written[outcome as usize].call_once(|| {
             let store = self.store.clone();
             let tenant = self.tenant.clone();
@@ -73,19 +74,19 @@ impl UseRecorder {
             let name = outcome.object_name(&self.crc32c);
             tokio::spawn(async move {
                 if let Err(error) = store.put_use(&tenant, &id, &name).await {
-                    tracing::info!(%tenant, build_id = %id, error = &error as &dyn std::error::Error, "the use of an upload was not recorded");
+                    tracing::info!(%tenant, build_id = %id, error = &error as &dyn std::error::Error, "cannot record whether uploaded debug information was used");
                 }
             });
         });
     }
 }
 
-/// Returns whether a table has named a frame, and a sentence about what keeps it from naming any or all.
-pub(crate) fn describe_use(table: &StoredTable, listed: &Listing) -> (bool, String) {
-    let has = |outcome: &Use| listed.uses.contains(&outcome.object_name(&table.crc32c));
-    let is_used = has(&Use::Named);
-    let problem = [Use::NoColumns, Use::NoMatch].into_iter().find(has);
-    let note = match (table.layout.is_of_source_map(), problem) {
+/// Returns whether a table has resolved any frame, and a note on why names are missing. The note is empty if there is no problem.
+pub(crate) fn describe_use(table: &StoredTable, listed: &StoredObjects) -> (bool, String) {
+    let has = |outcome: &UseOutcome| listed.uses.contains(&outcome.object_name(&table.crc32c));
+    let is_used = has(&UseOutcome::Named);
+    let problem = [UseOutcome::NoColumns, UseOutcome::NoMatch].into_iter().find(has);
+    let note = match (table.layout.is_from_source_map(), problem) {
         _ if !table.missing_supplement.is_empty() => {
             return (
                 is_used,

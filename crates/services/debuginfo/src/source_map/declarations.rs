@@ -1,16 +1,16 @@
-//! Finds the name of a function in the source text that a map carries.
+//! Finds the name of a function in the source text that is embedded in a source map.
 //!
 //! The minifier of Next.js drops the name of a function that is used once, and then no position of the map has that name.
 
-/// Declarations further to the right are not read, so that minified sources cost no time.
+/// Only this many bytes of a line are searched for a declaration, so that long minified lines stay cheap.
 const WIDTH_MAX: usize = 200;
 
 /// The start of a function in the source text, with its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Declaration<'a> {
-    /// The keyword `function`. V8 says that the function begins behind it.
+    /// A function with the keyword `function`. V8 reports its start as a position after the keyword.
     Keyword(&'a str),
-    /// The value of a variable. V8 says that an arrow function begins exactly there.
+    /// An arrow function that is assigned to a variable. V8 reports its start as exactly this position.
     Arrow(&'a str),
 }
 
@@ -27,11 +27,11 @@ impl SourceText {
         Self { line_starts: std::iter::once(0).chain(later_starts).collect(), text }
     }
 
-    /// Lines and columns count from 0.
+    /// Returns the named function that starts at a zero-based line and column, if there is one.
     pub(super) fn find_declaration(&self, line: u32, column: u32) -> Option<Declaration<'_>> {
         let text = &self.text[*self.line_starts.get(line as usize)? as usize..];
         let (before, rest) = text[..text.floor_char_boundary(WIDTH_MAX)].split_at_checked(column as usize)?;
-        // Columns count UTF-16, which equals bytes only for ASCII.
+        // Columns count UTF-16 code units, which equal bytes only for ASCII.
         if !before.is_ascii() || before.contains('\n') {
             return None;
         }
@@ -46,7 +46,7 @@ impl SourceText {
     }
 }
 
-/// Returns the variable of a text that ends in `const name =`, perhaps with a type.
+/// Returns the variable's name if the text ends in a declaration such as `const name =`, optionally with a type annotation.
 fn find_variable(before: &str) -> Option<&str> {
     let declaration = before.trim_end().strip_suffix('=')?.trim_start();
     let declaration = strip_word(declaration, "export").unwrap_or(declaration);

@@ -1,7 +1,7 @@
 //! Reads the positions of a source map (ECMA-426).
 //!
-//! Only the fields that name positions are checked. Bundlers put more into a map, such as whole source files with broken characters, and
-//! none of that may get it refused.
+//! Only the fields that describe positions are validated. Bundlers add other content, such as source files with invalid characters, which
+//! must not cause a map to be refused.
 
 use hashbrown::HashMap;
 use serde::Deserialize;
@@ -14,7 +14,7 @@ use crate::error::ConvertError;
 /// Marks a position without a source, or without a name.
 const NONE: u32 = u32::MAX;
 
-/// A map, or an index of maps.
+/// The JSON form of a source map, or of an index map that consists of sections.
 #[derive(Deserialize)]
 struct RawMap<'a> {
     #[serde(rename = "sourceRoot")]
@@ -22,7 +22,7 @@ struct RawMap<'a> {
     sources: Option<Vec<Option<String>>>,
     #[serde(borrow, rename = "sourcesContent")]
     sources_content: Option<&'a RawValue>,
-    /// Some tools write numbers here.
+    /// The names are untyped values, because some tools write numbers instead of strings.
     names: Option<Vec<Value>>,
     mappings: Option<String>,
     #[serde(borrow)]
@@ -43,14 +43,14 @@ struct Offset {
 }
 
 impl Offset {
-    /// Moves a position of a section to the whole script. Only the first line of a section shares its line with earlier code.
+    /// Converts a position within a section to a position in the whole script. The column offset applies only to the section's first line.
     fn shift(self, line: u32, column: u32) -> Self {
         let column = if line == 0 { column.saturating_add(self.column) } else { column };
         Self { line: line.saturating_add(self.line), column }
     }
 }
 
-/// A place in the script at which a piece of a source file begins. Lines and columns count from 0.
+/// A position in the generated script, with the source position that it maps to. Lines and columns count from 0.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Position {
     pub(super) line: u32,
@@ -61,10 +61,10 @@ pub(super) struct Position {
     name: u32,
 }
 
-/// A map with all its sections.
+/// A parsed source map, with all its sections merged.
 #[derive(Debug, Default)]
 pub(super) struct SourceMap {
-    /// Sorted by line and column.
+    /// The positions, sorted by line and column.
     pub(super) positions: Vec<Position>,
     sources: Vec<String>,
     /// The text of each source that has one, by its index.
@@ -74,7 +74,7 @@ pub(super) struct SourceMap {
 
 impl SourceMap {
     pub(super) fn parse(file: &[u8]) -> Result<Self, ConvertError> {
-        // The line that keeps browsers from running a map has no opening brace.
+        // Skip the optional `)]}` line before the JSON, which contains no opening brace.
         let start = file.iter().position(|byte| *byte == b'{').unwrap_or(0);
         let raw = serde_json::from_slice(&file[start..]).map_err(|error| ConvertError::SourceMap(error.to_string()))?;
         let mut map = Self::default();
@@ -101,14 +101,14 @@ impl SourceMap {
         self.texts.extend((first_source..self.sources.len()).zip(list).filter_map(read));
     }
 
-    /// The parser of JSON limits how deep sections nest.
+    /// Adds a map at `offset`, and recurses into its sections. The JSON parser limits the depth of the recursion.
     fn add(&mut self, raw: RawMap<'_>, offset: Offset) -> Result<(), &'static str> {
         if let Some(sections) = raw.sections {
             return sections
                 .into_iter()
                 .try_for_each(|it| self.add(it.map, offset.shift(it.offset.line, it.offset.column)));
         }
-        let mappings = raw.mappings.ok_or("it has neither mappings nor sections")?;
+        let mappings = raw.mappings.ok_or("the file has neither mappings nor sections")?;
         let first_source = self.sources.len();
         let first_name = self.names.len();
         let root = raw.source_root.filter(|root| root.len() <= super::TEXT_BYTES_MAX).unwrap_or_default();
@@ -117,7 +117,7 @@ impl SourceMap {
         if let Some(list) = raw.sources_content {
             self.add_texts(first_source, list);
         }
-        // Each number is the difference from the one before: column, source, line and column in the source, and name.
+        // A segment has up to five numbers, each relative to its previous value: column, source file, source line, source column and name.
         let mut sums = [0_i64; 5];
         for (line, segments) in (0..).zip(mappings.split(';')) {
             sums[0] = 0;
@@ -155,8 +155,8 @@ fn to_index(number: u32, first: usize, list: &[String]) -> Result<u32, &'static 
     if index < list.len() { Ok(index as u32) } else { Err("a position refers to a source or name that is not listed") }
 }
 
-/// Adds the numbers of a segment to `sums`, and returns how many it has. A digit of Base64 has five bits of a number, the lowest first, and
-/// one that says whether more follow. The lowest bit of the number is its sign.
+/// Decodes the Base64 VLQ numbers of a segment, adds them to `sums`, and returns their count. Each digit holds five bits of a number,
+/// lowest first, and a continuation bit. The lowest bit of a number is its sign.
 fn add_numbers(segment: &str, sums: &mut [i64; 5]) -> Result<usize, &'static str> {
     const WRONG_COUNT: &str = "a segment of mappings does not have 1, 4 or 5 numbers";
     let mut count = 0;
@@ -172,7 +172,9 @@ fn add_numbers(segment: &str, sums: &mut [i64; 5]) -> Result<usize, &'static str
         if digit < 32 {
             let sum = sums.get_mut(count).ok_or(WRONG_COUNT)?;
             *sum = sum.saturating_add(if bits & 1 == 1 { -(bits >> 1) } else { bits >> 1 });
-            (count, bits, shift) = (count + 1, 0, 0);
+            count += 1;
+            bits = 0;
+            shift = 0;
         }
     }
     if shift == 0 && matches!(count, 1 | 4 | 5) { Ok(count) } else { Err(WRONG_COUNT) }
