@@ -43,7 +43,7 @@ pub struct AdHocPprof {
     pub name: String,
     /// The pprof message, optionally compressed with gzip.
     pub pprof: Bytes,
-    /// Whether its stacks were estimated from the costs of calls.
+    /// Whether the profile's stacks were estimated from a call graph, because the file has no real stacks.
     pub is_estimated: bool,
 }
 
@@ -114,7 +114,7 @@ impl AdHocProfiles {
             StatusError::invalid_argument(format!("the profile is not base64 (RFC 4648, padded): {error}"))
         })?;
         if file.len() > FILE_BYTES_MAX {
-            let why = format!("the file has {} bytes; {FILE_BYTES_MAX} are allowed", file.len());
+            let why = format!("the file has {} bytes, but the limit is {FILE_BYTES_MAX}", file.len());
             return Err(StatusError::invalid_argument(why));
         }
         let file = Bytes::from(file);
@@ -165,7 +165,7 @@ impl AdHocProfiles {
                 .filter(|api_name| right.iter().any(|two| two.api_name == *api_name))
                 .collect();
             if shared.is_empty() {
-                return Err(StatusError::invalid_argument("the two files have no type of values in common"));
+                return Err(StatusError::invalid_argument("the two files have no profile type in common"));
             }
             let wanted = request.profile_type.filter(|api_name| !api_name.is_empty());
             let of = |types: &[TypeTree]| {

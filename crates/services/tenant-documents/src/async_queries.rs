@@ -40,8 +40,8 @@ const MARK_WITHIN: Duration = Duration::from_secs(10);
 /// Maximum number of stored queries per tenant.
 const STORED_MAX: usize = 1000;
 
-const GONE: &str = "the querier that ran it is gone: ask again";
-const STOPPED: &str = "the querier that ran it was stopped: ask again";
+const GONE: &str = "the querier that ran this query is no longer responding: submit the query again";
+const STOPPED: &str = "the querier that ran this query was stopped: submit the query again";
 
 /// The dependencies of [`AsyncQueries`].
 #[derive(Clone)]
@@ -135,7 +135,7 @@ impl AsyncQueries {
             biased;
             () = self.shared.tasks.wait() => {}
             () = self.shared.clock.sleep(MARK_WITHIN) => {
-                warn!(running = self.shared.tasks.len(), "asynchronous queries end without a mark: polls will tell so in a minute");
+                warn!(running = self.shared.tasks.len(), "shutting down before all asynchronous queries were marked as stopped; polls will report them as failed after a minute");
             }
         }
     }
@@ -144,7 +144,7 @@ impl AsyncQueries {
         let max = self.shared.limits.for_tenant(tenant).max_async_query_concurrency;
         if max == 0 {
             return Err(StatusError::unimplemented(
-                "asynchronous queries are off for this tenant (query-frontend.max-async-query-concurrency is 0): ask without async",
+                "asynchronous queries are disabled for this tenant (query-frontend.max-async-query-concurrency is 0): send the query without `async`",
             ));
         }
         // Check this process's count first, which needs no request to the bucket. `admit` then checks the count of all processes.
@@ -164,7 +164,7 @@ impl AsyncQueries {
         let kept = self.shared.store.list(tenant).await?;
         if kept.len() > STORED_MAX {
             return Err(StatusError::resource_exhausted(format!(
-                "{STORED_MAX} asynchronous queries of this tenant are kept already, each for {} minutes: ask again later, or without async",
+                "the tenant has reached the limit of {STORED_MAX} stored asynchronous queries, each of which is kept for {} minutes: try again later, or without `async`",
                 RETENTION.as_secs() / 60
             )));
         }
@@ -198,7 +198,7 @@ impl AsyncQueries {
         if !self.is_abandoned(beat_at_ms) {
             return Ok(status_response(&id, v1::AsyncQueryStatus::InProgress, String::new()));
         }
-        info!(%tenant, %id, "an asynchronous query was left behind by its querier");
+        info!(%tenant, %id, "marking an asynchronous query as failed, because its querier stopped sending heartbeats");
         store.end(tenant, &id, Outcome::Failure { error: GONE.to_owned() }).await?;
         // Read the outcome back, because the query may have finished and written its result first.
         Ok(outcome_response(&id, store.outcome(tenant, &id).await?.ok_or_else(missing)?))
@@ -211,7 +211,7 @@ impl AsyncQueries {
 
     async fn sweep(&self) {
         if let Err(error) = self.shared.store.sweep(RETENTION).await {
-            info!(%error, "old results of asynchronous queries are deleted later");
+            info!(%error, "cannot delete expired results of asynchronous queries; will retry later");
         }
     }
 }
@@ -228,7 +228,7 @@ impl MergeStacktraces for AsyncQueries {
         let Some(wanted) = wanted else { return self.shared.querier.merge_stacktraces(tenants, request).await };
         let [tenant] = tenants else {
             return Err(StatusError::invalid_argument(format!(
-                "an asynchronous query takes exactly one tenant, the request names {}",
+                "an asynchronous query requires exactly one tenant, but the request names {}",
                 tenants.len()
             )));
         };
@@ -259,7 +259,7 @@ impl Task {
         };
         count.with_label_values(&[ended.name()]).inc();
         if let Err(error) = store.end(&self.tenant, &self.id, ended).await {
-            warn!(tenant = %self.tenant, id = %self.id, %error, "the end of an asynchronous query was not stored: polls will tell that it is gone");
+            warn!(tenant = %self.tenant, id = %self.id, %error, "cannot store the outcome of an asynchronous query; polls will report it as failed");
         }
     }
 
@@ -272,7 +272,7 @@ impl Task {
         let bytes = answer.value.encoded_len();
         if bytes > *bytes_max {
             let error = format!(
-                "resource_exhausted: the result has {bytes} bytes and {bytes_max} are kept (query-frontend.async-result-bytes-max): \
+                "resource_exhausted: the result has {bytes} bytes, but the limit is {bytes_max} (query-frontend.async-result-bytes-max): \
                  shorten the range, add matchers or lower max_nodes"
             );
             return Outcome::Failure { error };
@@ -286,7 +286,7 @@ impl Task {
         loop {
             clock.sleep(HEARTBEAT_EVERY).await;
             if let Err(error) = store.put_heartbeat(&self.tenant, &self.id).await {
-                info!(tenant = %self.tenant, id = %self.id, %error, "an asynchronous query could not tell that it runs");
+                info!(tenant = %self.tenant, id = %self.id, %error, "cannot write the heartbeat of an asynchronous query");
             }
         }
     }
@@ -294,7 +294,7 @@ impl Task {
 
 fn too_many(max: usize) -> StatusError {
     StatusError::resource_exhausted(format!(
-        "{max} asynchronous queries of this tenant run already (query-frontend.max-async-query-concurrency): ask again when one has ended"
+        "the tenant is already running {max} asynchronous queries, which is the limit (query-frontend.max-async-query-concurrency): try again when one has finished"
     ))
 }
 

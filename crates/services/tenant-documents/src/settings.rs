@@ -19,7 +19,7 @@ const NAME_BYTES_MAX: usize = 128;
 const VALUE_BYTES_MAX: usize = 64 << 10;
 /// Maximum number of settings per tenant.
 const SETTINGS_MAX: usize = 256;
-/// The setting with the address of a trace in the tenant's tracing system. The web UI links to it.
+/// The name of the setting that holds the URL template for traces. The web UI uses it to link to the tenant's tracing system.
 const TRACE_URL_SETTING: &str = "trace-url";
 
 /// The stored form of one setting.
@@ -96,7 +96,8 @@ impl Settings {
         tenant: &TenantId,
         request: v1::SetSettingsRequest,
     ) -> Result<v1::SetSettingsResponse, StatusError> {
-        let given = request.setting.ok_or_else(|| StatusError::invalid_argument("no setting is given"))?;
+        let given =
+            request.setting.ok_or_else(|| StatusError::invalid_argument("the request has no `setting` field"))?;
         check(&given)?;
         let now_ms = self.clock.unix_nanos() / 1_000_000;
         let modified_at_ms = if given.modified_at > 0 { given.modified_at } else { now_ms };
@@ -104,11 +105,14 @@ impl Settings {
         let change = |SettingsDocument { settings }: &mut SettingsDocument| {
             match settings.get(&given.name) {
                 Some(before) if before.modified_at_ms > modified_at_ms => {
-                    let why = format!("setting {:?} was changed later than that: read it again", given.name);
+                    let why = format!(
+                        "setting {:?} was changed after the request's modification time: read it again",
+                        given.name
+                    );
                     return Err(StatusError::new(ErrorCode::AlreadyExists, why));
                 }
                 None if settings.len() >= SETTINGS_MAX => {
-                    let why = format!("a tenant may have {SETTINGS_MAX} settings: delete one first");
+                    let why = format!("the tenant has reached the limit of {SETTINGS_MAX} settings: delete one first");
                     return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
                 }
                 _ => {}
@@ -160,7 +164,7 @@ fn check(setting: &v1::Setting) -> Result<(), StatusError> {
     let is_web_address = ["http://", "https://"].iter().any(|scheme| setting.value.starts_with(scheme));
     if setting.name == TRACE_URL_SETTING && !(is_web_address && setting.value.contains("{traceId}")) {
         return Err(StatusError::invalid_argument(
-            "the address must begin with http:// or https://, and contain {traceId}",
+            "the trace URL must begin with http:// or https://, and contain {traceId}",
         ));
     }
     Ok(())

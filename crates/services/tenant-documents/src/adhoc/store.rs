@@ -11,7 +11,8 @@ use flamelake_runtime::clock::SharedClock;
 const NAME_BYTES_MAX: usize = 128;
 /// Maximum number of files per tenant.
 const FILES_MAX: usize = 1000;
-/// Longer file names are encoded in base64. Hex doubles their length, which would make the object name too long for a file system.
+/// Maximum length of a file name that is encoded in hex. Longer names use base64, because hex would make the object's name too long for a
+/// file system.
 const HEX_BYTES_MAX: usize = 100;
 /// The length of a ULID as text.
 const ULID_CHARS: usize = 26;
@@ -64,7 +65,10 @@ impl Store {
             return Err(StatusError::invalid_argument(why));
         }
         if self.list(tenant).await?.len() >= FILES_MAX {
-            let why = format!("a tenant may have {FILES_MAX} ad hoc profiles; delete objects below {}", folder(tenant));
+            let why = format!(
+                "the tenant has reached the limit of {FILES_MAX} ad hoc profiles: delete objects below {} in the bucket",
+                folder(tenant)
+            );
             return Err(StatusError::new(ErrorCode::ResourceExhausted, why));
         }
         self.bucket.check_free_space().map_err(status)?;

@@ -16,14 +16,14 @@ use super::{AdHocPprof, FILE_BYTES_MAX};
 /// The types to show by default, in order of preference.
 const DEFAULT_TYPES: [&str; 4] = ["cpu", "wall", "inuse_space", "samples"];
 
-/// What profilers call a function without a name.
+/// The placeholder names that profilers give to anonymous functions.
 const ANONYMOUS: [&str; 6] =
     ["(anonymous)", "(anonymous function)", "<anonymous>", "<lambda>", "{closure}", "<genexpr>"];
 
 /// The memory charged per tree node. A small file can expand to a large tree, so the request is charged as the tree grows.
 const NODE_BYTES: usize = 64;
 const NODES_CHARGED: usize = 1 << 12;
-/// A blocking thread cannot be cancelled, so the rules of a filter have their own limit.
+/// The timeout for applying a stack filter. It needs its own limit, because a blocking thread cannot be cancelled.
 const FILTER_TIME_MAX: Duration = Duration::from_secs(60);
 
 /// The tree of one profile type.
@@ -77,7 +77,7 @@ pub(super) fn build(
     Ok(out)
 }
 
-/// Adds the file and the first line to the names that many functions share, so that their costs are not added up.
+/// Appends the file and the start line to the name of each anonymous function, so that different functions are not merged.
 fn place_anonymous_functions(frame: &mut Frame) {
     for function in &mut frame.functions {
         let name = frame.strings.get(function.name);
@@ -121,7 +121,7 @@ fn add(out: &mut Vec<TypeTree>, name: &str, frame: &Frame, names: &Names) -> Res
     Ok(())
 }
 
-/// The names in the stacks of a profile frame, after the filter.
+/// The function names in the stacks of one profile, after the stack filter has been applied.
 struct Names {
     symbols: FilteredSymbols,
     stack_ids: Vec<u32>,
@@ -140,7 +140,7 @@ impl Names {
         while matcher.advance() {
             if !filter.rules.is_empty() && is_late() {
                 let why = format!(
-                    "the filter of stacks takes more than {FILTER_TIME_MAX:?}: use simpler regular expressions"
+                    "the filter of stacks took longer than {FILTER_TIME_MAX:?}: use simpler regular expressions"
                 );
                 return Err(StatusError::invalid_argument(why));
             }
@@ -162,7 +162,8 @@ impl Names {
     }
 }
 
-/// Counts the frames in the tree of all stacks without building it. In sorted order, a stack shares most with the one before it.
+/// Counts the nodes of the tree of all stacks without building it. After sorting, each stack shares its longest prefix with the previous
+/// stack.
 fn count_nodes(frame: &Frame) -> usize {
     let mut stacks: Vec<&[u32]> =
         (0..frame.stack_ends.len() as u32).map(|stack| frame.stack(stack)).chain([&[][..]]).collect();
@@ -183,6 +184,9 @@ pub(super) fn choose<'a>(types: &'a [TypeTree], wanted: Option<&str>) -> Result<
     };
     found.ok_or_else(|| {
         let known: Vec<&str> = types.iter().map(|one| one.api_name.as_str()).collect();
-        StatusError::invalid_argument(format!("the file has no values of that type; it has {}", known.join(", ")))
+        StatusError::invalid_argument(format!(
+            "the file does not contain the requested profile type; it has {}",
+            known.join(", ")
+        ))
     })
 }

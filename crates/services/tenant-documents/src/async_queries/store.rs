@@ -127,7 +127,7 @@ impl Store {
     pub(super) async fn withdraw(&self, tenant: &TenantId, id: &Id) {
         if let Err(error) = self.bucket.delete(&key(tenant, id, RUN)).await {
             let error = &error as &dyn std::error::Error;
-            tracing::info!(%tenant, %id, error, "a refused asynchronous query is deleted later");
+            tracing::info!(%tenant, %id, error, "cannot delete the record of a refused asynchronous query; it will be deleted when it expires");
         }
     }
 
@@ -200,7 +200,7 @@ impl Store {
 }
 
 fn parse_end(key: &str, bytes: &[u8]) -> Result<Outcome, StatusError> {
-    let at = bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| damaged(key, &"it has no line"))?;
+    let at = bytes.iter().position(|byte| *byte == b'\n').ok_or_else(|| damaged(key, &"the header line is missing"))?;
     let head: OutcomeHeader = serde_json::from_slice(&bytes[..at]).map_err(|error| damaged(key, &error))?;
     check_format(key, head.format)?;
     if head.status == Status::Failure {
@@ -234,7 +234,7 @@ fn check_format(key: &str, format: u32) -> Result<(), StatusError> {
     if format == FORMAT {
         Ok(())
     } else {
-        Err(damaged(key, &format!("format {format} is not known: a newer version wrote it")))
+        Err(damaged(key, &format!("unsupported format {format}: a newer version of Flamelake wrote this object")))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Gives queries the settings that correct the own code of services, without a request to the bucket for each query.
+//! Caches the settings that override which packages count as a service's own code, so that queries need not read them from the bucket.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -12,11 +12,11 @@ use parking_lot::Mutex;
 
 use super::Settings;
 
-/// How long a change in another process can go unnoticed.
+/// How long the settings are cached. A change through another process takes effect after at most this time.
 const KEPT_FOR: Duration = Duration::from_secs(10);
 
 type Corrections = Arc<BTreeMap<String, StackFilter>>;
-/// The corrections of the tenants that have asked recently, each with the time at which they expire.
+/// The cached own-code settings of recently queried tenants, each with its expiry time.
 pub(super) type RecentCorrections = Arc<Mutex<HashMap<TenantLife, (Duration, Corrections)>>>;
 
 #[async_trait]
@@ -27,7 +27,7 @@ impl OwnCodeCorrections for Settings {
         if let Some((_, known)) = self.corrections.lock().get(&life).filter(|(until, _)| now < *until) {
             return Ok(Arc::clone(known));
         }
-        // Earlier releases accepted any text under any name.
+        // Skip invalid values, which earlier releases accepted without validation.
         let parsed = self.load(tenant).await?.into_iter().filter_map(|(name, stored)| {
             Some((name.strip_prefix(OWN_CODE_SETTING)?.to_owned(), StackFilter::parse_correction(&stored.value).ok()?))
         });
