@@ -2,7 +2,7 @@
 //! ten times as many services, and with one service that sends ten times as much.
 //!
 //! Each size runs in a child process of this program, so that its peak memory is measured separately. The blocks are stored in a folder.
-#![expect(clippy::print_stdout, reason = "a table is what it is for")]
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results as a table")]
 
 use std::path::Path;
 use std::process::Command;
@@ -25,7 +25,7 @@ use prometheus::Registry;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-/// The same allocator as in the server.
+/// The benchmark uses the same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -95,7 +95,7 @@ fn series(pod: usize, profiles: usize, block: u64, stacks: &[u32], random: &mut 
 }
 
 fn bucket(folder: &Path) -> Bucket {
-    Bucket::filesystem(folder, "", BucketDeps::default()).expect("a folder")
+    Bucket::filesystem(folder, "", BucketDeps::default()).expect("the temporary folder is usable")
 }
 
 fn catalog(bucket: &Bucket) -> Arc<CatalogStore> {
@@ -109,7 +109,7 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
     let tenant = TenantId::anonymous();
     let catalog = catalog(&bucket);
     for number in 1..=BLOCKS {
-        let state = catalog.load(&tenant).await.expect("a catalog");
+        let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
         let range = LogRange::new(LOG, number * 10, number * 10 + 10);
         let identity = BlockIdentity {
             ulid: catalog.next_block_id(&state),
@@ -122,11 +122,11 @@ async fn prepare(folder: &Path, services: usize, profiles: usize) {
             .expect("rows are valid");
         for (name, bytes) in block.files {
             let key = format!("{}{name}", block_folder(&tenant, block.meta.ulid));
-            bucket.put(&key, bytes).await.expect("the folder takes it");
+            bucket.put(&key, bytes).await.expect("the block file can be written");
         }
         let covered = [(range.log, (if number == 1 { 0 } else { range.from }, range.to))].into();
         let commit = Commit { add: vec![Arc::new(block.meta)], covered, ..Commit::default() };
-        catalog.commit(&tenant, commit).await.expect("nobody else commits");
+        catalog.commit(&tenant, commit).await.expect("the commit succeeds");
     }
 }
 
@@ -148,12 +148,12 @@ async fn merge(folder: &Path) -> (f64, u64) {
     };
     let compactor = Compactor::new(CompactorConfig::default(), deps);
     let tenant = TenantId::anonymous();
-    let state = catalog.load(&tenant).await.expect("a catalog");
+    let state = catalog.load(&tenant).await.expect("the catalog can be loaded");
     let job = Job { level: 1, blocks: state.blocks.keys().copied().collect() };
     assert_eq!(job.blocks.len(), BLOCKS as usize, "the blocks were prepared");
     let cpu = cpu_seconds();
     let memory = peak_bytes();
-    assert!(compactor.run_job(&tenant, &state, &job).await.expect("a merge"), "nobody else merges");
+    assert!(compactor.run_job(&tenant, &state, &job).await.expect("the merge succeeds"), "the merge was not committed");
     (cpu_seconds() - cpu, peak_bytes() - memory)
 }
 
@@ -174,11 +174,11 @@ fn peak_bytes() -> u64 {
 }
 
 fn run(step: &str, folder: &Path, services: usize, profiles: usize, allocator: &str) -> String {
-    let this = std::env::current_exe().expect("this program");
+    let this = std::env::current_exe().expect("the path of the benchmark is known");
     let mut command = Command::new(this);
     command.args([step, &folder.display().to_string(), &services.to_string(), &profiles.to_string()]);
     command.env("_RJEM_MALLOC_CONF", allocator);
-    let output = command.output().expect("this program runs");
+    let output = command.output().expect("the child process starts");
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     String::from_utf8_lossy(&output.stdout).trim().to_owned()
 }
@@ -189,7 +189,7 @@ fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         ["prepare", folder, services, profiles] => {
-            let [services, profiles] = [services, profiles].map(|number| number.parse().expect("a number"));
+            let [services, profiles] = [services, profiles].map(|number| number.parse().expect("the text is a number"));
             runtime.block_on(prepare(Path::new(folder), services, profiles));
         }
         ["merge", folder, ..] => {
@@ -202,7 +202,7 @@ fn main() {
 
 fn table() {
     println!(
-        "| services | samples merged | CPU a sample | CPU | peak memory in use | with what the allocator keeps |\n|---|---|---|---|---|---|"
+        "| services | samples merged | CPU per sample | CPU | peak memory in use | with what the allocator keeps |\n|---|---|---|---|---|---|"
     );
     for size in [(3, 40), (30, 40), (1, 400)] {
         let (services, profiles) = size;
@@ -222,10 +222,10 @@ fn table() {
 
 /// The CPU seconds and peak bytes of one merge, measured in a child process.
 fn measure(size: (usize, usize), allocator: &str) -> (f64, f64) {
-    let folder = tempfile::tempdir().expect("a folder");
+    let folder = tempfile::tempdir().expect("the temporary folder is usable");
     let (services, profiles) = size;
     run("prepare", folder.path(), services, profiles, "");
     let output = run("merge", folder.path(), services, profiles, allocator);
     let (seconds, bytes) = output.split_once(' ').expect("two numbers");
-    (seconds.parse().expect("a number"), bytes.parse().expect("a number"))
+    (seconds.parse().expect("the text is a number"), bytes.parse().expect("the text is a number"))
 }

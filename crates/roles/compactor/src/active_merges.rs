@@ -13,19 +13,19 @@ use crate::Job;
 #[derive(Debug, Default)]
 pub(crate) struct ActiveMerges(Mutex<BTreeMap<TenantId, MergeStatus>>);
 
-/// Keeps a merge listed as active until it is dropped.
+/// Keeps a merge in the list of active merges until this guard is dropped.
 #[derive(Debug)]
-pub(crate) struct MergeGuard<'a> {
+pub(crate) struct ActiveMergeGuard<'a> {
     merges: &'a ActiveMerges,
     tenant: TenantId,
 }
 
 impl ActiveMerges {
-    pub(crate) fn begin(&self, tenant: &TenantId, job: &Job, since_ms: i64) -> MergeGuard<'_> {
+    pub(crate) fn begin(&self, tenant: &TenantId, job: &Job, since_ms: i64) -> ActiveMergeGuard<'_> {
         let blocks = job.blocks.iter().map(Ulid::to_string).collect();
         let merge = MergeStatus { tenant: tenant.to_string(), level: job.level, blocks, since_ms };
         self.0.lock().insert(tenant.clone(), merge);
-        MergeGuard { merges: self, tenant: tenant.clone() }
+        ActiveMergeGuard { merges: self, tenant: tenant.clone() }
     }
 
     pub(crate) fn all(&self) -> Vec<MergeStatus> {
@@ -33,7 +33,7 @@ impl ActiveMerges {
     }
 }
 
-impl Drop for MergeGuard<'_> {
+impl Drop for ActiveMergeGuard<'_> {
     fn drop(&mut self) {
         self.merges.0.lock().remove(&self.tenant);
     }

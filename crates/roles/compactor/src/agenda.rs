@@ -1,6 +1,7 @@
-//! Remembers for each owned tenant what is known about it and when its next work is due (docs/design/catalog.md#when-work-is-due).
+//! The compactor's schedule: a summary of each owned tenant's catalog, and when its next work is due
+//! (docs/design/catalog.md#when-work-is-due).
 //!
-//! The agenda only postpones work. A tenant that it does not know gets all work at once, so losing it is harmless.
+//! The agenda only postpones work. For a tenant without an entry, all work is due at once, so losing the agenda is harmless.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,28 +12,28 @@ use parking_lot::Mutex;
 
 use crate::CompactorConfig;
 
-/// Idle tenants are checked less and less often, with pauses that are counted in steps. A step is the configured interval, but at most this
-/// long, so that a long interval does not lead to pauses of weeks.
+/// Upper limit for the length of a step. Idle tenants are checked less and less often, with pauses that are counted in steps. A step is
+/// normally the configured interval; the limit keeps a long interval from causing pauses of weeks.
 const POLL_STEP_MAX: Duration = Duration::from_secs(60);
 const CLEANUP_STEP_MAX: Duration = Duration::from_secs(15 * 60);
-/// The first pause after work that found nothing, in steps. Each further one is twice as long.
+/// Length, in steps, of the first pause after a check that found nothing to do. Each further pause is twice as long.
 const PAUSE_FIRST: u32 = 8;
 const POLL_PAUSE_MAX: u32 = 16;
-/// The longest pause between polls of an empty catalog, in steps. It is less than half of the default `catalog.delete-delay`. After that
-/// time, a cached catalog would have to be read again from its checkpoint.
+/// The longest pause between polls of an empty catalog, in steps. The pause is less than half of the default `catalog.delete-delay`, after
+/// which a cached catalog would have to be read again from its checkpoint.
 const EMPTY_POLL_PAUSE_MAX: u32 = 56;
 /// The longest pause between two cleanups, in steps. With the default interval, it is a day.
 const CLEANUP_PAUSE_MAX: u32 = 96;
 const EMPTY_CLEANUP_PAUSE_MAX: u32 = 7 * CLEANUP_PAUSE_MAX;
-/// The pause between two checks that a catalog still exists.
+/// The pause between two checks that a catalog still exists, in steps.
 const EXISTENCE_PAUSE: u32 = 4;
 
-/// The facts of a catalog state that decide when work is due. The state itself stays in the catalog's bounded cache.
+/// A summary of a tenant's catalog, with the values that decide when work is due. The full state stays in the catalog's bounded cache.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct CatalogFacts {
+pub(crate) struct CatalogSummary {
     pub(crate) version: u64,
     pub(crate) is_format_2: bool,
-    /// The size of the live blocks.
+    /// The total size of the live blocks.
     pub(crate) bytes: u64,
     /// The XOR of the ids of the live blocks. Ids are random, so different sets of blocks have different digests.
     pub(crate) digest: u128,
@@ -40,7 +41,7 @@ pub(crate) struct CatalogFacts {
     pub(crate) levels: [i64; 3],
     /// The time of the newest row in the block that expires first.
     pub(crate) oldest_ns: Option<i64>,
-    /// Like `oldest_ns`, but only among the blocks that have not become hourly sums.
+    /// The time of the newest row in the oldest block that still holds single profiles instead of hourly sums.
     pub(crate) oldest_single_ns: Option<i64>,
     /// When the files of a removed block can be destroyed, in Unix milliseconds.
     pub(crate) destruction_ms: Option<i64>,
@@ -50,8 +51,8 @@ pub(crate) struct CatalogFacts {
     has_marks: bool,
 }
 
-impl CatalogFacts {
-    pub(crate) fn of(catalog: &CatalogStore, state: &CatalogState) -> Self {
+impl CatalogSummary {
+    pub(crate) fn from_state(catalog: &CatalogStore, state: &CatalogState) -> Self {
         let mut levels = [0; 3];
         for meta in state.blocks.values() {
             levels[(meta.level as usize).min(2)] += 1;
@@ -75,7 +76,8 @@ impl CatalogFacts {
     }
 }
 
-/// When recurring work was last done on the monotonic clock, and the pause after it. By default, the work is due.
+/// The schedule of one recurring job: when it last ran (monotonic clock), and how many steps to pause afterwards. The default value is due
+/// at once.
 #[derive(Clone, Copy, Debug, Default)]
 struct Pace {
     done_at: Duration,
@@ -95,15 +97,15 @@ impl Pace {
 #[derive(Clone, Copy, Debug, Default)]
 struct Entry {
     /// `None` until the catalog has been read.
-    facts: Option<CatalogFacts>,
+    facts: Option<CatalogSummary>,
     poll: Pace,
-    /// The version that had nothing to merge, and the Unix time in nanoseconds at which a window of it becomes complete.
+    /// The last catalog version that had nothing to merge, and the Unix time in nanoseconds until which that remains true.
     merged: Option<(u64, i64)>,
-    /// The retentions with which the last plan was made: that of single profiles, and that of hourly sums.
+    /// The retention periods that the last plan used, for single profiles and for hourly sums.
     retention_ns: [Option<i64>; 2],
     /// Whether the last check of the retention found no expired block.
-    is_retained: bool,
-    /// The digest of the blocks in the list for SQL engines that this process wrote last.
+    is_retention_idle: bool,
+    /// The digest of the blocks that this process last published in the list of live blocks for SQL engines.
     published: Option<u128>,
     /// The version of the last checkpoint that this process wrote.
     checkpointed: u64,
@@ -149,7 +151,7 @@ impl Agenda {
         change(self.entries.lock().entry(self.lives.current(tenant)).or_default());
     }
 
-    /// Forgets the tenants that `is_kept` rejects or whose life has ended, and returns them.
+    /// Removes the entries of tenants that `is_kept` rejects or that have been removed (their life has ended), and returns those tenants.
     pub(crate) fn retain(&self, is_kept: impl Fn(&TenantId) -> bool) -> Vec<TenantId> {
         let is_gone = |life: &TenantLife| !is_kept(&life.tenant) || !self.is_current(life);
         self.entries.lock().extract_if(.., |life, _| is_gone(life)).map(|(life, _)| life.tenant).collect()
@@ -159,7 +161,7 @@ impl Agenda {
         self.lives.number(&life.tenant) == life.number
     }
 
-    pub(crate) fn facts(&self, tenant: &TenantId) -> Option<CatalogFacts> {
+    pub(crate) fn facts(&self, tenant: &TenantId) -> Option<CatalogSummary> {
         self.get(tenant).facts
     }
 
@@ -180,8 +182,8 @@ impl Agenda {
         self.get(tenant).poll.is_due(now, self.poll_step)
     }
 
-    /// Records the newest known state. After a change, the next poll comes soon, which shows whether the tenant is busy.
-    pub(crate) fn polled(&self, tenant: &TenantId, facts: CatalogFacts, now: Duration) {
+    /// Records the result of polling a tenant's catalog. If the catalog changed, the next poll comes soon; otherwise the pause grows.
+    pub(crate) fn record_poll(&self, tenant: &TenantId, facts: CatalogSummary, now: Duration) {
         self.change(tenant, |entry| {
             let has_changed = entry.facts.replace(facts).is_some_and(|known| known.version != facts.version);
             let steps_max = if facts.is_empty() { EMPTY_POLL_PAUSE_MAX } else { POLL_PAUSE_MAX };
@@ -189,7 +191,8 @@ impl Agenda {
         });
     }
 
-    /// A later format allows more jobs, so all tenants are planned again when it rises.
+    /// Records the newest catalog format that the cluster allows. A newer format allows more kinds of merges, so all tenants are planned
+    /// again.
     pub(crate) fn note_allowed_format(&self, format: u32) {
         if std::mem::replace(&mut *self.allowed_format.lock(), format) < format {
             self.entries.lock().values_mut().for_each(|entry| entry.merged = None);
@@ -211,11 +214,11 @@ impl Agenda {
     }
 
     /// Records that `version` has nothing to merge before the Unix time `until_ns`.
-    pub(crate) fn merged(&self, tenant: &TenantId, version: u64, until_ns: i64) {
+    pub(crate) fn record_nothing_to_merge(&self, tenant: &TenantId, version: u64, until_ns: i64) {
         self.change(tenant, |entry| entry.merged = Some((version, until_ns)));
     }
 
-    /// Whether the list for SQL engines is known to have the blocks with this digest.
+    /// Whether the published list of live blocks for SQL engines is known to contain the blocks with this digest.
     pub(crate) fn is_published(&self, tenant: &TenantId, digest: u128) -> bool {
         self.get(tenant).published == Some(digest)
     }
@@ -229,17 +232,17 @@ impl Agenda {
         version.saturating_sub(self.get(tenant).checkpointed)
     }
 
-    pub(crate) fn checkpointed(&self, tenant: &TenantId, version: u64) {
+    pub(crate) fn record_checkpoint(&self, tenant: &TenantId, version: u64) {
         self.change(tenant, |entry| entry.checkpointed = version);
     }
 
-    /// Whether it is known that no grace period of an expired block is running.
-    pub(crate) fn is_retained(&self, tenant: &TenantId) -> bool {
-        self.get(tenant).is_retained
+    /// Whether the last retention check found no block of the tenant that is waiting out a grace period.
+    pub(crate) fn is_retention_idle(&self, tenant: &TenantId) -> bool {
+        self.get(tenant).is_retention_idle
     }
 
-    pub(crate) fn set_retained(&self, tenant: &TenantId, is_retained: bool) {
-        self.change(tenant, |entry| entry.is_retained = is_retained);
+    pub(crate) fn set_retention_idle(&self, tenant: &TenantId, is_retention_idle: bool) {
+        self.change(tenant, |entry| entry.is_retention_idle = is_retention_idle);
     }
 
     pub(crate) fn is_sweep_due(&self, tenant: &TenantId, now: Duration, now_ms: i64) -> bool {
@@ -253,13 +256,13 @@ impl Agenda {
             || Pace { steps, ..sweep }.is_due(now, self.cleanup_step)
     }
 
-    /// Makes a sweep due until one succeeds.
+    /// Marks the tenant's sweep (the deletion of unused files) as due until a sweep succeeds.
     pub(crate) fn require_sweep(&self, tenant: &TenantId) {
         self.change(tenant, |entry| entry.sweep = Pace::default());
     }
 
     /// Records a successful sweep that left the catalog at `version`.
-    pub(crate) fn swept(&self, tenant: &TenantId, version: u64, now: Duration) {
+    pub(crate) fn record_sweep(&self, tenant: &TenantId, version: u64, now: Duration) {
         self.change(tenant, |entry| {
             let is_unchanged = std::mem::replace(&mut entry.swept_version, version) == version;
             let before = if is_unchanged { entry.sweep } else { Pace::default() };
@@ -268,13 +271,14 @@ impl Agenda {
         });
     }
 
-    /// Whether to check that the catalog still exists. An empty catalog has nothing to lose.
+    /// Whether it is time to check that the tenant's catalog still exists. Empty catalogs are not checked, because losing one loses no
+    /// data.
     pub(crate) fn is_existence_check_due(&self, tenant: &TenantId, now: Duration) -> bool {
         let entry = self.get(tenant);
         entry.facts.is_some_and(|facts| !facts.is_empty()) && entry.existence.is_due(now, self.cleanup_step)
     }
 
-    pub(crate) fn existence_checked(&self, tenant: &TenantId, now: Duration) {
+    pub(crate) fn record_existence_check(&self, tenant: &TenantId, now: Duration) {
         self.change(tenant, |entry| entry.existence = Pace { done_at: now, steps: EXISTENCE_PAUSE });
     }
 
@@ -285,12 +289,12 @@ impl Agenda {
             || entry.deletes.is_due(now, self.cleanup_step)
     }
 
-    /// Records an unfinished delete. Until it is done, every round works on it and sweeps the tenant.
-    pub(crate) fn found_pending_delete(&self, tenant: &TenantId) {
+    /// Records that the tenant has an unfinished delete. Until the delete is done, every round works on it and sweeps the tenant.
+    pub(crate) fn record_pending_delete(&self, tenant: &TenantId) {
         self.change(tenant, |entry| entry.has_pending_deletes = true);
     }
 
-    pub(crate) fn found_no_pending_delete(&self, tenant: &TenantId, now: Duration) {
+    pub(crate) fn record_no_pending_delete(&self, tenant: &TenantId, now: Duration) {
         self.change(tenant, |entry| {
             entry.has_pending_deletes = false;
             entry.deletes = entry.deletes.slower(now, entry.cleanup_pause_max());

@@ -24,9 +24,9 @@ use crate::error::MergeError;
 use crate::merge::{KeptRows, MergeJob, MergeOutput, MergedBlock, merge};
 use crate::plan::{Job, PlanLimits, Task, next_change_ns, next_completion_ns, plan, plan_shards};
 
-/// After this many commit conflicts in a row, the tenant waits for the next round.
+/// Maximum number of commit conflicts in a row. At this limit, the tenant's merges wait for the next round.
 const LOST_RACES_MAX: usize = 3;
-/// A merge is small if its sources have at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
+/// A merge counts as small if the total size of its source blocks is at most `1 / SMALL_SHARE` of `compactor.memory-bytes-max`.
 const SMALL_SHARE: u64 = 1024;
 
 /// The result of a tenant's turn at merging.
@@ -46,24 +46,25 @@ impl Compactor {
         Ok(self.take_turn(tenant, Duration::MAX).await?.merges)
     }
 
-    /// Merges until the plan is empty, or until a merge ends after `length` has passed.
+    /// Merges the tenant's blocks until nothing is left to merge, or until the time `length` has passed. A running merge is not
+    /// interrupted.
     async fn take_turn(&self, tenant: &TenantId, length: Duration) -> Result<Turn, MergeError> {
         let started = self.deps.clock.monotonic();
         let mut turn = Turn::default();
         let mut lost = 0;
-        let mut shares_min = 1;
+        let mut permits_min = 1;
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
-        while lost < LOST_RACES_MAX && self.merges_for(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
+        while lost < LOST_RACES_MAX && self.may_merge(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
             let state = self.deps.catalog.load_unlisted(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
-            self.update_notice(tenant, &state, &tasks).await?;
+            self.update_sharing_notice(tenant, &state, &tasks).await?;
             if self.deps.ownership.owns(tenant) {
                 self.note_plan(tenant, &state, tasks.is_empty(), now_ns);
             }
-            let Some(first) = self.own_task(tenant, tasks) else { break };
+            let Some(first) = self.pick_own_task(tenant, tasks) else { break };
             // Allow at least one merge per turn, so that a tenant always makes progress.
             if turn.merges > 0 && self.deps.clock.monotonic().saturating_sub(started) >= length {
                 turn.is_cut_short = true;
@@ -71,24 +72,24 @@ impl Compactor {
             }
             // Acquire the permits before reading the deletes, because this can block for long. A delete relies on this order: a merge that
             // has not seen the delete must already have chosen the id of its result, so that the delete can wait for that block.
-            let shares = self.shares_of(&state, &first.job).max(shares_min);
-            let _shares = self.merge_shares.acquire_many(shares).await;
-            if !self.merges_for(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
+            let permits = self.permits_for(&state, &first.job).max(permits_min);
+            let _permits = self.merge_permits.acquire_many(permits).await;
+            if !self.may_merge(tenant) || self.deps.bucket.free_space() != FreeSpace::Enough {
                 break;
             }
-            // Read the deletes after the catalog state, not before. This order guarantees that blocks from the two sides of a delete's
-            // fence are never merged.
+            // Read the deletes after the catalog state, not before. This order guarantees that blocks written before a delete's fence (its
+            // position in the log) are never merged with blocks written after it.
             let Some(apart) = self.blocks_held_by_deletes(tenant, &state).await? else { break };
             let task = if apart.is_empty() {
                 Some(first)
             } else {
                 excluded.extend(apart);
-                self.own_task(tenant, self.plan(tenant, &state, &excluded, now_ns))
+                self.pick_own_task(tenant, self.plan(tenant, &state, &excluded, now_ns))
             };
             let Some(task) = task else { break };
             // The new plan may have a larger job than the permits allow. Start over, and acquire the permits for a large one.
-            if self.shares_of(&state, &task.job) > shares {
-                shares_min = SMALL_MERGES;
+            if self.permits_for(&state, &task.job) > permits {
+                permits_min = SMALL_MERGES;
                 continue;
             }
             match self.run_task(tenant, &state, &task).await {
@@ -112,7 +113,7 @@ impl Compactor {
         }
     }
 
-    /// Whether all members can read blocks of version 3, which may be cut by time or hold hourly sums.
+    /// Whether all members of the cluster can read blocks of version 3, which may be cut by time or hold hourly sums.
     pub(crate) fn may_write_version_3(&self, state: &CatalogState) -> bool {
         state.format.max(self.deps.catalog.allowed_format()) >= VERSION_PERIODS
     }
@@ -160,7 +161,7 @@ impl Compactor {
         [of_singles, to_sum, of_sums].concat()
     }
 
-    /// Records an owned tenant's state in the agenda, and until when it has nothing to merge.
+    /// Records the catalog state of an owned tenant in the agenda. If the plan is empty, also records when merging can next become due.
     fn note_plan(&self, tenant: &TenantId, state: &CatalogState, is_empty: bool, now_ns: i64) {
         if is_empty {
             let until_ns = |is_hourly: bool| {
@@ -171,32 +172,33 @@ impl Compactor {
                     false => next_completion_ns(blocks, &limits, now_ns),
                 }
             };
-            self.agenda.merged(tenant, state.version, until_ns(false).min(until_ns(true)));
+            self.agenda.record_nothing_to_merge(tenant, state.version, until_ns(false).min(until_ns(true)));
         }
         if self.agenda.facts(tenant).is_none_or(|known| known.version != state.version) {
-            self.note(tenant, state);
+            self.record_state(tenant, state);
         }
     }
 
-    /// Returns how many permits of the merge semaphore a job needs: one for a small job, and those of a whole merge otherwise.
-    fn shares_of(&self, state: &CatalogState, job: &Job) -> u32 {
+    /// Returns how many permits of the merge semaphore a job needs: 1 for a small job, and `SMALL_MERGES` for any other.
+    fn permits_for(&self, state: &CatalogState, job: &Job) -> u32 {
         let bytes: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
         if bytes <= self.config.memory_bytes_max.0 / SMALL_SHARE { 1 } else { SMALL_MERGES }
     }
 
-    /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of
-    /// them.
+    /// Replaces the job's blocks with one block that holds the same rows. Returns `false` if another commit has already removed one of the
+    /// source blocks.
     pub async fn run_job(&self, tenant: &TenantId, state: &CatalogState, job: &Job) -> Result<bool, MergeError> {
         self.run_task(tenant, state, &Task::from(job.clone())).await
     }
 
-    /// Like [`run_job`](Self::run_job), but can divide the rows among shards or by time. One commit adds all of them.
+    /// Runs a merge whose rows may be divided among several result blocks, by shard or by time. A single commit adds all results. Returns
+    /// `false` if another commit has already removed one of the source blocks.
     #[boxed]
     pub async fn run_task(&self, tenant: &TenantId, state: &CatalogState, task: &Task) -> Result<bool, MergeError> {
         self.replace_blocks(tenant, state, task, RemovalReason::Merged).await
     }
 
-    /// Runs a task, and commits its result with the reason for which its sources are removed.
+    /// Runs a merge task and commits its result. The catalog records `reason` as the reason why the source blocks were removed.
     pub(crate) async fn replace_blocks(
         &self,
         tenant: &TenantId,
@@ -219,7 +221,7 @@ impl Compactor {
             kept: KeptRows::All,
         };
         let MergeOutput { blocks, counts } = merge(&self.deps.bucket, tenant, merge_job).await?;
-        // Let every upload end, so that those that fail are aborted.
+        // Wait for all uploads even if one fails, so that each failed upload is aborted properly.
         let add: Vec<Arc<BlockMeta>> =
             join_all(blocks.into_iter().map(MergedBlock::upload)).await.into_iter().collect::<Result<_, _>>()?;
         let id = ids[0];
@@ -227,21 +229,21 @@ impl Compactor {
         let bytes = add.iter().map(|meta| meta.bytes).sum::<u64>();
         match self.deps.catalog.replace(tenant, &job.blocks, add, reason).await? {
             CommitOutcome::Committed(after) if task.hourly_labels.is_some() => {
-                self.end_summing(tenant, job, state, &after).await;
+                self.report_summed_blocks(tenant, job, state, &after).await;
             }
             CommitOutcome::Committed(_) | CommitOutcome::AlreadyDone(_) => {}
             CommitOutcome::Invalid { why, .. } => {
                 self.metrics.lost_races_total.inc();
-                info!(%tenant, block = %id, %why, "merge came too late: another commit was first");
+                info!(%tenant, block = %id, %why, "the merged block was discarded, because a concurrent commit changed its source blocks");
                 return Ok(false);
             }
-            // Not expected, because only commits that cover logs get this outcome.
+            // This outcome is not expected here: it is only returned for commits that move a log watermark, which merges never do.
             CommitOutcome::Rebuild { .. } => return Ok(false),
         }
         let seconds = self.deps.clock.monotonic().saturating_sub(started).as_secs_f64();
         self.metrics.merge_seconds.observe(seconds);
         let bytes_in: u64 = job.blocks.iter().filter_map(|block| state.blocks.get(block)).map(|meta| meta.bytes).sum();
-        self.metrics.merged(job.level, &counts, bytes_in, bytes);
+        self.metrics.record_merge(job.level, &counts, bytes_in, bytes);
         info!(
             %tenant, block = %id, level = job.level, blocks = job.blocks.len(), profiles = counts.profiles,
             samples = counts.samples, duplicates = counts.duplicates, bytes_in, bytes, results, seconds,
@@ -250,7 +252,8 @@ impl Compactor {
         Ok(true)
     }
 
-    /// Excludes the blocks that would fail in the same way again. Any other error is returned, which ends the tenant's round.
+    /// Handles a failed merge. If a retry would fail in the same way, the blocks at fault are excluded from merging. Any other error is
+    /// returned, which ends the tenant's round.
     pub(crate) async fn handle_failure(
         &self,
         tenant: &TenantId,
@@ -260,7 +263,7 @@ impl Compactor {
         let live = self.deps.catalog.load(tenant).await?;
         let is_live = |block: &Ulid| live.blocks.contains_key(block);
         let excluded: Vec<Ulid> = match (&failed, failed.missing_block()) {
-            // The plan was outdated: another process has merged the block, and it has been swept.
+            // The plan was outdated: another process has already merged the missing block, and its files have been deleted.
             (_, Some(missing)) if !is_live(&missing) => return Ok(()),
             (_, Some(missing)) => vec![missing],
             // No single source is to blame, so all blocks of the job are excluded.
@@ -279,7 +282,7 @@ impl Compactor {
         Ok(())
     }
 
-    /// The tenant's excluded blocks. Blocks that are no longer live are dropped from the set.
+    /// Returns the tenant's blocks that are excluded from merging. Blocks that are no longer live are dropped from the set.
     pub(crate) fn excluded_blocks(&self, tenant: &TenantId, state: &CatalogState) -> BTreeSet<Ulid> {
         let mut all = self.excluded.lock();
         let Some(excluded) = all.get_mut(tenant) else { return BTreeSet::new() };
@@ -293,8 +296,8 @@ impl Compactor {
         self.merge_round().await;
     }
 
-    /// Gives a turn to each owned tenant that may have something to merge. A turn is limited, so that a tenant with a backlog does not keep
-    /// the round from ending and the others from being checked again. Returns whether the next round should begin at once.
+    /// Runs one round of merges, with one turn for each tenant that may have something to merge. A turn has a time limit, so that a tenant
+    /// with a backlog cannot starve the other tenants. Returns whether the next round should begin at once.
     pub(crate) async fn merge_round(&self) -> bool {
         let failures = self.metrics.merge_failures_total.get();
         let tenants = match self.tenants_to_merge().await {
@@ -303,7 +306,7 @@ impl Compactor {
                 self.metrics.merge_failures_total.inc();
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "tenants cannot be listed; merging is tried again later"
+                    "cannot list the tenants; merging will be retried in the next round"
                 );
                 return false;
             }
@@ -317,18 +320,18 @@ impl Compactor {
                     Ok(_) => {}
                     Err(error) => {
                         self.metrics.merge_failures_total.inc();
-                        warn!(%tenant, error = &error as &dyn std::error::Error, "merge failed; it is tried again later");
+                        warn!(%tenant, error = &error as &dyn std::error::Error, "merge failed; it will be retried in the next round");
                     }
                 }
             })
             .await;
-        self.count_blocks();
+        self.update_block_gauges();
         let now_ns = self.deps.clock.unix_nanos();
-        self.metrics.round_ended("merge", failures, &self.metrics.merge_failures_total, now_ns);
+        self.metrics.record_round_end("merge", failures, &self.metrics.merge_failures_total, now_ns);
         has_backlog.load(Ordering::Relaxed)
     }
 
-    /// The owned tenants, and those whose owner shares their merges.
+    /// Returns the tenants that this process owns, plus the tenants whose owner has asked the other compactors to help with merging.
     async fn tenants_to_merge(&self) -> Result<BTreeSet<TenantId>, CatalogError> {
         let shared = self.list_shared_tenants().await?;
         Ok(self.owned_tenants().await?.into_iter().chain(shared).collect())
@@ -341,12 +344,13 @@ impl Compactor {
         let mut facts = self.facts(tenant).await?;
         let has_room = self.deps.bucket.free_space() == FreeSpace::Enough;
         if !facts.is_format_2 && facts.version > 0 && has_room && self.deps.catalog.allowed_format() >= FORMAT_SHARDS {
-            facts = self.note(tenant, &*self.deps.catalog.upgrade(tenant).await?);
-            info!(%tenant, version = facts.version, "the catalog has format 2 now, which earlier releases cannot read");
+            facts = self.record_state(tenant, &*self.deps.catalog.upgrade(tenant).await?);
+            info!(%tenant, version = facts.version, "upgrade done: the catalog has format 2 now, which earlier releases cannot read");
         }
         self.agenda
             .note_retention(tenant, [false, true].map(|is_hourly| self.plan_limits(tenant, is_hourly).retention_ns));
-        // The agenda knows neither the progress of other compactors nor the grace periods, so these two cases are always planned.
+        // Always plan for shared tenants and for tenants with blocks due to become hourly sums. The agenda tracks neither the progress of
+        // other compactors nor the grace periods.
         let is_due = self.shared.contains(tenant)
             || self.summable.lock().contains_key(tenant)
             || self.agenda.is_merge_due(tenant, facts.version, self.deps.clock.unix_nanos());
@@ -358,13 +362,13 @@ impl Compactor {
         let blocks = facts.levels.iter().sum::<i64>() as usize;
         let commits = self.agenda.commits_since_checkpoint(tenant, facts.version);
         if facts.is_format_2 && has_room && self.deps.catalog.needs_checkpoint(blocks, commits) {
-            self.agenda.checkpointed(tenant, self.deps.catalog.checkpoint(tenant).await?);
+            self.agenda.record_checkpoint(tenant, self.deps.catalog.checkpoint(tenant).await?);
         }
         turn
     }
 
-    /// Updates the block gauges, which count the owned tenants.
-    pub(crate) fn count_blocks(&self) {
+    /// Updates the gauges of live and excluded blocks, which cover the tenants that this process owns.
+    pub(crate) fn update_block_gauges(&self) {
         for (level, count) in self.agenda.levels().into_iter().enumerate() {
             self.metrics.blocks.with_label_values(&[&level.to_string()]).set(count);
         }

@@ -46,19 +46,20 @@ flamelake_config::section! {
 
 /// Maximum number of tenants that one round works on at the same time. Merges have a lower limit of their own, because they need memory.
 pub(crate) const TENANTS_AT_ONCE: usize = 16;
-/// The number of small merges that can run in the place of one other. They mostly wait for the object store.
+/// How many small merges can run in place of one normal merge. Small merges mostly wait for the object store.
 pub(crate) const SMALL_MERGES: u32 = 4;
 
 impl CompactorConfig {
-    /// The number of permits of the semaphore that limits concurrent merges. A small merge takes one, and any other [`SMALL_MERGES`].
-    pub(crate) fn merge_shares(&self) -> usize {
+    /// The number of permits of the semaphore that limits concurrent merges. A small merge takes one permit, and a normal merge takes
+    /// [`SMALL_MERGES`].
+    pub(crate) fn merge_permits(&self) -> usize {
         self.compaction_concurrency
             .max(1)
             .saturating_mul(SMALL_MERGES as usize)
             .min(tokio::sync::Semaphore::MAX_PERMITS)
     }
 
-    /// The limit for the rows that a merge holds in memory. A service with more is read in several slices.
+    /// Maximum size of the rows that a merge holds in memory. A service with more rows is read in several slices.
     pub(crate) fn rows_bytes_max(&self) -> u64 {
         self.memory_bytes_max.0 / 8
     }

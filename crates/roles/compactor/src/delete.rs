@@ -27,7 +27,7 @@ use tracing::{info, warn};
 
 pub use self::block_rewrite::BlockRewrite;
 pub use self::http::delete_routes;
-use self::objects::{Folder, Rewritten};
+use self::objects::{DeleteFolder, Rewritten};
 pub use self::request::DeleteRequest;
 use crate::Compactor;
 use crate::config::TENANTS_AT_ONCE;
@@ -43,25 +43,26 @@ impl Compactor {
             return Err(DeleteError::TooMany { max });
         }
         let id = Ulid::from_parts(u64::try_from(self.now_ms()).unwrap_or(0), self.deps.clock.random());
-        let folder = Folder::new(&self.deps.bucket, tenant, id);
+        let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
         folder.put_new(&Request::new(id, self.now_ms(), request.selector.clone(), &request.predicate)).await?;
         self.metrics.deletes_total.with_label_values(&["accepted"]).inc();
         info!(%tenant, delete = %id, selector = request.selector, "delete accepted");
-        // The delete is durable from here on. Later rounds make up for the next two steps, so their failures are only logged.
+        // The delete is durable from here on. If one of the next two steps fails, a later round still completes the delete, so failures are
+        // only logged.
         if let Err(error) = notices::put(&self.deps.bucket, tenant, id).await {
-            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the notice of the delete was not stored; it may be completed later than usual");
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "cannot store the marker of the pending delete; the delete may complete later than usual");
         }
         if let Err(error) = self.fence(tenant, &folder).await {
-            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete waits for the ingesters");
+            warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "the delete cannot start until all ingesters have flushed; this will be retried");
         }
         // Start the work in this process at once, without waiting for the next round of the tenant's owner.
         self.new_delete_tenants.lock().insert(tenant.clone());
         self.delete_accepted.notify_one();
-        self.read_status(&folder).await?.ok_or_else(|| folder.damaged("request.json", "it is gone"))
+        self.read_status(&folder).await?.ok_or_else(|| folder.damaged("request.json", "the object is missing"))
     }
 
     /// Reads the status of a delete, and estimates when it will be done.
-    async fn read_status(&self, folder: &Folder) -> Result<Option<DeleteStatus>, DeleteError> {
+    async fn read_status(&self, folder: &DeleteFolder) -> Result<Option<DeleteStatus>, DeleteError> {
         let wait = self.deps.catalog.delete_delay().saturating_add(self.config.cleanup_interval);
         let wait_ms = i64::try_from(wait.as_millis()).unwrap_or(i64::MAX);
         Ok(folder.status().await?.map(|status| {
@@ -73,15 +74,15 @@ impl Compactor {
     /// The status of a delete, or `None` if the id is unknown.
     #[boxed]
     pub async fn show_delete(&self, tenant: &TenantId, id: Ulid) -> Result<Option<DeleteStatus>, DeleteError> {
-        self.read_status(&Folder::new(&self.deps.bucket, tenant, id)).await
+        self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, id)).await
     }
 
-    /// The newest `count` deletes, newest first.
+    /// Returns the status of the tenant's newest `count` deletes, newest first.
     #[boxed]
     pub async fn list_deletes(&self, tenant: &TenantId, count: usize) -> Result<Vec<DeleteStatus>, DeleteError> {
         let mut out = Vec::new();
-        for id in Folder::list(&self.deps.bucket, tenant).await?.keys().rev().take(count) {
-            out.extend(self.read_status(&Folder::new(&self.deps.bucket, tenant, *id)).await?);
+        for id in DeleteFolder::list(&self.deps.bucket, tenant).await?.keys().rev().take(count) {
+            out.extend(self.read_status(&DeleteFolder::new(&self.deps.bucket, tenant, *id)).await?);
         }
         Ok(out)
     }
@@ -97,7 +98,7 @@ impl Compactor {
                 Ok(false) => pending += 1,
                 Err(error) => {
                     pending += 1;
-                    warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "a delete could not go on; it is tried again later");
+                    warn!(%tenant, delete = %id, error = &error as &dyn std::error::Error, "a step of the delete failed; it will be retried in the next round");
                     failed.get_or_insert(error);
                 }
             }
@@ -107,7 +108,7 @@ impl Compactor {
 
     /// Advances one delete, and returns whether it is done.
     async fn work_on_delete(&self, tenant: &TenantId, id: Ulid) -> Result<bool, DeleteError> {
-        let folder = Folder::new(&self.deps.bucket, tenant, id);
+        let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
         let Some((request, predicate)) = folder.predicate().await? else { return Ok(false) };
         let fence = self.fence(tenant, &folder).await?;
         let rewritten = match folder.rewritten().await? {
@@ -129,24 +130,24 @@ impl Compactor {
     }
 
     async fn pending_deletes(&self, tenant: &TenantId) -> Result<Vec<Ulid>, DeleteError> {
-        let all = Folder::list(&self.deps.bucket, tenant).await?;
+        let all = DeleteFolder::list(&self.deps.bucket, tenant).await?;
         Ok(all.into_iter().filter(|(_, files)| !files.contains("receipt.json")).map(|(id, _)| id).collect())
     }
 
-    /// The blocks that pending deletes exclude from merging. Call it after `state` was loaded. Returns `None` if a delete has no fence yet;
-    /// no block of the tenant may be merged then.
+    /// Returns the blocks that must not be merged while deletes are pending. Call this function after `state` was loaded. Returns `None` if
+    /// a delete has no fence yet; no block of the tenant may be merged then.
     pub(crate) async fn blocks_held_by_deletes(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<Option<BTreeSet<Ulid>>, DeleteError> {
         let mut apart = BTreeSet::new();
-        for (id, files) in Folder::list(&self.deps.bucket, tenant).await? {
+        for (id, files) in DeleteFolder::list(&self.deps.bucket, tenant).await? {
             if files.contains("receipt.json") {
                 continue;
             }
-            self.agenda.found_pending_delete(tenant);
-            let folder = Folder::new(&self.deps.bucket, tenant, id);
+            self.agenda.record_pending_delete(tenant);
+            let folder = DeleteFolder::new(&self.deps.bucket, tenant, id);
             let Some(fence) = folder.fence().await? else { return Ok(None) };
             let rewritten = if files.contains("rewritten.json") { folder.rewritten().await? } else { None };
             match rewritten {
@@ -158,7 +159,7 @@ impl Compactor {
         Ok(Some(apart))
     }
 
-    /// Works on the tenants for which this process has accepted deletes. With `all`, it also covers the owned tenants that have any.
+    /// Advances the deletes that this process has just accepted. If `all` is true, also advances the pending deletes of all owned tenants.
     #[boxed]
     pub async fn delete_round(&self, all: bool) {
         let mut tenants = std::mem::take(&mut *self.new_delete_tenants.lock());
@@ -166,7 +167,10 @@ impl Compactor {
         if all {
             notices = notices::list(&self.deps.bucket).await.unwrap_or_else(|error| {
                 self.metrics.delete_failures_total.inc();
-                warn!(error = &error as &dyn std::error::Error, "pending deletes cannot be listed; they go on later");
+                warn!(
+                    error = &error as &dyn std::error::Error,
+                    "cannot list the pending deletes; they will continue in a later round"
+                );
                 BTreeMap::new()
             });
             tenants.extend(notices.keys().filter(|tenant| self.deps.ownership.owns(tenant)).cloned());
@@ -175,13 +179,13 @@ impl Compactor {
         let mut pending = 0;
         // One tenant at a time, because a rewrite needs as much memory as a merge.
         for tenant in &tenants {
-            self.agenda.found_pending_delete(tenant);
+            self.agenda.record_pending_delete(tenant);
             match self.work_on_deletes(tenant).await {
                 Ok(0) => {
-                    self.agenda.found_no_pending_delete(tenant, self.deps.clock.monotonic());
-                    // These notices were listed before the deletes were, so all of them belong to deletes that are done.
+                    self.agenda.record_no_pending_delete(tenant, self.deps.clock.monotonic());
+                    // The tenant has no pending delete now, and the notices were listed earlier, so all of them belong to finished deletes.
                     if let Err(error) = self.deps.bucket.delete_all(&notices.remove(tenant).unwrap_or_default()).await {
-                        info!(%tenant, error = &error as &dyn std::error::Error, "notices of finished deletes are removed later");
+                        info!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the markers of finished deletes; this will be retried");
                     }
                 }
                 Ok(left) => pending += left,
@@ -197,11 +201,15 @@ impl Compactor {
         }
     }
 
-    /// Finds the owned tenants with unfinished deletes among those whose check is due. This also finds deletes that have no notice.
+    /// Returns the owned tenants that have unfinished deletes. It checks only the tenants whose check is due, but also finds deletes whose
+    /// notice was never stored.
     async fn tenants_with_deletes(&self) -> Vec<TenantId> {
         let mut owned = self.owned_tenants().await.unwrap_or_else(|error| {
             self.metrics.delete_failures_total.inc();
-            warn!(error = &error as &dyn std::error::Error, "tenants cannot be listed; deletes go on later");
+            warn!(
+                error = &error as &dyn std::error::Error,
+                "cannot list the tenants; deletes will continue in a later round"
+            );
             Vec::new()
         });
         let now = self.deps.clock.monotonic();
@@ -211,7 +219,7 @@ impl Compactor {
             if !self.pending_deletes(&tenant).await.is_ok_and(|pending| pending.is_empty()) {
                 return Some(tenant);
             }
-            self.agenda.found_no_pending_delete(&tenant, now);
+            self.agenda.record_no_pending_delete(&tenant, now);
             None
         };
         let found: Vec<Option<TenantId>> = stream::iter(owned).map(check).buffered(TENANTS_AT_ONCE).collect().await;

@@ -1,5 +1,5 @@
-//! Errors of merges and of the steps of a delete. Neither leaves blocks half changed. Each type wraps the other, because deletes run merges
-//! and merges read the pending deletes.
+//! The errors of merges and deletes. A failed merge or delete never leaves a block half changed. Each error type can wrap the other,
+//! because deletes run merges and merges read the pending deletes.
 
 use flamelake_block::meta::Ulid;
 use flamelake_block::reader::ReadError;
@@ -13,7 +13,7 @@ use flamelake_query_engine::SourceError;
 #[derive(Debug, thiserror::Error)]
 pub enum MergeError {
     /// A source block cannot be read.
-    #[error("read block {block}")]
+    #[error("cannot read block {block}")]
     Read {
         /// The source block.
         block: Ulid,
@@ -21,14 +21,14 @@ pub enum MergeError {
         #[source]
         source: ReadError,
     },
-    /// The pushes of a block cannot be read.
-    #[error("plan hourly sums")]
+    /// The hourly sums cannot be planned, because the query for the push times in the source block failed.
+    #[error("cannot plan the hourly sums of the block")]
     Hourly(#[from] SourceError),
-    /// The result cannot be encoded.
-    #[error("write merged block")]
+    /// The merged block cannot be encoded.
+    #[error("cannot write the merged block")]
     Write(#[from] WriteError),
-    /// A file of the result was not stored.
-    #[error("upload {key}")]
+    /// A file of the merged block cannot be uploaded.
+    #[error("cannot upload {key}")]
     Upload {
         /// The key of the file.
         key: String,
@@ -36,13 +36,13 @@ pub enum MergeError {
         #[source]
         source: StorageError,
     },
-    /// The catalog cannot be read, or the outcome of the commit is unknown. The next round finds out.
-    #[error("catalog")]
+    /// The catalog cannot be read, or the outcome of the commit is unknown. The next round reloads the catalog and sees the outcome.
+    #[error("cannot read or update the catalog")]
     Catalog(#[from] CatalogError),
     /// The pending deletes cannot be read, so it is unknown which blocks may be merged.
-    #[error("read deletes")]
+    #[error("cannot read the pending deletes")]
     Deletes(#[source] Box<DeleteError>),
-    /// The sources belong to different shards, so no block could say which rows it holds.
+    /// The source blocks belong to different shards, or only some of them hold hourly sums, so one block cannot represent them.
     #[error("blocks of different shards, or with and without hourly sums, cannot be merged")]
     MixedShards,
     /// The thread that encodes the block panicked or was stopped.
@@ -57,7 +57,7 @@ impl From<DeleteError> for MergeError {
 }
 
 impl MergeError {
-    /// The block to exclude, if it is damaged and a retry would fail in the same way.
+    /// Returns the id of the damaged block, if the error is damage that would make a retry fail in the same way.
     pub(crate) fn damaged_block(&self) -> Option<Ulid> {
         match self {
             Self::Read { block, source: ReadError::Damaged { .. } } => Some(*block),
@@ -76,11 +76,11 @@ impl MergeError {
     }
 }
 
-/// Why a step of a delete failed. The next round retries it.
+/// Why a step of a delete failed. The next round retries the step.
 #[derive(Debug, thiserror::Error)]
 pub enum DeleteError {
-    /// An object of a delete cannot be read or written.
-    #[error("{key}")]
+    /// One of the objects that record a delete's progress cannot be read or written.
+    #[error("cannot read or write {key}")]
     Storage {
         /// The key of the object.
         key: String,
@@ -88,30 +88,30 @@ pub enum DeleteError {
         #[source]
         source: StorageError,
     },
-    /// An object of a delete is corrupt.
+    /// One of the objects that record a delete's progress is corrupt.
     #[error("{key} is damaged: {reason}")]
     Damaged {
         /// The key of the object.
         key: String,
-        /// What is wrong with it.
+        /// A description of the damage.
         reason: String,
     },
     /// An ingester failed to flush or to purge its log.
-    #[error("ingester {name}: {error}")]
+    #[error("ingester {name} failed to flush or to purge its log: {error}")]
     Ingester {
-        /// Its name in the ring.
+        /// The ingester's name in the ring.
         name: String,
         /// The ingester's error.
         error: StatusError,
     },
     /// Data that was derived from the rows, such as findings, cannot be removed.
-    #[error("remove the findings of the deleted profiles: {0}")]
+    #[error("cannot remove the findings of the deleted profiles: {0}")]
     Derived(StatusError),
     /// A block cannot be rewritten.
-    #[error("rewrite")]
+    #[error("cannot rewrite a block without the deleted rows")]
     Rewrite(#[from] MergeError),
     /// The catalog cannot be read.
-    #[error("catalog")]
+    #[error("cannot read or update the catalog")]
     Catalog(#[from] CatalogError),
     /// The tenant has too many unfinished deletes.
     #[error("{max} deletes of this tenant are not done yet: wait for them, or raise compactor.deletes-pending-max")]
@@ -120,7 +120,7 @@ pub enum DeleteError {
         max: usize,
     },
     /// Concurrent commits kept changing the blocks during the rewrite.
-    #[error("blocks were merged or removed under the rewrite too often")]
+    #[error("concurrent merges or removals kept changing the blocks that the delete was rewriting; it will be retried")]
     Contention,
 }
 

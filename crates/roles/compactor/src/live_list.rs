@@ -1,6 +1,7 @@
 //! Publishes a tenant's live blocks in a form that SQL engines can read (docs/design/shards.md#the-list-of-live-blocks).
 //!
-//! The list is a copy of one version of the catalog, so it never names a block together with its sources. No server reads it.
+//! The list is a copy of one version of the catalog, so it never contains both a merged block and its sources. The servers do not read the
+//! list.
 
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::{CatalogError, CatalogState};
@@ -9,9 +10,9 @@ use serde::Serialize;
 use tracing::warn;
 
 use crate::Compactor;
-use crate::agenda::CatalogFacts;
+use crate::agenda::CatalogSummary;
 
-/// One line of the list.
+/// One line of `live/blocks.json`, which describes one block.
 #[derive(Serialize)]
 struct Line {
     block: Ulid,
@@ -25,24 +26,26 @@ struct Line {
 }
 
 impl Compactor {
-    /// Writes the list unless this process has already written one with the same blocks. After a failure, the next round tries again.
-    pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, facts: &CatalogFacts) {
-        // An earlier release would not keep the list up to date after a rollback.
+    /// Writes the list of live blocks, unless this process has already written a list with the same blocks. After a failure, the next round
+    /// tries again.
+    pub(crate) async fn publish_live_blocks(&self, tenant: &TenantId, facts: &CatalogSummary) {
+        // Publish only for catalogs of format 2. With format 1, the cluster could be rolled back to a release that does not update the
+        // list.
         if !facts.is_format_2 || !self.deps.ownership.owns(tenant) || self.agenda.is_published(tenant, facts.digest) {
             return;
         }
-        // A full disk has its own alert.
+        // Do not log errors caused by a full disk, because a separate alert covers that case.
         if let Err(error) = self.write_list(tenant, facts.version).await
             && error.code() != ErrorCode::ResourceExhausted
         {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "the list of live blocks for SQL engines is written later");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot write the list of live blocks for SQL engines; this will be retried in the next round");
         }
     }
 
     async fn write_list(&self, tenant: &TenantId, version: u64) -> Result<(), CatalogError> {
-        let state = self.state_from(tenant, version).await?;
+        let state = self.state_at_least(tenant, version).await?;
         self.deps.bucket.put(&format!("tenants/{tenant}/live/blocks.json"), encode(&state).into()).await?;
-        self.agenda.set_published(tenant, Some(CatalogFacts::of(&self.deps.catalog, &state).digest));
+        self.agenda.set_published(tenant, Some(CatalogSummary::from_state(&self.deps.catalog, &state).digest));
         Ok(())
     }
 }
@@ -60,7 +63,7 @@ fn encode(state: &CatalogState) -> Vec<u8> {
             bytes: meta.bytes,
             catalog_version: state.version,
         };
-        serde_json::to_writer(&mut text, &line).expect("strings and numbers only");
+        serde_json::to_writer(&mut text, &line).expect("strings and numbers always serialise to JSON");
         text.push(b'\n');
     }
     text

@@ -1,7 +1,8 @@
-//! Closes the open marks that no ingester will close (docs/design/tenants.md#marks-that-are-lost-or-left-over).
+//! Closes leftover marks in the catalog, which no ingester will ever close (docs/design/tenants.md#marks-that-are-lost-or-left-over).
 //!
-//! An ingester opens a mark in a tenant's catalog while it holds rows that are not in blocks, so that queries know to ask it. A mark is
-//! left over if its ingester has left the ring. A repair of the catalog replaces all marks with one that sends queries to every ingester.
+//! An ingester opens a mark in a tenant's catalog while it holds rows that are not in blocks, so that queries are sent to it. A mark is
+//! left over if its ingester has left the ring. A repair of the catalog replaces all marks with a single mark that sends queries to every
+//! ingester.
 
 use flamelake_catalog::{CatalogError, CatalogState, Commit, OpenMark};
 use flamelake_model::TenantId;
@@ -11,7 +12,8 @@ use tracing::{info, warn};
 use crate::Compactor;
 
 impl Compactor {
-    /// Closes the leftover marks. Returns whether the mark of a repair had to stay open, so that the next round must try again.
+    /// Closes the tenant's leftover marks. Returns `true` if the mark that a catalog repair created had to stay open, so that the next
+    /// round must try again.
     pub(crate) async fn close_stray_marks(
         &self,
         tenant: &TenantId,
@@ -23,7 +25,8 @@ impl Compactor {
         for mark in &state.marks {
             match mark.ingester() {
                 Some(name) if members.iter().any(|member| member.name == name) => {}
-                // Only logs in the bucket have marks, and they are deleted only when blocks cover them.
+                // The ingester has left. Marks exist only for logs in the bucket, and a log is deleted only after its rows are in blocks,
+                // so an empty folder means that the mark can be closed.
                 Some(name) if self.deps.bucket.list(&format!("log/{name}/")).await?.is_empty() => {
                     close.push(mark.clone())
                 }
@@ -34,18 +37,18 @@ impl Compactor {
         }
         if !close.is_empty() {
             self.deps.catalog.commit(tenant, Commit::of_marks(&[], &close)).await?;
-            info!(%tenant, marks = close.len(), "marks without an ingester are closed");
+            info!(%tenant, marks = close.len(), "closed leftover catalog marks, so queries are no longer sent to ingesters that have no rows of the tenant");
         }
         Ok(is_unfinished)
     }
 
-    /// Has every ingester flush the tenant and open its lost marks again. Returns whether all have done so.
+    /// Makes every ingester flush the tenant and reopen the marks that were lost. Returns whether all ingesters succeeded.
     async fn collect_marks(&self, tenant: &TenantId) -> bool {
         let members = self.deps.ingesters.all_for_admin();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         let failed = members.iter().zip(flushed).find_map(|(member, outcome)| Some((&member.name, outcome.err()?)));
         if let Some((ingester, error)) = &failed {
-            warn!(%tenant, ingester, %error, "lost marks cannot be collected yet");
+            warn!(%tenant, ingester, %error, "an ingester failed to flush after a catalog repair; the tenant's queries go to all ingesters until a retry succeeds");
         }
         // An empty list means that this process has not read the ring yet, so it proves nothing.
         failed.is_none() && !members.is_empty()

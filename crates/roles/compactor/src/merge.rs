@@ -7,9 +7,9 @@
 //! - prefetched bytes of a few services,
 //! - encoded output that does not yet fill a part of an upload.
 //!
-//! A service with more rows than the limit is read in slices of whole series, which still become one partition while the writer has room
-//! for its profiles and sums. A series with more is split by time. Symbols are merged by content, and the block writer renumbers them in
-//! preorder.
+//! A service with more rows than the limit is read in slices of whole series. The slices still become one partition as long as the writer
+//! has memory for their profiles and sums. A single series above the limit is split by time. Symbols are merged by content, and the block
+//! writer renumbers them in preorder.
 //!
 //! A profile that is in several sources, because a retry reached two ingesters, is stored once. Duplicates have the same series and profile
 //! id.
@@ -37,7 +37,7 @@ use flamelake_symbols::{SymbolSource, SymbolTable};
 use futures::future::BoxFuture;
 
 use self::hourly::HourlySums;
-use self::results::Results;
+use self::results::ResultBlocks;
 use self::rows::RowsMerger;
 use self::slices::{join_slices, slices};
 use self::uploads::Uploads;
@@ -48,7 +48,7 @@ use crate::plan::Task;
 const SAMPLE_BYTES: u64 = 24;
 /// The memory per buffered sample that may have a span id and a trace id.
 const SAMPLE_WITH_IDS_BYTES: u64 = 72;
-/// Prefetched data may use `1 / AHEAD_SHARE` of the limit for rows.
+/// Prefetched data may use `1 / AHEAD_SHARE` of the memory limit for rows.
 const AHEAD_SHARE: u64 = 4;
 /// The block writer buffers some data until a partition ends. That data may use this many times the memory limit for rows.
 const JOINED_FACTOR: u64 = 3;
@@ -61,10 +61,10 @@ const PROFILE_BYTES: u64 = 80;
 #[derive(Debug)]
 pub(crate) struct MergeOutput {
     pub(crate) blocks: Vec<MergedBlock>,
-    pub(crate) counts: Counts,
+    pub(crate) counts: MergeCounts,
 }
 
-/// A block of which only the full parts of the large files have been uploaded so far.
+/// A merged block whose upload is not finished: only the full multipart parts of its large files are stored so far.
 #[derive(Debug)]
 pub(crate) struct MergedBlock {
     pub(crate) block: FinishedBlock,
@@ -72,16 +72,16 @@ pub(crate) struct MergedBlock {
 }
 
 impl MergedBlock {
-    /// Uploads the rest. The block is complete once this succeeds.
+    /// Uploads the remaining data of all files. The block is complete once this succeeds.
     pub(crate) async fn upload(self) -> Result<Arc<BlockMeta>, MergeError> {
         self.uploads.finish(&self.block).await?;
         Ok(Arc::new(self.block.meta))
     }
 }
 
-/// Counts of the rows read from the sources.
+/// Counts of the rows that a merge read from its source blocks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Counts {
+pub(crate) struct MergeCounts {
     pub(crate) profiles: u64,
     pub(crate) samples: u64,
     /// Profiles that were dropped because an earlier source has them too.
@@ -91,13 +91,13 @@ pub(crate) struct Counts {
     pub(crate) deleted_samples: u64,
 }
 
-/// One partition of one source.
+/// One partition of one source block of a merge.
 #[derive(Debug)]
 struct Input {
-    /// The index of the source's reader.
+    /// The index of the source block in the list of readers.
     source: usize,
     part: u16,
-    /// Maps its stack ids to ids in the merged symbols. `None` if they are unchanged.
+    /// Maps the partition's stack ids to ids in the merged symbols. `None` if the ids are unchanged.
     stacks: Option<Vec<u32>>,
     /// The memory per buffered sample of this partition.
     sample_bytes: u64,
@@ -110,11 +110,11 @@ impl Input {
     }
 }
 
-/// One series of the result.
+/// One series of the merged block, with the location and size of its rows in the source blocks.
 #[derive(Clone, Debug, Default)]
 struct MergedSeries {
     labels: Labels,
-    /// Where its rows come from: pairs of input index and series id in that input.
+    /// The sources of the series' rows, as pairs of an input index and the series id in that input.
     from: Vec<(usize, u32)>,
     bytes: u64,
     profiles: u64,
@@ -122,16 +122,16 @@ struct MergedSeries {
     filter: RowFilter,
 }
 
-/// The sorted ids of some profiles, by the labels of their series.
+/// A set of profiles: for the labels of each series, the sorted profile ids.
 pub type ProfilesBySeries = BTreeMap<Labels, Arc<[ProfileId]>>;
 
 /// Which rows a merge writes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum KeptRows<'a> {
     All,
-    /// Those that a delete does not match.
+    /// The rows that do not match a delete.
     Undeleted(&'a DeletePredicate),
-    /// Those that a restore has found missing.
+    /// Only the listed profiles. A restore uses this for the profiles that the live data lacks.
     Listed(&'a ProfilesBySeries),
 }
 
@@ -171,12 +171,12 @@ fn row_samples(row: &ProfileRow) -> u64 {
 /// The sources and parameters of a merge.
 #[derive(Debug)]
 pub(crate) struct MergeJob<'a> {
-    /// One id for each of the task's results.
+    /// One block id for each block that the task writes.
     pub(crate) ulids: &'a [Ulid],
     pub(crate) task: &'a Task,
-    /// Whether all members read blocks of version 2. If not, the result must be readable by every release.
+    /// Whether all members of the cluster can read blocks of version 2. If not, the result must be readable by every release.
     pub(crate) is_format_2: bool,
-    /// The limit for the rows held in memory.
+    /// Maximum size of the rows held in memory.
     pub(crate) rows_bytes_max: u64,
     pub(crate) kept: KeptRows<'a>,
 }
@@ -209,7 +209,7 @@ async fn encode(
     tenant: &TenantId,
     job: MergeJob<'_>,
     uploads: &mut BTreeMap<Ulid, Uploads>,
-) -> Result<(Vec<FinishedBlock>, Counts), MergeError> {
+) -> Result<(Vec<FinishedBlock>, MergeCounts), MergeError> {
     let MergeJob { ulids, task, is_format_2, rows_bytes_max, kept } = job;
     let open = |block: Ulid| async move {
         BlockReader::open(bucket.clone(), tenant, block).await.map_err(|source| MergeError::Read { block, source })
@@ -218,8 +218,8 @@ async fn encode(
     for some in task.job.blocks.chunks(OPENS_AT_ONCE) {
         readers.extend(futures::future::try_join_all(some.iter().copied().map(open)).await?);
     }
-    let mut results = Results::new(&readers, task, ulids, is_format_2)?;
-    let mut counts = Counts::default();
+    let mut results = ResultBlocks::new(&readers, task, ulids, is_format_2)?;
+    let mut counts = MergeCounts::default();
     let ahead_bytes_max = rows_bytes_max / AHEAD_SHARE;
     for run in ahead::runs(&readers, inputs_by_service(&readers).await?, ahead_bytes_max)? {
         // The prefetched bytes stay in memory for as long as this guard exists.
@@ -234,14 +234,15 @@ async fn encode(
             // Hourly sums get half of the memory, and the rows from which they are made get the other half.
             let slice_bytes_max = if sums.is_some() { rows_bytes_max / 2 } else { rows_bytes_max };
             let slices = slices(&readers, &inputs, series, slice_bytes_max).await?;
-            // Hourly sums are collected across slices anyway.
+            // Slices are not joined for hourly sums, because the sums already accumulate across slices.
             let joined_bytes_max = if sums.is_some() { 0 } else { rows_bytes_max.saturating_mul(JOINED_FACTOR) };
             let merger = RowsMerger::new(&readers, &inputs, rows_bytes_max);
             let mut partitions = join_slices(slices, joined_bytes_max).into_iter();
             while let Some(slices) = partitions.next() {
                 for (at, period) in results.targets(&service, slices[0].period)? {
                     let Some(uploads) = uploads.get_mut(&ulids[at]) else { continue };
-                    // Symbols are written before the rows. With several slices, an extra pass must find out which stacks they use.
+                    // Symbols are written before the rows. With several slices, an extra pass must first find the stacks that the slices
+                    // use.
                     let mut used = match slices.len() {
                         1 => None,
                         _ => Some(merger.find_used_stacks(&slices, period, &*symbols).await?),
@@ -341,7 +342,7 @@ async fn all_series(
             one.samples += samples;
         }
     }
-    // Rows are only left out when one block is rewritten.
+    // Using the first reader is correct, because rows are only filtered when a single block is rewritten.
     let filter = |labels: &Labels| kept.to_filter(readers[0].meta(), labels);
     Ok(merged.into_iter().map(|(labels, one)| MergedSeries { filter: filter(&labels), labels, ..one }).collect())
 }

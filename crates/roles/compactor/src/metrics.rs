@@ -3,7 +3,7 @@
 use flamelake_runtime::metrics::exponential;
 use prometheus::IntCounter;
 
-use crate::merge::Counts;
+use crate::merge::MergeCounts;
 
 flamelake_runtime::metrics! {
     pub(crate) struct Metrics {
@@ -45,16 +45,16 @@ flamelake_runtime::metrics! {
 
 impl Metrics {
     /// Records `now_ns` as the end of a successful round of `work`, unless the count of failures has risen above `failures_before`.
-    pub(crate) fn round_ended(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
+    pub(crate) fn record_round_end(&self, work: &str, failures_before: u64, failures: &IntCounter, now_ns: i64) {
         if failures.get() == failures_before {
             self.last_round.with_label_values(&[work]).set(now_ns / 1_000_000_000);
         }
     }
 
     /// Counts one committed merge.
-    pub(crate) fn merged(&self, level: u32, counts: &Counts, bytes_in: u64, bytes_out: u64) {
+    pub(crate) fn record_merge(&self, level: u32, counts: &MergeCounts, bytes_in: u64, bytes_out: u64) {
         self.merges_total.with_label_values(&[&level.to_string()]).inc();
-        let Counts { profiles, samples, duplicates, .. } = *counts;
+        let MergeCounts { profiles, samples, duplicates, .. } = *counts;
         for (kind, rows) in [("profile", profiles), ("sample", samples), ("duplicate", duplicates)] {
             self.merged_rows_total.with_label_values(&[kind]).inc_by(rows);
         }

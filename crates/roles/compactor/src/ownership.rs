@@ -1,4 +1,4 @@
-//! Decides which process works for which tenant. If two processes both own a tenant, work is duplicated but no data is lost.
+//! Decides which compactor works for which tenant. If two processes both own a tenant, work is duplicated but no data is lost.
 
 use std::fmt::Debug;
 
@@ -9,7 +9,7 @@ pub trait Ownership: Debug + Send + Sync {
     /// Whether this process owns the tenant now. Called before each merge.
     fn owns(&self, tenant: &TenantId) -> bool;
 
-    /// Whether no compactor may work for the tenant now, not even on shared merges.
+    /// Whether all compactors are currently forbidden to work for the tenant, including on shared merges.
     fn is_barred(&self, _tenant: &TenantId) -> bool {
         false
     }
@@ -19,7 +19,8 @@ pub trait Ownership: Debug + Send + Sync {
         None
     }
 
-    /// Whether this process can own tenants yet. The first rounds wait for that, because the next ones may be much later.
+    /// Whether this process is ready to own tenants. The first rounds wait until it is, because a round that runs too early does nothing
+    /// and the next round may be much later.
     fn is_ready(&self) -> bool {
         true
     }

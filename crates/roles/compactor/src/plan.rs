@@ -18,13 +18,13 @@ pub(crate) use self::shards::next_change_ns;
 pub use self::shards::plan_shards;
 use crate::CompactorConfig;
 
-/// A job may have one partition per this many bytes of its size limit. The files of a small partition are tiny, but its metadata stays in
-/// memory during the whole merge.
+/// A job may have one partition per `PARTITION_BYTES` of its size limit. Partitions need a limit of their own: the files of a small
+/// partition are tiny, but its metadata stays in memory during the whole merge.
 const PARTITION_BYTES: u64 = 1024;
-/// The number of partitions that a job may have with any budget.
+/// The lower bound for the limit on partitions per job, however small the memory budget is.
 const PARTITIONS_MIN: u64 = 1024;
-/// A merged block of a whole day counts as large above `1 / RESTING_SHARE` of a job's size limit. A large block *rests*: it is not merged
-/// again for the length of one short window.
+/// A merged block of a whole day counts as large above `1 / RESTING_SHARE` of a job's size limit. A large block *rests* after it was
+/// written: it is not merged again for the length of one level-1 window.
 const RESTING_SHARE: u64 = 16;
 
 /// A set of blocks to merge into one.
@@ -36,20 +36,21 @@ pub struct Job {
     pub blocks: Vec<Ulid>,
 }
 
-/// A job, together with how its result is divided and which compactor runs it.
+/// A merge job, together with how its result is divided into blocks and which compactor runs it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Task {
-    /// The sources, which all belong to one shard. A split or a cut can have a single one.
+    /// The source blocks, which all belong to one shard, and the level of the result. A task that splits or cuts may have a single source.
     pub job: Job,
-    /// The job writes 2 to the power of this many blocks, one for each part of its shard.
+    /// The job splits its shard into `2^split_bits` smaller shards, and writes one block for each.
     pub split_bits: u8,
-    /// The times in Unix nanoseconds at which a further result begins, ascending. A job with cuts does not split its shard.
+    /// The times at which the result is cut into separate blocks, in Unix nanoseconds and ascending order. A job with cuts does not split
+    /// its shard.
     pub cuts: Vec<i64>,
     /// Whether the last result belongs to a day that is not complete, and so gets level 1.
     pub ends_in_open_day: bool,
-    /// Modulo the number of compactors, this says which of them runs the job.
+    /// Selects the compactor that runs the job: its index is `lane` modulo the number of compactors.
     pub lane: usize,
-    /// If set, the only source becomes hourly sums that keep these labels.
+    /// If set, the task converts its single source block into hourly sums that keep these labels.
     pub hourly_labels: Option<Vec<String>>,
 }
 
@@ -70,18 +71,19 @@ pub struct PlanLimits {
     pub blocks_max: usize,
     /// Maximum total file size of a job's blocks.
     pub bytes_max: u64,
-    /// A window with more services is divided into shards.
+    /// Maximum number of services per block. A window with more services is divided into shards.
     pub services_max: usize,
-    /// Whether all members read blocks that are cut by time.
+    /// Whether all members of the cluster can read blocks that are cut by time.
     pub may_cut: bool,
-    /// The tenant's retention in nanoseconds, unless it keeps its profiles for ever.
+    /// The tenant's retention in nanoseconds. `None` if its profiles are kept for ever.
     pub retention_ns: Option<i64>,
 }
 
 impl PlanLimits {
     /// Maximum number of partitions in the sources of a job.
     fn partitions_max(&self) -> usize {
-        // Allow at most half of what a block can have, because a partition that does not fit into memory is written as several.
+        // Allow at most half of the partitions that a block can have, because a partition that does not fit into memory is written as
+        // several.
         (self.bytes_max / PARTITION_BYTES).clamp(PARTITIONS_MIN, PARTITIONS_MAX as u64 / 2) as usize
     }
 
@@ -154,8 +156,8 @@ pub(crate) fn next_completion_ns<'a>(
     blocks.into_iter().flat_map(completions).filter(|at_ns| *at_ns > now_ns).min().unwrap_or(i64::MAX)
 }
 
-/// Returns the time until which a large block of a day is not merged again, or `None` for other blocks. Without this pause, a trickle of
-/// late profiles would have it rewritten in every round.
+/// Returns the time until which a large block of a day is not merged again, or `None` for other blocks. Without this pause, a few late
+/// profiles could cause the large block to be rewritten in every round.
 fn rest_ends_ns(block: &BlockMeta, limits: &PlanLimits) -> Option<i64> {
     let written_ns = i64::try_from(block.ulid.timestamp_ms()).unwrap_or(0).saturating_mul(1_000_000);
     let rests = block.level >= 2 && !block.is_split && block.bytes > limits.bytes_max / RESTING_SHARE;
@@ -178,7 +180,7 @@ fn groups(candidates: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
             bytes = block.bytes;
             partitions = block.partition_count();
         }
-        out.last_mut().expect("pushed above if there was none").push(block.ulid);
+        out.last_mut().expect("a group was pushed above if the list was empty").push(block.ulid);
     }
     out
 }

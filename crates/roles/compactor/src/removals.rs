@@ -8,8 +8,9 @@ use futures::future::join_all;
 
 use crate::Compactor;
 
-/// Describes the blocks for such a notification. Hourly sums are left out, because their profiles were counted when they became sums.
-pub(crate) fn list_leaving<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Vec<LeavingBlock> {
+/// Describes blocks for a notification of the usage accounting. Blocks of hourly sums are left out, because their profiles were counted
+/// when they became sums.
+pub(crate) fn describe_blocks_to_remove<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Vec<LeavingBlock> {
     let describe = |meta: &BlockMeta| LeavingBlock {
         id: meta.ulid.0,
         min_time_ns: meta.min_time_ns,

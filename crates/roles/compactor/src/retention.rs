@@ -1,6 +1,7 @@
 //! Removes blocks that have been past their tenant's retention for the grace period (docs/design/catalog.md#retention).
 //!
-//! Queries hide expired rows by themselves. So a block simply stays live during its grace, and there is nothing to undo.
+//! Queries filter out expired rows themselves. So a block simply stays live during its grace period, and raising the retention needs no
+//! undo step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -16,67 +17,74 @@ use flamelake_object_storage::FreeSpace;
 use tracing::{info, warn};
 
 use crate::Compactor;
-use crate::agenda::CatalogFacts;
-use crate::removals::list_leaving;
+use crate::agenda::CatalogSummary;
+use crate::removals::describe_blocks_to_remove;
 
-/// Operators are alerted if more than `1 / SUDDEN_SHARE` of a tenant's history expires at once. Time counts, not bytes, because a year of
-/// hourly sums can be smaller than a day of profiles.
+/// Operators are alerted if more than `1 / SUDDEN_SHARE` of a tenant's history expires at once. The share is measured in time, not in
+/// bytes, because a year of hourly sums can be smaller than a day of profiles.
 const SUDDEN_SHARE: u32 = 10;
-/// They are also alerted of any loss above this. It is longer than a block, so the ordinary expiry of one never reaches it.
+/// Operators are also alerted if more than this length of history expires at once. No block spans this much time, so normal expiry never
+/// triggers the alert.
 const SUDDEN_SPAN: Duration = Duration::from_secs(14 * 24 * 3600);
 
-/// What retention found for one tenant.
+/// The result of a retention check for one tenant.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Expiry {
+pub(crate) struct RetentionReport {
     /// Size of the expired blocks that are still in their grace period.
     pub(crate) waiting_bytes: u64,
-    /// Whether much of the history has expired at once.
+    /// Whether a large part of the tenant's history has expired at once, which may indicate a wrong retention or clock.
     pub(crate) is_sudden: bool,
 }
 
 impl Compactor {
-    /// Whether any block is past the current retention. This needs no request, so every round notices a changed retention.
-    pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogFacts) -> bool {
+    /// Whether any block is past the current retention. The check sends no request to the bucket, so it runs in every round and notices a
+    /// changed retention.
+    pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogSummary) -> bool {
         let limits = self.deps.limits.for_tenant(tenant);
         let now_ns = self.deps.clock.unix_nanos();
         let ages = [(facts.oldest_ns, limits.whole_retention()), (facts.oldest_single_ns, limits.retention_period)];
-        ages.into_iter()
-            .any(|(time_ns, retention)| time_ns.is_some_and(|time_ns| overdue(time_ns, retention, now_ns).is_some()))
+        ages.into_iter().any(|(time_ns, retention)| {
+            time_ns.is_some_and(|time_ns| time_past_retention(time_ns, retention, now_ns).is_some())
+        })
     }
 
     pub(crate) async fn apply_retention(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
-    ) -> Result<Expiry, CatalogError> {
+    ) -> Result<RetentionReport, CatalogError> {
         let retention = self.deps.limits.for_tenant(tenant).whole_retention();
         let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
-        let (due, expiry) = self.observe_age(tenant, state, GraceCondition::Expired, retention, self.grace()).await?;
-        let leaving = list_leaving(due.iter().map(|block| &*state.blocks[block]));
+        let (due, expiry) =
+            self.find_overdue_blocks(tenant, state, GraceCondition::Expired, retention, self.grace_period()).await?;
+        let leaving = describe_blocks_to_remove(due.iter().map(|block| &*state.blocks[block]));
         let removed = if is_disk_full { self.evict(tenant, &due).await } else { self.remove(tenant, due).await };
         self.end_removal(tenant, &leaving).await;
         self.metrics.blocks_expired_total.inc_by(removed? as u64);
         Ok(expiry)
     }
 
-    /// How long a block stays after it has passed a retention. A nearly full disk cannot wait.
-    pub(crate) fn grace(&self) -> Duration {
+    /// Returns how long a block stays after it has passed its retention. The grace period is zero if the disk is nearly full.
+    pub(crate) fn grace_period(&self) -> Duration {
         if self.deps.bucket.free_space() < FreeSpace::Enough { Duration::ZERO } else { self.config.retention_grace }
     }
 
-    /// Returns the blocks that have been older than `retention` throughout `grace`, the oldest first, and announces their removal.
-    pub(crate) async fn observe_age(
+    /// Returns the blocks that have been older than `retention` for the whole `grace` period, oldest first. It also notifies the usage
+    /// accounting that they are about to be removed.
+    pub(crate) async fn find_overdue_blocks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         condition: GraceCondition,
         retention: Duration,
         grace: Duration,
-    ) -> Result<(Vec<Ulid>, Expiry), CatalogError> {
+    ) -> Result<(Vec<Ulid>, RetentionReport), CatalogError> {
         let now_ns = self.deps.clock.unix_nanos();
-        // A block that ages normally is noticed within a round. A retention of minutes is suspicious however the blocks got there.
+        // Normal expiry is noticed within one round, so a block that is more overdue expired suddenly. An implausibly short retention
+        // always counts as sudden.
         let is_sudden = |overdue| retention < RETENTION_PLAUSIBLE_MIN || overdue > 2 * self.config.cleanup_interval;
-        let expired = |meta: &BlockMeta| Some((meta.ulid, is_sudden(overdue(meta.max_time_ns, retention, now_ns)?)));
+        let expired =
+            |meta: &BlockMeta| Some((meta.ulid, is_sudden(time_past_retention(meta.max_time_ns, retention, now_ns)?)));
         let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GraceCondition::Expired);
         let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();
@@ -85,8 +93,11 @@ impl Compactor {
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);
         due.sort_by_key(|block| state.blocks[block].max_time_ns);
-        self.begin_removal(tenant, &list_leaving(due.iter().map(|block| &*state.blocks[block]))).await;
-        Ok((due, Expiry { waiting_bytes: waiting.iter().map(|block| state.blocks[block].bytes).sum(), is_sudden }))
+        self.begin_removal(tenant, &describe_blocks_to_remove(due.iter().map(|block| &*state.blocks[block]))).await;
+        Ok((
+            due,
+            RetentionReport { waiting_bytes: waiting.iter().map(|block| state.blocks[block].bytes).sum(), is_sudden },
+        ))
     }
 
     async fn remove(&self, tenant: &TenantId, due: Vec<Ulid>) -> Result<usize, CatalogError> {
@@ -97,7 +108,7 @@ impl Compactor {
         let commit = Commit { remove: due, reason: Some(RemovalReason::Expired), ..Commit::default() };
         // The commit fails if a merge has consumed one of the blocks meanwhile. The next round then checks again.
         let CommitOutcome::Committed(_) = self.deps.catalog.commit(tenant, commit).await? else { return Ok(0) };
-        info!(%tenant, blocks, "blocks past their retention removed");
+        info!(%tenant, blocks, "removed blocks that are past their retention");
         Ok(blocks)
     }
 
@@ -110,13 +121,13 @@ impl Compactor {
 }
 
 /// How long ago the block's newest row passed the retention, or `None` if it has not. A retention of 0 means that data is kept for ever.
-pub(crate) fn overdue(newest_ns: i64, retention: Duration, now_ns: i64) -> Option<Duration> {
+pub(crate) fn time_past_retention(newest_ns: i64, retention: Duration, now_ns: i64) -> Option<Duration> {
     let retention_ns = i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0)?;
     let overdue_ns = now_ns.saturating_sub(retention_ns).saturating_sub(newest_ns);
     u64::try_from(overdue_ns).ok().filter(|ns| *ns > 0).map(Duration::from_nanos)
 }
 
-/// The length of the whole hours that any of the blocks reaches into.
+/// Returns the total length of the whole hours that overlap at least one of the blocks.
 fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
     let hour = |ns: i64| ns.div_euclid(HOUR_MS * 1_000_000);
     let mut ranges =
@@ -132,8 +143,8 @@ fn span<'a>(blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Duration {
     Duration::from_secs(hours * 3600)
 }
 
-/// Warns in every round of the grace period, so that the newest server logs always say how much time is left. `blocks` are all to which
-/// the retention applies.
+/// Logs a warning and returns `true` if a large part of the history has expired at once. The warning repeats in every round of the grace
+/// period, so that the newest server logs show how much time is left. `blocks` are all blocks to which the retention applies.
 fn warn_if_sudden(
     tenant: &TenantId,
     blocks: &[&BlockMeta],

@@ -20,7 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 
 use crate::active_merges::ActiveMerges;
-use crate::agenda::{Agenda, CatalogFacts};
+use crate::agenda::{Agenda, CatalogSummary};
 use crate::config::{CompactorConfig, TENANTS_AT_ONCE};
 use crate::metrics::Metrics;
 use crate::ownership::Ownership;
@@ -60,7 +60,7 @@ pub struct Compactor {
     pub(crate) config: CompactorConfig,
     pub(crate) deps: CompactorDeps,
     pub(crate) metrics: Metrics,
-    /// What deletes must remove besides rows.
+    /// Data derived from profiles, such as findings and usage. Deletes erase it too, and it is notified when blocks are removed.
     pub(crate) derived: Vec<Arc<dyn DerivedData>>,
     /// Maximum size of the data of all tenants together.
     pub(crate) stored_bytes_max: Option<u64>,
@@ -74,8 +74,8 @@ pub struct Compactor {
     pub(crate) active_merges: ActiveMerges,
     pub(crate) agenda: Agenda,
     pub(crate) shared: SharedTenants,
-    /// Limits the merges that run at the same time. It is fair, so tenants take turns.
-    pub(crate) merge_shares: Semaphore,
+    /// Limits the number of concurrent merges. The semaphore is fair, so tenants take turns.
+    pub(crate) merge_permits: Semaphore,
 }
 
 impl Compactor {
@@ -84,7 +84,7 @@ impl Compactor {
         let metrics = Metrics::register(&deps.registry);
         Self {
             agenda: Agenda::new(&config, deps.limits.lives()),
-            merge_shares: Semaphore::new(config.merge_shares()),
+            merge_permits: Semaphore::new(config.merge_permits()),
             config,
             deps,
             metrics,
@@ -99,14 +99,15 @@ impl Compactor {
         }
     }
 
-    /// Makes deletes remove the matching part of `data` too.
+    /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
     pub fn erasing(mut self, data: Arc<dyn DerivedData>) -> Self {
         self.derived.push(data);
         self
     }
 
-    /// Destroys the oldest blocks whenever the data of all tenants is larger than `bytes_max`. The process must own all tenants.
+    /// Sets a limit for the total size of all tenants' data. Above `bytes_max`, the oldest blocks are destroyed. The process must own all
+    /// tenants.
     #[must_use]
     pub fn keeping_below(mut self, bytes_max: Option<u64>) -> Self {
         self.stored_bytes_max = bytes_max;
@@ -156,7 +157,7 @@ impl Compactor {
             biased;
             () = stop.cancelled() => {}
             () = cleaning => {}
-            () = self.keep_size() => {}
+            () = self.enforce_size_limit() => {}
             () = deleting => {}
             () = merging => {}
         }
@@ -172,18 +173,18 @@ impl Compactor {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(
                     error = &error as &dyn std::error::Error,
-                    "tenants cannot be listed; cleanup is tried again later"
+                    "cannot list the tenants; the cleanup will be retried in the next round"
                 );
                 return;
             }
         };
-        let findings = Mutex::new(Findings::default());
+        let findings = Mutex::new(CleanupTotals::default());
         let sums = &findings;
         stream::iter(tenants)
             .for_each_concurrent(TENANTS_AT_ONCE, |tenant| async move {
                 if let Err(error) = self.clean(&tenant, sums).await {
                     self.metrics.cleanup_failures_total.inc();
-                    warn!(%tenant, error = &error as &dyn std::error::Error, "cleanup failed; it is tried again later");
+                    warn!(%tenant, error = &error as &dyn std::error::Error, "the cleanup of the tenant failed; it will be retried in the next round");
                 }
             })
             .await;
@@ -192,14 +193,14 @@ impl Compactor {
         self.metrics.expired_bytes.set(i64::try_from(findings.expired_bytes).unwrap_or(i64::MAX));
         self.metrics.sudden_expiries.set(findings.sudden_expiries);
         // Update the gauges here too. If merging falls behind, its round ends late, just when the gauges matter most.
-        self.count_blocks();
+        self.update_block_gauges();
         let now_ns = self.deps.clock.unix_nanos();
-        self.metrics.round_ended("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
+        self.metrics.record_round_end("cleanup", failures, &self.metrics.cleanup_failures_total, now_ns);
     }
 
-    /// Does the cleanup that is due. While a block is in a grace period, its condition is checked in every round, so the agenda never
-    /// makes a grace period count time in which the block was not observed.
-    async fn clean(&self, tenant: &TenantId, findings: &Mutex<Findings>) -> Result<(), CatalogError> {
+    /// Runs the retention and the sweep of one tenant, if they are due. While a block is in a grace period, it is checked in every round,
+    /// so the grace period never includes time in which the agenda skipped the check.
+    async fn clean(&self, tenant: &TenantId, findings: &Mutex<CleanupTotals>) -> Result<(), CatalogError> {
         // Only the owner cleans up, so that each destroyed block is logged once.
         if !self.deps.ownership.owns(tenant) {
             self.deps.catalog.stop_observing(tenant);
@@ -208,19 +209,19 @@ impl Compactor {
         }
         let facts = self.facts(tenant).await?;
         self.metrics.cleanups_total.inc();
-        if !self.agenda.is_retained(tenant) || self.has_expired_block(tenant, &facts) {
-            self.agenda.set_retained(tenant, false);
+        if !self.agenda.is_retention_idle(tenant) || self.has_expired_block(tenant, &facts) {
+            self.agenda.set_retention_idle(tenant, false);
             // An older state is good enough: whether a block has expired depends on that block alone, and its removal is a commit.
-            let state = self.state_from(tenant, facts.version).await?;
+            let state = self.state_at_least(tenant, facts.version).await?;
             let expiry = self.apply_retention(tenant, &state).await?;
-            let of_singles = self.observe_single_profiles(tenant, &state).await?;
+            let of_singles = self.find_summable_blocks(tenant, &state).await?;
             if let Err(error) = Box::pin(self.sum_on_full_disk(tenant)).await {
                 self.metrics.cleanup_failures_total.inc();
                 warn!(%tenant, error = &error as &dyn std::error::Error, "hourly sums cannot be written on the nearly full disk: free some space, or enlarge the disk");
             }
             let waits = [GraceCondition::Expired, GraceCondition::Summable]
                 .map(|condition| self.deps.catalog.is_observing(tenant, condition));
-            self.agenda.set_retained(tenant, !waits.contains(&true));
+            self.agenda.set_retention_idle(tenant, !waits.contains(&true));
             let mut findings = findings.lock();
             findings.expired_bytes += expiry.waiting_bytes + of_singles.waiting_bytes;
             findings.sudden_expiries += i64::from(expiry.is_sudden || of_singles.is_sudden);
@@ -234,7 +235,7 @@ impl Compactor {
         Ok(())
     }
 
-    async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogFacts) -> Result<bool, CatalogError> {
+    async fn needs_sweep(&self, tenant: &TenantId, facts: &CatalogSummary) -> Result<bool, CatalogError> {
         let now = self.deps.clock.monotonic();
         if self.agenda.is_sweep_due(tenant, now, self.now_ms())
             || self.deps.catalog.is_observing(tenant, GraceCondition::Unlisted)
@@ -250,12 +251,13 @@ impl Compactor {
             self.agenda.require_sweep(tenant);
             return Ok(true);
         }
-        self.agenda.existence_checked(tenant, now);
+        self.agenda.record_existence_check(tenant, now);
         Ok(false)
     }
 
-    /// Sweeps a tenant, and returns the number of blocks that are kept for an operator.
-    async fn sweep(&self, tenant: &TenantId, before: &CatalogFacts) -> Result<usize, CatalogError> {
+    /// Deletes the tenant's unused files. Returns the number of blocks that cannot safely be deleted or made live, and need an operator's
+    /// decision.
+    async fn sweep(&self, tenant: &TenantId, before: &CatalogSummary) -> Result<usize, CatalogError> {
         // The list of live blocks for SQL engines must stop naming a block before its files are destroyed. Write it again even if this
         // process has already done so, because a former owner may have overwritten it with an older one.
         if before.destruction_ms.is_some_and(|at_ms| at_ms <= self.now_ms()) {
@@ -263,15 +265,15 @@ impl Compactor {
             self.publish_live_blocks(tenant, before).await;
         }
         let report = self.deps.catalog.sweep(tenant).await?;
-        let state = self.state_from(tenant, before.version).await?;
+        let state = self.state_at_least(tenant, before.version).await?;
         if state.version != before.version {
-            self.note(tenant, &state);
+            self.record_state(tenant, &state);
         }
-        self.agenda.swept(tenant, state.version, self.deps.clock.monotonic());
+        self.agenda.record_sweep(tenant, state.version, self.deps.clock.monotonic());
         for (meta, delete) in &report.to_rewrite {
             if let Err(error) = self.rewrite_unlisted(tenant, meta, *delete).await {
                 self.metrics.delete_failures_total.inc();
-                warn!(%tenant, block = %meta.ulid, error = &error as &dyn std::error::Error, "an unlisted block is rewritten later");
+                warn!(%tenant, block = %meta.ulid, error = &error as &dyn std::error::Error, "cannot remove deleted rows from a block that is not listed in the catalog; this will be retried");
             }
         }
         let ingesters = self.deps.ingesters.all_for_admin();
@@ -279,7 +281,7 @@ impl Compactor {
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
             let retention = self.deps.limits.for_tenant(tenant).whole_retention();
-            // Profiles can be dated a little ahead, which the grace period covers.
+            // Add the grace period as a margin, because the timestamps of profiles can be slightly in the future.
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);
             let expired_ms = if retention.is_zero() { i64::MIN } else { self.now_ms().saturating_sub(age_ms) };
@@ -292,9 +294,9 @@ impl Compactor {
     }
 }
 
-/// What a round of cleanup found, summed over the tenants.
+/// The totals of one round of cleanup over all tenants, for the gauges.
 #[derive(Debug, Default)]
-struct Findings {
+struct CleanupTotals {
     blocks_kept: usize,
     expired_bytes: u64,
     sudden_expiries: i64,

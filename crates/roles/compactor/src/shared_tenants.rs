@@ -1,4 +1,4 @@
-//! What this process knows about the tenants whose merges all compactors share.
+//! Tracks the shared tenants: large tenants whose merges are divided among all compactors.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,12 +9,12 @@ use parking_lot::Mutex;
 
 /// The tenants whose owner has asked the other compactors for help, with a notice in the bucket.
 #[derive(Debug, Default)]
-pub(crate) struct SharedTenants(pub(crate) Mutex<BTreeMap<TenantId, Option<Wait>>>);
+pub(crate) struct SharedTenants(pub(crate) Mutex<BTreeMap<TenantId, Option<TakeoverTimer>>>);
 
-/// Tracks how long the first job of the plan has been waiting for another compactor, so that this one can take it over. The job is
+/// Tracks how long the first job of the plan has been waiting for another compactor, so that this process can take the job over. The job is
 /// identified by its first block.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Wait {
+pub(crate) struct TakeoverTimer {
     pub(crate) first_block: Ulid,
     pub(crate) since: Duration,
 }

@@ -1,7 +1,7 @@
 //! Shares the merges of a large tenant among all compactors (docs/design/shards.md#which-compactor-merges).
 //!
-//! The owner of the tenant puts a notice into the bucket, so that the others need not watch every catalog. All of this only divides work:
-//! if two processes run the same job, the catalog accepts one result.
+//! The owner of the tenant puts a notice (an empty marker object) into the bucket, so that the other compactors need not poll every
+//! catalog. Sharing only divides the work: if two processes run the same job, the catalog accepts just one result.
 
 use bytes::Bytes;
 use flamelake_catalog::{CatalogError, CatalogState};
@@ -9,14 +9,14 @@ use flamelake_model::TenantId;
 
 use crate::Compactor;
 use crate::plan::Task;
-use crate::shared_tenants::Wait;
+use crate::shared_tenants::TakeoverTimer;
 
 const FOLDER: &str = "shared-merges/";
-/// A tenant without shards is shared only if its backlog would fill this many jobs.
+/// The merges of a tenant without shards are shared only if its backlog would fill at least this many jobs.
 const BACKLOG_JOBS: usize = 4;
 
 impl Compactor {
-    /// Reads the notices, and returns their tenants. A compactor that works alone sends no request.
+    /// Lists the notices in the bucket, and returns the tenants whose merges are shared. A compactor that works alone sends no request.
     pub(crate) async fn list_shared_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let notices =
             if self.deps.ownership.seat().is_some() { self.deps.bucket.list(FOLDER).await? } else { Vec::new() };
@@ -28,16 +28,16 @@ impl Compactor {
     }
 
     /// Whether this process may merge blocks of the tenant now.
-    pub(crate) fn merges_for(&self, tenant: &TenantId) -> bool {
+    pub(crate) fn may_merge(&self, tenant: &TenantId) -> bool {
         self.deps.ownership.owns(tenant)
             || (self.shared.contains(tenant)
                 && self.deps.ownership.seat().is_some()
                 && !self.deps.ownership.is_barred(tenant))
     }
 
-    /// Writes the tenant's notice when there is work for several compactors, and removes it when all work is done. Only the owner does
-    /// this.
-    pub(crate) async fn update_notice(
+    /// Writes the tenant's notice when there is enough work for several compactors, and removes the notice when all work is done. Does
+    /// nothing unless this process owns the tenant.
+    pub(crate) async fn update_sharing_notice(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
@@ -62,7 +62,7 @@ impl Compactor {
     }
 
     /// Returns the first of the tasks that this process should run.
-    pub(crate) fn own_task(&self, tenant: &TenantId, mut tasks: Vec<Task>) -> Option<Task> {
+    pub(crate) fn pick_own_task(&self, tenant: &TenantId, mut tasks: Vec<Task>) -> Option<Task> {
         let mut shared = self.shared.0.lock();
         let (Some(wait), Some(seat)) = (shared.get_mut(tenant), self.deps.ownership.seat()) else {
             return tasks.into_iter().next();
@@ -70,13 +70,14 @@ impl Compactor {
         if let Some(at) = tasks.iter().position(|task| task.lane % seat.count == seat.index) {
             return Some(tasks.swap_remove(at));
         }
-        // All remaining jobs belong to other compactors. Take over the first one if it stays undone for long, because later jobs wait for
-        // it. Its compactor may be stuck, or may have excluded one of its blocks, which other processes cannot see.
+        // All remaining jobs belong to other compactors. Take over the first job if it stays undone for half a level-1 window, because
+        // later jobs depend on it. Its compactor may be stuck, or may have excluded one of the job's blocks, which other processes cannot
+        // see.
         let first = tasks.into_iter().next()?;
         let now = self.deps.clock.monotonic();
         let first_block = first.job.blocks[0];
         let since = wait.filter(|wait| wait.first_block == first_block).map_or(now, |wait| wait.since);
-        *wait = Some(Wait { first_block, since });
+        *wait = Some(TakeoverTimer { first_block, since });
         (now.saturating_sub(since) >= self.config.first_window / 2).then_some(first)
     }
 }

@@ -14,49 +14,71 @@ use tracing::{info, warn};
 
 use crate::Compactor;
 use crate::plan::Task;
-use crate::removals::list_leaving;
-use crate::retention::overdue;
+use crate::removals::describe_blocks_to_remove;
+use crate::retention::time_past_retention;
 
-/// How often the count of written bytes is read. That costs no request.
+/// How often the bucket's counter of written bytes is checked. The counter is in memory, so this sends no request.
 const POLL: Duration = Duration::from_millis(100);
-/// The pause after a failure.
+/// The pause before a failed attempt to free space is retried.
 const RETRY_PAUSE: Duration = Duration::from_secs(5);
-/// After this many failures in a row, a tenant that cannot be read counts as damaged.
+/// How many times in a row the catalog of a tenant may fail to load before space is freed without that tenant.
 const TRIES_BEFORE_SKIPPING: u32 = 3;
-/// The storage is measured whenever this fraction of the limit has been written, and that much is freed in advance.
+/// The storage is measured each time `1 / STEPS` of the size limit has been written. The same amount is kept free as a margin.
 const STEPS: u64 = 64;
-/// A block goes as a whole, so none may reach over more than this fraction of the limit. The newest blocks of this size always stay.
+/// A block is destroyed as a whole, so a merged block may hold at most `1 / SLICES` of the size limit. The same amount of the newest blocks
+/// is never destroyed.
 const SLICES: u64 = 10;
 /// File systems allocate space in units of this size.
 const PAGE_BYTES: u64 = 4096;
 
-/// A live block, as far as the choice of the oldest needs it.
+/// A live block, with the values that are needed to choose the oldest blocks.
 #[derive(Clone, Debug)]
 struct Candidate {
     tenant: TenantId,
     block: Ulid,
     newest_ns: i64,
     bytes: u64,
-    /// Whether it has passed its tenant's retention, so that no query shows it.
+    /// Whether the block has passed its tenant's retention, so that queries no longer show it.
     is_expired: bool,
 }
 
+/// For each tenant, how many times in a row its catalog failed to load.
+///
+/// A count is reset only when that tenant's catalog loads. So a permanently damaged catalog delays the first removal, but no later one.
+#[derive(Debug, Default)]
+struct CatalogFailures(BTreeMap<TenantId, u32>);
+
+impl CatalogFailures {
+    fn record(&mut self, tenant: &TenantId) {
+        *self.0.entry(tenant.clone()).or_default() += 1;
+    }
+
+    fn reset(&mut self, tenant: &TenantId) {
+        self.0.remove(tenant);
+    }
+
+    /// Whether the tenant's catalog has failed so often that space may be freed without it.
+    fn may_skip(&self, tenant: &TenantId) -> bool {
+        self.0.get(tenant).is_some_and(|count| *count >= TRIES_BEFORE_SKIPPING)
+    }
+}
+
 impl Compactor {
-    /// Runs for ever. Without a limit, it does nothing.
-    pub(crate) async fn keep_size(&self) {
+    /// Keeps the stored data below the size limit. This function never returns, and does nothing if there is no limit.
+    pub(crate) async fn enforce_size_limit(&self) {
         let Some(bytes_max) = self.stored_bytes_max else { return std::future::pending().await };
-        let mut failures = 0;
+        let mut failures = CatalogFailures::default();
         loop {
             let written = self.deps.bucket.written_bytes();
-            let may_skip = failures >= TRIES_BEFORE_SKIPPING;
-            if let Err(error) = Box::pin(self.shrink_to(bytes_max - bytes_max / STEPS, may_skip)).await {
-                failures += 1;
+            if let Err(error) = Box::pin(self.shrink_to(bytes_max - bytes_max / STEPS, &mut failures)).await {
                 self.metrics.cleanup_failures_total.inc();
-                warn!(error = &error as &dyn std::error::Error, "the retention by size failed; it is tried again");
+                warn!(
+                    error = &error as &dyn std::error::Error,
+                    "cannot free space for compactor.retention-size; this will be retried"
+                );
                 self.deps.clock.sleep(RETRY_PAUSE).await;
                 continue;
             }
-            failures = 0;
             let due = self.deps.clock.monotonic() + self.config.cleanup_interval;
             while self.deps.clock.monotonic() < due && self.deps.bucket.written_bytes() - written <= bytes_max / STEPS {
                 self.deps.clock.sleep(POLL).await;
@@ -64,21 +86,28 @@ impl Compactor {
         }
     }
 
-    /// If `may_skip` is true, a tenant whose catalog cannot be read keeps its blocks, and the others lose more of theirs.
-    async fn shrink_to(&self, bytes_max: u64, may_skip: bool) -> Result<(), CatalogError> {
+    /// Destroys the oldest blocks until the data fits into `bytes_max`. A tenant whose catalog repeatedly fails to load keeps its blocks,
+    /// and the other tenants lose more of theirs.
+    async fn shrink_to(&self, bytes_max: u64, failures: &mut CatalogFailures) -> Result<(), CatalogError> {
         if self.measure().await? <= bytes_max {
             return Ok(());
         }
         let mut states = BTreeMap::new();
         for tenant in self.owned_tenants().await? {
             match self.destroy_merged_sources(&tenant).await {
-                Ok(state) => drop(states.insert(tenant, state)),
-                // A passing failure must not cost the other tenants their history in this one's place.
-                Err(error) if !may_skip => return Err(error),
-                // One damaged tenant must not let the disk fill up for all.
+                Ok(state) => {
+                    failures.reset(&tenant);
+                    states.insert(tenant, state);
+                }
+                // The failure may be transient. Retry later, so that other tenants do not lose history in place of this tenant.
+                Err(error) if !failures.may_skip(&tenant) => {
+                    failures.record(&tenant);
+                    return Err(error);
+                }
+                // One damaged catalog must not cause the disk to fill up for all tenants.
                 Err(error) => {
                     self.metrics.cleanup_failures_total.inc();
-                    warn!(%tenant, error = &error as &dyn std::error::Error, "the retention by size skips this tenant");
+                    warn!(%tenant, error = &error as &dyn std::error::Error, "cannot read or update the tenant's catalog; compactor.retention-size frees space from the other tenants only");
                 }
             }
         }
@@ -94,13 +123,14 @@ impl Compactor {
         Ok(())
     }
 
-    /// The size of all files of all tenants.
+    /// Returns the total size of all files of all tenants.
     async fn measure(&self) -> Result<u64, CatalogError> {
         let entries = self.deps.bucket.list("tenants/").await?;
         Ok(entries.iter().map(|entry| entry.bytes.next_multiple_of(PAGE_BYTES)).sum())
     }
 
-    /// The sources of merges go before any history, because their rows are in other blocks. Returns the state of the catalog.
+    /// Destroys the files of blocks that were already removed from the catalog, such as the sources of merges. This frees space without
+    /// losing history. Returns the state of the catalog.
     async fn destroy_merged_sources(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.deps.catalog.load_unlisted(tenant).await?;
         if !state.removed.is_empty() {
@@ -117,7 +147,7 @@ impl Compactor {
             block: meta.ulid,
             newest_ns: meta.max_time_ns,
             bytes: meta.bytes,
-            is_expired: overdue(meta.max_time_ns, retention, now_ns).is_some(),
+            is_expired: time_past_retention(meta.max_time_ns, retention, now_ns).is_some(),
         };
         state.blocks.values().map(to_candidate).collect()
     }
@@ -129,9 +159,10 @@ impl Compactor {
         oldest: &[Candidate],
     ) -> Result<(), CatalogError> {
         let blocks = Vec::from_iter(oldest.iter().map(|candidate| candidate.block));
-        let leaving = list_leaving(blocks.iter().map(|block| &*state.blocks[block]));
+        let leaving = describe_blocks_to_remove(blocks.iter().map(|block| &*state.blocks[block]));
         self.begin_removal(tenant, &leaving).await;
-        // If a merge has just replaced one of them, none is removed. The merge has written bytes, so the next check comes soon.
+        // If a merge has just replaced one of the blocks, the commit removes nothing. That merge has written bytes, so the next size check
+        // comes soon.
         if self.deps.catalog.evict(tenant, &blocks).await? == 0 {
             return Ok(());
         }
@@ -147,9 +178,9 @@ impl Compactor {
         Ok(())
     }
 
-    /// Whether the result of a task can later be destroyed without taking much newer data with it.
+    /// Whether the result of a task covers little enough data to be destroyed later as a whole, without losing much newer data with it.
     pub(crate) fn fits_size_retention(&self, state: &CatalogState, task: &Task) -> bool {
-        // Hourly sums only free space.
+        // Tasks that create hourly sums are always allowed, because they only free space.
         let Some(bytes_max) = self.stored_bytes_max.filter(|_| task.hourly_labels.is_none()) else { return true };
         let sources = || task.job.blocks.iter().filter_map(|block| state.blocks.get(block));
         let from_ns = sources().map(|meta| meta.min_time_ns).min().unwrap_or_default();
@@ -159,8 +190,8 @@ impl Compactor {
     }
 }
 
-/// Chooses blocks of at least `excess` bytes: first expired ones, then the oldest. The newest `kept_bytes` are never chosen, because other
-/// files, such as uploaded binaries, may be what fills the storage.
+/// Chooses blocks to destroy with a total of at least `excess` bytes: expired blocks first, then the oldest. The newest `kept_bytes` are
+/// never chosen, because the storage may be full of other files, such as uploaded binaries.
 fn choose_oldest(mut candidates: Vec<Candidate>, mut excess: u64, kept_bytes: u64) -> Vec<Candidate> {
     candidates.sort_by_key(|candidate| (!candidate.is_expired, candidate.newest_ns, candidate.block));
     let mut left: u64 = candidates.iter().map(|candidate| candidate.bytes).sum();
@@ -176,6 +207,29 @@ fn choose_oldest(mut candidates: Vec<Candidate>, mut excess: u64, kept_bytes: u6
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_failing_tenant_is_skipped_until_its_own_catalog_loads() {
+        let damaged = TenantId::parse("damaged").unwrap();
+        let healthy = TenantId::parse("healthy").unwrap();
+        let mut failures = CatalogFailures::default();
+        for _ in 0..TRIES_BEFORE_SKIPPING {
+            assert!(!failures.may_skip(&damaged));
+            failures.record(&damaged);
+            failures.reset(&healthy);
+        }
+        assert!(failures.may_skip(&damaged));
+
+        // The first failure of another tenant is still retried.
+        failures.record(&healthy);
+        assert!(!failures.may_skip(&healthy));
+
+        failures.reset(&healthy);
+        assert!(failures.may_skip(&damaged));
+
+        failures.reset(&damaged);
+        assert!(!failures.may_skip(&damaged));
+    }
 
     #[test]
     fn expired_blocks_go_first_and_the_newest_never() {

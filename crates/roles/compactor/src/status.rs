@@ -61,7 +61,7 @@ impl CompactorService for CompactorRpc {
     }
 }
 
-/// The status route. Serve it only to operators, because it reveals the names of tenants.
+/// Returns the route `GET /compactor/status`. Serve it only on the admin port, because it reveals the names of tenants.
 pub fn status_routes(compactor: Arc<Compactor>) -> Router {
     Router::new()
         .route("/compactor/status", get(async |State(compactor): State<Arc<Compactor>>| Json(compactor.status())))

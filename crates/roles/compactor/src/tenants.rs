@@ -8,10 +8,11 @@ use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
 use crate::Compactor;
-use crate::agenda::CatalogFacts;
+use crate::agenda::CatalogSummary;
 
 impl Compactor {
-    /// Lists the owned tenants, sorted, and forgets all others. Their grace periods stop counting in this process.
+    /// Lists the tenants that this process owns, sorted, and drops its state for all other tenants. This process stops counting their grace
+    /// periods.
     pub(crate) async fn owned_tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let all = self.deps.catalog.tenants().await?;
         let (owned, others): (Vec<_>, Vec<_>) = all.into_iter().partition(|tenant| self.deps.ownership.owns(tenant));
@@ -23,46 +24,51 @@ impl Compactor {
         Ok(owned)
     }
 
-    /// Returns the facts of the newest known state. It sends requests only if a poll is due.
-    pub(crate) async fn facts(&self, tenant: &TenantId) -> Result<CatalogFacts, CatalogError> {
+    /// Returns a summary of the newest known catalog state of a tenant. It sends requests to the bucket only if a poll is due.
+    pub(crate) async fn facts(&self, tenant: &TenantId) -> Result<CatalogSummary, CatalogError> {
         let catalog = &self.deps.catalog;
         let Some(known) = self.agenda.facts(tenant) else {
-            return Ok(self.note(tenant, &*catalog.load(tenant).await?));
+            return Ok(self.record_state(tenant, &*catalog.load(tenant).await?));
         };
-        // Other roles of this process share the cache, so their commits are noticed for free.
+        // Other roles of this process share the catalog cache, so their commits are seen without a request.
         let cached = catalog.peek(tenant);
         if let Some(newer) = cached.as_ref().filter(|cached| cached.version > known.version) {
-            return Ok(self.note(tenant, newer));
+            return Ok(self.record_state(tenant, newer));
         }
         let now = self.deps.clock.monotonic();
         if !self.agenda.is_poll_due(tenant, now) {
             return Ok(known);
         }
-        // Loading a cached state costs one request too, and keeps it fresh enough to be continued later.
+        // Refreshing a cached state costs one request, like the check for a newer version, and keeps the cache recent enough for
+        // incremental updates.
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
-            return Ok(self.note(tenant, &*catalog.load_unlisted(tenant).await?));
+            return Ok(self.record_state(tenant, &*catalog.load_unlisted(tenant).await?));
         }
-        self.agenda.polled(tenant, known, now);
+        self.agenda.record_poll(tenant, known, now);
         Ok(known)
     }
 
-    /// Returns a state of at least `version`, from the cache if possible.
-    pub(crate) async fn state_from(&self, tenant: &TenantId, version: u64) -> Result<Arc<CatalogState>, CatalogError> {
+    /// Returns a catalog state whose version is at least `version`, from the cache if possible.
+    pub(crate) async fn state_at_least(
+        &self,
+        tenant: &TenantId,
+        version: u64,
+    ) -> Result<Arc<CatalogState>, CatalogError> {
         match self.deps.catalog.cached(tenant).filter(|cached| cached.version >= version) {
             Some(cached) => Ok(cached),
             None => self.deps.catalog.load_unlisted(tenant).await,
         }
     }
 
-    /// Records a state that has just been read.
-    pub(crate) fn note(&self, tenant: &TenantId, state: &CatalogState) -> CatalogFacts {
-        let facts = CatalogFacts::of(&self.deps.catalog, state);
-        self.agenda.polled(tenant, facts, self.deps.clock.monotonic());
+    /// Records a freshly read catalog state in the agenda, and returns its summary.
+    pub(crate) fn record_state(&self, tenant: &TenantId, state: &CatalogState) -> CatalogSummary {
+        let facts = CatalogSummary::from_state(&self.deps.catalog, state);
+        self.agenda.record_poll(tenant, facts, self.deps.clock.monotonic());
         facts
     }
 }
 
-/// Reports the size of the owned tenants, or only of those with a limit on it.
+/// Answers requests for the stored size of each owned tenant. The request can restrict the answer to tenants that have a size limit.
 #[async_trait::async_trait]
 impl Respondent for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {

@@ -1,4 +1,4 @@
-//! Applies the retention to uploaded files, if the tenant's limits say so.
+//! Applies the retention to uploaded ad hoc profiles, for tenants whose limits include uploads in the retention.
 
 use std::collections::BTreeMap;
 
@@ -7,10 +7,10 @@ use flamelake_model::TenantId;
 use tracing::info;
 
 use crate::Compactor;
-use crate::retention::overdue;
+use crate::retention::time_past_retention;
 
 impl Compactor {
-    /// Deletes the expired uploads. They are listed with each sweep, and in every round while one of them is in its grace period.
+    /// Deletes the tenant's expired uploads. Uploads are listed with each sweep, and in every round while an upload is in its grace period.
     pub(crate) async fn expire_uploads(&self, tenant: &TenantId, is_sweeping: bool) -> Result<(), CatalogError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let condition = GraceCondition::ExpiredUpload;
@@ -23,7 +23,7 @@ impl Compactor {
             let id: Ulid = key.strip_prefix(&folder)?.get(..ulid::ULID_LEN)?.parse().ok()?;
             // The name of a file begins with its id, which contains the time of the upload.
             let uploaded_ns = (id.timestamp_ms() as i64).saturating_mul(1_000_000);
-            overdue(uploaded_ns, limits.retention_period, self.deps.clock.unix_nanos())?;
+            time_past_retention(uploaded_ns, limits.retention_period, self.deps.clock.unix_nanos())?;
             limits.retention_includes_uploads.then_some((id, key))
         };
         let mut expired = BTreeMap::from_iter(

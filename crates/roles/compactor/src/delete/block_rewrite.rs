@@ -1,4 +1,4 @@
-//! Writes one block again with only some of its rows. Deletes do that in the storage, and restores in a temporary folder.
+//! Rewrites one block with only some of its rows. Deletes use this on the bucket, and restores of a backup use it in a temporary folder.
 
 use std::sync::Arc;
 
@@ -9,44 +9,45 @@ use flamelake_model::TenantId;
 use flamelake_object_storage::Bucket;
 use futures::future::BoxFuture;
 
-use super::objects::{Folder, RemovedRows};
+use super::objects::{DeleteFolder, RemovedRows};
 use crate::error::{DeleteError, MergeError};
-use crate::merge::{Counts, KeptRows, MergeJob, MergeOutput, ProfilesBySeries, merge};
+use crate::merge::{KeptRows, MergeCounts, MergeJob, MergeOutput, ProfilesBySeries, merge};
 use crate::plan::{Job, Task};
 
-/// The rewrite of one block. It changes no catalog.
+/// The parameters for rewriting one block with a subset of its rows. The rewrite does not change the catalog.
 #[derive(Debug)]
 pub struct BlockRewrite<'a> {
-    /// It has the source, and gets the result.
+    /// The bucket that holds the source block and receives the new block.
     pub bucket: &'a Bucket,
-    /// The owner of the block.
+    /// The tenant that the block belongs to.
     pub tenant: &'a TenantId,
     /// The block to read.
     pub source: &'a BlockMeta,
     /// The id of the block to write.
     pub result: Ulid,
-    /// Whether all readers know blocks of version 2.
+    /// Whether the catalog has format 2, so that all processes can read blocks of version 2.
     pub is_format_2: bool,
-    /// The limit for the rows held in memory.
+    /// Maximum size of the rows held in memory during the rewrite.
     pub rows_bytes_max: u64,
 }
 
 impl<'a> BlockRewrite<'a> {
-    /// Leaves out the rows of a delete, and records them in its folder for the receipt. Returns `None` if no row is left.
+    /// Rewrites the block without the rows that match a delete, and records the removed rows in the delete's folder for its receipt.
+    /// Returns `None` if no row is left.
     pub fn apply_delete(
         self,
         delete: Ulid,
         predicate: &'a DeletePredicate,
     ) -> BoxFuture<'a, Result<Option<Arc<BlockMeta>>, DeleteError>> {
         Box::pin(async move {
-            let folder = Folder::new(self.bucket, self.tenant, delete);
+            let folder = DeleteFolder::new(self.bucket, self.tenant, delete);
             let (rest, removed) = self.remove_matches(&folder, predicate).await?;
             folder.put_removed(&removed).await?;
             Ok(rest)
         })
     }
 
-    /// Keeps only the listed profiles. Returns `None` if the block has none of them.
+    /// Rewrites the block with only the listed profiles. Returns `None` if the block has none of them.
     pub fn keep_only(
         self,
         profiles: &'a ProfilesBySeries,
@@ -54,10 +55,11 @@ impl<'a> BlockRewrite<'a> {
         Box::pin(async move { Ok(self.write(KeptRows::Listed(profiles)).await?.0) })
     }
 
-    /// Uploads a block with the rows that do not match, or records that the block is emptied.
+    /// Uploads a new block with the rows that do not match the delete. If all rows match, records in the delete's folder that the block was
+    /// emptied.
     pub(super) async fn remove_matches(
         &self,
-        folder: &Folder,
+        folder: &DeleteFolder,
         predicate: &DeletePredicate,
     ) -> Result<(Option<Arc<BlockMeta>>, RemovedRows), DeleteError> {
         let (rest, counts) = self.write(KeptRows::Undeleted(predicate)).await?;
@@ -68,7 +70,7 @@ impl<'a> BlockRewrite<'a> {
         Ok((rest, RemovedRows::new(self.source, counts.deleted_profiles, counts.deleted_samples, bytes)))
     }
 
-    async fn write(&self, kept: KeptRows<'_>) -> Result<(Option<Arc<BlockMeta>>, Counts), MergeError> {
+    async fn write(&self, kept: KeptRows<'_>) -> Result<(Option<Arc<BlockMeta>>, MergeCounts), MergeError> {
         let job = MergeJob {
             ulids: &[self.result],
             task: &Task::from(Job { level: self.source.level, blocks: vec![self.source.ulid] }),

@@ -4,13 +4,14 @@ use flamelake_catalog::delete_objects::Fence;
 use flamelake_model::TenantId;
 use futures::future::join_all;
 
-use super::objects::Folder;
+use super::objects::DeleteFolder;
 use crate::Compactor;
 use crate::error::DeleteError;
 
 impl Compactor {
-    /// Returns the delete's fence, and sets it first if necessary. Setting it requires every ingester to flush.
-    pub(super) async fn fence(&self, tenant: &TenantId, folder: &Folder) -> Result<Fence, DeleteError> {
+    /// Returns the delete's fence (the log positions up to which it applies). If the fence is not stored yet, makes every ingester flush
+    /// and then stores it.
+    pub(super) async fn fence(&self, tenant: &TenantId, folder: &DeleteFolder) -> Result<Fence, DeleteError> {
         if let Some(fence) = folder.fence().await? {
             return Ok(fence);
         }

@@ -48,12 +48,18 @@ async fn create(State(deletes): State<Deletes>, headers: HeaderMap, body: Body) 
     let tenant = deletes.tenant(&headers)?;
     let body = axum::body::to_bytes(body, BODY_BYTES_MAX).await;
     let body = body.map_err(|_| {
-        StatusError::invalid_argument(format!("the body cannot be read or has more than {BODY_BYTES_MAX} bytes"))
+        StatusError::invalid_argument(format!(
+            "the request body cannot be read or is larger than {BODY_BYTES_MAX} bytes"
+        ))
     })?;
     let request = parse(&body)?;
     // Spawn the work, so that it continues if the client disconnects.
     let work = async move { deletes.compactor.create_delete(&tenant, &request).await };
-    let status = tokio::spawn(work).await.map_err(|_| StatusError::internal("the delete was stopped"))?;
+    let status = tokio::spawn(work).await.map_err(|_| {
+        StatusError::internal(
+            "the delete request was interrupted; check with GET /api/v1/delete whether it was accepted",
+        )
+    })?;
     let status = status.map_err(to_client_error)?;
     let code = if status.state == DeleteState::Accepted { StatusCode::ACCEPTED } else { StatusCode::OK };
     Ok((code, Json(status)).into_response())
@@ -71,15 +77,16 @@ async fn show(
     headers: HeaderMap,
 ) -> Result<Response, HttpError> {
     let tenant = deletes.tenant(&headers)?;
-    let id = Ulid::from_string(&id)
-        .map_err(|_| StatusError::invalid_argument("invalid id of a delete: GET /api/v1/delete lists them"))?;
+    let id = Ulid::from_string(&id).map_err(|_| {
+        StatusError::invalid_argument("invalid delete id: GET /api/v1/delete lists the existing deletes")
+    })?;
     match deletes.compactor.show_delete(&tenant, id).await.map_err(to_client_error)? {
         Some(status) => Ok(Json(status).into_response()),
-        None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete {id}"))),
+        None => Err(HttpError::new(StatusCode::NOT_FOUND, format!("no delete with id {id} exists"))),
     }
 }
 
-/// Parses a request body. It never panics, whatever the input.
+/// Parses and validates the JSON body of a delete request. It never panics, whatever the input.
 pub(super) fn parse(body: &Bytes) -> Result<DeleteRequest, StatusError> {
     let DeleteBody { selector, profile_type, start, end } = serde_json::from_slice(body).map_err(|error| {
         StatusError::invalid_argument(format!(

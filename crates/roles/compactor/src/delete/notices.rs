@@ -1,6 +1,7 @@
-//! Notices of unfinished deletes. One listing of them shows the owner of a tenant which deletes other processes have accepted.
+//! Notices: empty marker objects, one for each unfinished delete. With one listing of them, the owner of a tenant finds the deletes that
+//! other processes have accepted.
 //!
-//! A notice is only a hint. It is written after its request, and deleted after its receipt.
+//! A notice is only a hint. It is written after the delete's request object, and removed after the delete's receipt is written.
 
 use std::collections::BTreeMap;
 

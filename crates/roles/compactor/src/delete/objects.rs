@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use crate::error::DeleteError;
 
 /// An object that has a fixed name in the delete's folder.
-pub(super) trait Stored: Serialize + DeserializeOwned {
+pub(super) trait DeleteObject: Serialize + DeserializeOwned {
     const NAME: &'static str;
 }
 
@@ -28,7 +28,8 @@ pub(super) struct Rewritten {
     pub(super) format: u32,
     pub(super) at_ms: i64,
     pub(super) version: u64,
-    /// The blocks that had files but were not live at that time. They may hold deleted rows, so the receipt waits until they are gone.
+    /// The blocks that had files but were not live when the rewrite ended. They may hold deleted rows, so the receipt is written only after
+    /// their files are deleted.
     pub(super) waiting: BTreeSet<Ulid>,
     /// False if an earlier release wrote this record. Such releases did not fill in `remaining`.
     #[serde(default)]
@@ -37,12 +38,12 @@ pub(super) struct Rewritten {
     pub(super) remaining: Option<Remaining>,
 }
 
-/// What the rewrite of one block removed.
+/// Counts of the rows and bytes that the rewrite of one block removed.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct RemovedRows {
     pub(super) format: u32,
     pub(super) block: Ulid,
-    /// The blocks from which this one was made.
+    /// The ids of the blocks from which `block` was merged or rewritten.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     sources: Vec<Ulid>,
     pub(super) profiles: u64,
@@ -50,19 +51,19 @@ pub(super) struct RemovedRows {
     pub(super) bytes: u64,
 }
 
-impl Stored for Request {
+impl DeleteObject for Request {
     const NAME: &'static str = delete_objects::REQUEST;
 }
 
-impl Stored for Fence {
+impl DeleteObject for Fence {
     const NAME: &'static str = delete_objects::FENCE;
 }
 
-impl Stored for Rewritten {
+impl DeleteObject for Rewritten {
     const NAME: &'static str = delete_objects::REWRITTEN;
 }
 
-impl Stored for Receipt {
+impl DeleteObject for Receipt {
     const NAME: &'static str = delete_objects::RECEIPT;
 }
 
@@ -104,13 +105,13 @@ impl RemovedRows {
 
 /// The folder that holds one delete's objects.
 #[derive(Clone, Debug)]
-pub(super) struct Folder {
+pub(super) struct DeleteFolder {
     bucket: Bucket,
     prefix: String,
     pub(super) id: Ulid,
 }
 
-impl Folder {
+impl DeleteFolder {
     pub(super) fn new(bucket: &Bucket, tenant: &TenantId, id: Ulid) -> Self {
         Self { bucket: bucket.clone(), prefix: format!("{}{id}/", delete_objects::folder(tenant)), id }
     }
@@ -155,7 +156,7 @@ impl Folder {
     }
 
     /// Writes an object unless it already exists. The stored version, which [`Self::get`] returns, is authoritative.
-    pub(super) async fn put_new<T: Stored>(&self, object: &T) -> Result<(), DeleteError> {
+    pub(super) async fn put_new<T: DeleteObject>(&self, object: &T) -> Result<(), DeleteError> {
         let key = format!("{}{}", self.prefix, T::NAME);
         let put = self.bucket.put_if_absent(&key, encode(object)).await;
         put.map_err(|source| DeleteError::Storage { key, source })?;
@@ -163,12 +164,12 @@ impl Folder {
     }
 
     /// Writes an object unless it already exists, and returns the stored version.
-    pub(super) async fn put_or_get<T: Stored>(&self, object: &T) -> Result<T, DeleteError> {
+    pub(super) async fn put_or_get<T: DeleteObject>(&self, object: &T) -> Result<T, DeleteError> {
         self.put_new(object).await?;
-        self.get().await?.ok_or_else(|| self.damaged(T::NAME, "it is gone"))
+        self.get().await?.ok_or_else(|| self.damaged(T::NAME, "the object is missing"))
     }
 
-    async fn get<T: Stored>(&self) -> Result<Option<T>, DeleteError> {
+    async fn get<T: DeleteObject>(&self) -> Result<Option<T>, DeleteError> {
         self.read(T::NAME).await
     }
 
@@ -193,7 +194,7 @@ impl Folder {
         put.map_err(|source| DeleteError::Storage { key, source })
     }
 
-    /// What the delete has removed from each block.
+    /// Reads the records of the rows that the delete has removed, one for each rewritten block.
     pub(super) async fn removed(&self) -> Result<Vec<RemovedRows>, DeleteError> {
         let prefix = format!("{}{REMOVED}", self.prefix);
         // List the whole folder and filter, because some object stores list only by whole path segments.

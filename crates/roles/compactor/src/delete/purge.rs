@@ -7,7 +7,7 @@ use flamelake_wire::deletes::Receipt;
 use futures::future::join_all;
 use tracing::info;
 
-use super::objects::{Folder, Rewritten};
+use super::objects::{DeleteFolder, Rewritten};
 use crate::Compactor;
 use crate::error::DeleteError;
 
@@ -17,7 +17,7 @@ impl Compactor {
     pub(super) async fn purge(
         &self,
         tenant: &TenantId,
-        folder: &Folder,
+        folder: &DeleteFolder,
         request: &Request,
         rewritten: &Rewritten,
         state: &CatalogState,

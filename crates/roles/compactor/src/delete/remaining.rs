@@ -1,4 +1,5 @@
-//! Finds the profiles that a delete may have meant but cannot remove, so that its receipt names them (docs/design/hourly-sums.md#deletes).
+//! Finds the profiles that may match a delete but cannot be removed, so that the receipt can report them
+//! (docs/design/hourly-sums.md#deletes).
 
 use std::collections::BTreeSet;
 
@@ -15,20 +16,20 @@ use flamelake_wire::deletes::{Remaining, WholeHours};
 use crate::Compactor;
 use crate::error::MergeError;
 
-/// The receipt suggests a selector that would delete the remaining sums. It names their services only if the names have at most this many
-/// bytes, so that it fits into a request.
+/// Maximum total length of the service names in the selector that the receipt suggests for deleting the remaining sums. Above it, the
+/// services are left out, so that the selector fits into a request.
 const SERVICE_BYTES_MAX: usize = 4 << 10;
 
-/// The kept sums that have been found so far.
+/// A summary of the hourly sums that may match a delete but were kept.
 #[derive(Debug, Default)]
 struct KeptSums {
     profiles: u64,
-    /// The starts of the first and the last hour.
+    /// The start times of the first and the last affected hour, in Unix milliseconds.
     hours: Option<(i64, i64)>,
     services: BTreeSet<String>,
-    /// The labels of the selector that some of the sums have lost.
+    /// The labels that the delete's selector uses, but that were dropped when some of the sums were created.
     lost_labels: BTreeSet<String>,
-    /// Whether the range has only a part of some hour.
+    /// Whether the delete's time range covers only a part of an affected hour.
     is_hour_cut: bool,
 }
 
@@ -90,7 +91,8 @@ impl Compactor {
                 let series = Vec::from_iter((0..entries.len() as u32).filter(|at| lost[*at as usize].is_some()));
                 let mut add = |at: u32, rows: &[ProfileRow]| {
                     for sum in rows.iter().map(|row| hourly::to_summary(row, true)) {
-                        // A sum of profiles without a duration does not know when it ends.
+                        // Skip sums that end before the delete's range. If the profiles had no duration, the end of the sum is unknown, so
+                        // it is not skipped.
                         if sum.end_ms > sum.first_ms && sum.end_ms <= start {
                             continue;
                         }
@@ -112,8 +114,8 @@ impl Compactor {
     }
 }
 
-/// Returns the times at which to look for sums. They begin at a whole hour, because a sum has the time of its first profile, which can be
-/// before the range of the delete.
+/// Returns the time range in which to look for hourly sums. The range begins at a whole hour, because a sum has the time of its first
+/// profile, which can be before the range of the delete.
 fn times_of_sums(predicate: &DeletePredicate) -> (TimestampNs, TimestampNs) {
     (TimestampMs(hour_of(predicate.range.start().0)).to_ns(), predicate.range.end_ns())
 }

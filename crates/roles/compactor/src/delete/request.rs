@@ -37,8 +37,8 @@ impl DeleteRequest {
         })
     }
 
-    /// Refuses a new request that would destroy more than a query with its selector shows. A query can leave out the samples of one span,
-    /// but a delete takes whole profiles. Requests that were accepted earlier are not checked again.
+    /// Refuses a delete whose selector keeps some samples by span id or trace id. A query can filter single samples, but a delete removes
+    /// whole profiles, so it would destroy more than the same selector shows. Requests that were accepted earlier are not checked again.
     pub(crate) fn refuse_sample_ids(self) -> Result<Self, StatusError> {
         let keeps_samples = |matcher: &&Matcher| IdMatcher::new(matcher).is_some() && matcher.matches_value("");
         match self.predicate.selector.matchers().iter().find(keeps_samples) {

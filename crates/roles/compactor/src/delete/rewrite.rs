@@ -1,4 +1,4 @@
-//! Rewrites the blocks below the fence without the rows to delete, until no live block contains a match.
+//! Rewrites the blocks that a delete applies to without the matching rows, until no live block contains a match.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -10,20 +10,21 @@ use flamelake_model::TenantId;
 use tracing::info;
 
 use super::block_rewrite::BlockRewrite;
-use super::objects::{Folder, RemovedRows, Rewritten};
+use super::objects::{DeleteFolder, RemovedRows, Rewritten};
 use crate::Compactor;
 use crate::error::{DeleteError, MergeError};
-use crate::removals::list_leaving;
+use crate::removals::describe_blocks_to_remove;
 
-/// Maximum number of passes. If concurrent commits keep changing the blocks, the next round continues the work.
+/// Maximum number of passes over a tenant's blocks in one round. If concurrent commits keep changing the blocks, the next round continues
+/// the work.
 const PASSES_MAX: usize = 100;
 
 impl Compactor {
-    /// Rewrites blocks until a pass over a freshly loaded catalog state finds no match, and records that.
+    /// Rewrites blocks until a pass over a freshly loaded catalog state finds no match, and then stores the `Rewritten` record.
     pub(super) async fn rewrite_blocks(
         &self,
         tenant: &TenantId,
-        folder: &Folder,
+        folder: &DeleteFolder,
         fence: &Fence,
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
@@ -31,14 +32,15 @@ impl Compactor {
             Vec::from_iter(state.blocks.values().filter(|meta| fence.holds(&meta.log_ranges)).cloned())
         };
         let candidates = list_below_fence(&*self.deps.catalog.load(tenant).await?);
-        let leaving = list_leaving(candidates.iter().map(Arc::as_ref).filter(|meta| predicate.may_match(meta)));
+        let leaving =
+            describe_blocks_to_remove(candidates.iter().map(Arc::as_ref).filter(|meta| predicate.may_match(meta)));
         self.begin_removal(tenant, &leaving).await;
         let rewritten = self.rewrite_until_clean(tenant, folder, predicate, list_below_fence).await;
         self.end_removal(tenant, &leaving).await;
         let state = rewritten?;
         let remaining = self.find_remaining(tenant, &state, fence, predicate).await?;
         let waiting = self.non_live_blocks(tenant, &state).await?;
-        info!(%tenant, delete = %folder.id, version = state.version, "no live block holds a match of the delete");
+        info!(%tenant, delete = %folder.id, version = state.version, "the delete has finished rewriting: no live block contains matching rows");
         folder.put_or_get(&Rewritten::new(self.now_ms(), state.version, waiting, remaining)).await
     }
 
@@ -46,7 +48,7 @@ impl Compactor {
     pub(super) async fn rewrite_until_clean(
         &self,
         tenant: &TenantId,
-        folder: &Folder,
+        folder: &DeleteFolder,
         predicate: &DeletePredicate,
         select: impl Fn(&CatalogState) -> Vec<Arc<BlockMeta>>,
     ) -> Result<Arc<CatalogState>, DeleteError> {
@@ -56,7 +58,7 @@ impl Compactor {
             let mut state = self.deps.catalog.load(tenant).await?;
             let mut found = false;
             for meta in select(&state) {
-                // Another compactor may have replaced the block. The next pass sees its result.
+                // Skip blocks that cannot match, and blocks that another compactor has replaced. The next pass checks the replacement.
                 if clean.contains(&meta.ulid) || !predicate.may_match(&meta) || !state.blocks.contains_key(&meta.ulid) {
                     continue;
                 }
@@ -93,26 +95,28 @@ impl Compactor {
         Ok(found.map_err(|source| MergeError::Read { block, source })?[0])
     }
 
-    /// Writes an unlisted block again without the rows of a delete, so that a repair can make its other rows live.
+    /// Rewrites a block that is stored but not listed in the catalog, without the rows of a delete. A catalog repair can then make the
+    /// remaining rows live.
     pub(crate) async fn rewrite_unlisted(
         &self,
         tenant: &TenantId,
         source: &BlockMeta,
         delete: Ulid,
     ) -> Result<(), DeleteError> {
-        let folder = Folder::new(&self.deps.bucket, tenant, delete);
-        let (_, predicate) = folder.predicate().await?.ok_or_else(|| folder.damaged("request.json", "it is gone"))?;
+        let folder = DeleteFolder::new(&self.deps.bucket, tenant, delete);
+        let (_, predicate) =
+            folder.predicate().await?.ok_or_else(|| folder.damaged("request.json", "the object is missing"))?;
         let state = self.deps.catalog.load(tenant).await?;
         let (_, removed) = self.write_rest(tenant, &folder, &state, source, &predicate).await?;
-        info!(%tenant, %delete, block = %source.ulid, profiles = removed.profiles, "unlisted block rewritten");
+        info!(%tenant, %delete, block = %source.ulid, profiles = removed.profiles, "removed deleted rows from a block that is not listed in the catalog");
         Ok(())
     }
 
-    /// Uploads a block with the rows that do not match, or records that all of them match.
+    /// Uploads a new block with the rows that do not match the delete. If all rows match, records that the block was emptied.
     async fn write_rest(
         &self,
         tenant: &TenantId,
-        folder: &Folder,
+        folder: &DeleteFolder,
         state: &CatalogState,
         source: &BlockMeta,
         predicate: &DeletePredicate,
@@ -128,11 +132,12 @@ impl Compactor {
         rewrite.remove_matches(folder, predicate).await
     }
 
-    /// Replaces a live block, unless another commit is first. Returns the newest state.
+    /// Replaces a live block with a copy that lacks the matching rows, unless a concurrent commit has already removed the block. Returns
+    /// the newest catalog state.
     async fn rewrite_block(
         &self,
         tenant: &TenantId,
-        folder: &Folder,
+        folder: &DeleteFolder,
         state: &CatalogState,
         source: &BlockMeta,
         predicate: &DeletePredicate,

@@ -29,7 +29,7 @@ fn requests_are_checked() {
 }
 
 #[test]
-fn a_row_goes_by_labels_and_type() {
+fn a_delete_matches_rows_by_labels_and_type() {
     let labels = |kind: &str| Labels::from_pairs([("service_name", "a"), ("__profile_type__", kind)]);
     let cpu = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
     let memory = "memory:inuse_space:bytes:space:bytes";
@@ -47,7 +47,7 @@ fn a_row_goes_by_labels_and_type() {
 }
 
 #[test]
-fn a_fence_parts_blocks() {
+fn a_fence_separates_older_from_newer_blocks() {
     let fence = Fence::new(0, 1, [("a/1".to_owned(), 10)].into());
     let range = |log: &str, from, to| LogRange::new(log, from, to);
     assert!(fence.holds(&[range("a/1", 5, 10)]));

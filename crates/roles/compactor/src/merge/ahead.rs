@@ -10,7 +10,7 @@ use futures::future::try_join_all;
 use super::Input;
 use crate::error::MergeError;
 
-/// The data that every partition has. Span and trace ids are rare, so they are fetched later with their rows.
+/// The data to prefetch: the tables that every partition has. Span and trace ids are rare, so they are fetched later with their rows.
 const NEEDS: Needs = Needs {
     sums: None,
     profiles: true,
@@ -21,9 +21,9 @@ const NEEDS: Needs = Needs {
 
 /// Consecutive services that are prefetched together, with their inputs.
 #[derive(Debug, Default)]
-pub(super) struct Run {
+pub(super) struct PrefetchRun {
     pub(super) services: Vec<(String, Vec<Input>)>,
-    /// An estimate of the bytes to read for them.
+    /// An estimate of the bytes to read for these services.
     bytes: u64,
 }
 
@@ -32,8 +32,8 @@ pub(super) fn runs(
     readers: &[BlockReader],
     services: BTreeMap<String, Vec<Input>>,
     bytes_max: u64,
-) -> Result<Vec<Run>, MergeError> {
-    let mut runs: Vec<Run> = Vec::new();
+) -> Result<Vec<PrefetchRun>, MergeError> {
+    let mut runs: Vec<PrefetchRun> = Vec::new();
     for (service, inputs) in services {
         let mut bytes = 0_u64;
         for input in &inputs {
@@ -47,15 +47,19 @@ pub(super) fn runs(
                 run.services.push((service, inputs));
                 run.bytes += bytes;
             }
-            None => runs.push(Run { services: vec![(service, inputs)], bytes }),
+            None => runs.push(PrefetchRun { services: vec![(service, inputs)], bytes }),
         }
     }
     Ok(runs)
 }
 
-/// Fetches a run's tables from all sources concurrently. They stay in memory for as long as the result lives. A service larger than
-/// `bytes_max` is not prefetched, because it is read in large pieces anyway.
-pub(super) async fn fetch(readers: &[BlockReader], run: &Run, bytes_max: u64) -> Result<Vec<ReadAhead>, MergeError> {
+/// Fetches the tables of a run from all source blocks concurrently. The tables stay in memory until the returned guards are dropped. A
+/// service larger than `bytes_max` is not prefetched, because it is read in large requests anyway.
+pub(super) async fn fetch(
+    readers: &[BlockReader],
+    run: &PrefetchRun,
+    bytes_max: u64,
+) -> Result<Vec<ReadAhead>, MergeError> {
     if run.bytes > bytes_max {
         return Ok(Vec::new());
     }

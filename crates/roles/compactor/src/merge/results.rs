@@ -19,8 +19,8 @@ use super::rows::UsedStacks;
 use crate::error::MergeError;
 use crate::plan::Task;
 
-/// The results of one merge. They differ either in their shards or in their periods.
-pub(super) struct Results {
+/// The blocks that one merge is writing. They differ either in their shards or in their time periods.
+pub(super) struct ResultBlocks {
     parts: Vec<Part>,
     is_version_2: bool,
     is_hourly: bool,
@@ -36,7 +36,7 @@ struct Part {
     open: Option<OpenPartition>,
 }
 
-impl Results {
+impl ResultBlocks {
     pub(super) fn new(
         sources: &[BlockReader],
         task: &Task,
@@ -53,7 +53,7 @@ impl Results {
         {
             return Err(MergeError::MixedShards);
         }
-        // A block of version 2 stays one, even if its catalog was lost and has begun again in format 1.
+        // Keep version 2 if any source has it, even if the tenant's catalog was lost and recreated in format 1.
         let is_version_2 =
             is_format_2 || places.len() > 1 || sources.iter().any(|reader| reader.meta().version > VERSION);
         let mut parts = Vec::new();
@@ -73,7 +73,7 @@ impl Results {
         Ok(Self { parts, is_version_2, is_hourly: is_hourly || task.hourly_labels.is_some(), hourly_labels })
     }
 
-    /// Returns the positions of the results that get rows of a service from this period, each with its part of the period.
+    /// Returns the indexes of the result blocks that receive the rows of `service` in `period`, each with its share of the period.
     pub(super) fn targets(&self, service: &str, period: Period) -> Result<Vec<(usize, Period)>, MergeError> {
         let own = Shard::of_service(service);
         let parts = self.parts.iter().enumerate().filter(|(_, part)| part.shard.contains(own));
@@ -81,8 +81,8 @@ impl Results {
         if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
     }
 
-    /// Adds series to a result, and returns the parts of its files that are ready for upload. If a partition is written in several calls,
-    /// the first must pass the stacks of all of them in `used`.
+    /// Adds series to a result block, and returns the parts of its files that are ready for upload. If a partition is written in several
+    /// calls, the first call must pass in `used` the stacks that all the calls use.
     pub(super) async fn write(
         &mut self,
         at: usize,
@@ -169,8 +169,8 @@ impl Results {
     }
 }
 
-/// Returns what the result for `own` claims of a source, if anything. A source whose rows are all in one of the `periods` is not cut,
-/// which keeps the lists short.
+/// Returns the log ranges of `source` that the result block for the period `own` covers, if any. If all rows of the source are in one of
+/// the `periods`, its ranges are not divided by time, which keeps the lists in `block.json` short.
 fn claimed_ranges(source: &BlockMeta, own: Period, periods: &[Period]) -> Option<Vec<LogRange>> {
     let has_all_rows = |period: &&Period| period.first_ns <= source.min_time_ns && source.max_time_ns <= period.last_ns;
     match periods.iter().find(has_all_rows) {

@@ -11,7 +11,7 @@ use flamelake_model::{ProfileId, TimestampNs, hourly};
 use flamelake_symbols::SymbolSource;
 
 use super::slices::Slice;
-use super::{Counts, Input, MergedSeries, RowFilter, row_samples};
+use super::{Input, MergeCounts, MergedSeries, RowFilter, row_samples};
 use crate::error::MergeError;
 
 const ALL_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
@@ -25,7 +25,7 @@ pub(super) struct RowsMerger<'a> {
     bytes_max: u64,
 }
 
-/// The stacks and the number of the samples that a partition will have. Both can include those of duplicates.
+/// The stacks that a partition will use, and its number of samples. Both may include duplicates that are dropped later.
 #[derive(Debug)]
 pub(super) struct UsedStacks {
     pub(super) stacks: Vec<bool>,
@@ -36,7 +36,7 @@ pub(super) struct UsedStacks {
 #[derive(Debug)]
 struct SeriesBuilder<'a> {
     rows: SeriesRows,
-    /// The source that is being read.
+    /// The index of the source block that is being read.
     source: usize,
     /// The ids of the profiles from earlier sources.
     seen: HashSet<ProfileId>,
@@ -65,7 +65,7 @@ impl<'a> RowsMerger<'a> {
         &self,
         slice: &Slice,
         period: Period,
-        counts: &mut Counts,
+        counts: &mut MergeCounts,
     ) -> Result<Vec<SeriesRows>, MergeError> {
         let mut builders: Vec<SeriesBuilder<'_>> =
             slice.series.iter().map(|one| SeriesBuilder::new(one, &slice.repeated, self.bytes_max)).collect();
@@ -116,7 +116,7 @@ impl<'a> RowsMerger<'a> {
             };
             let from = TimestampNs(period.first_ns);
             let to = TimestampNs(period.last_ns);
-            // Request all columns, as `read` does, because the reader then caches nothing.
+            // Request all columns, as `read` does. The reader does not cache such reads, which saves memory.
             let ids = Vec::from_iter(wanted.keys().copied());
             let read = reader.samples(input.part, &ids, from, to, ALL_COLUMNS, &mut mark).await;
             read.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
@@ -130,7 +130,7 @@ impl<'a> RowsMerger<'a> {
         wanted: &BTreeMap<u32, usize>,
         period: Period,
         builders: &mut [SeriesBuilder<'_>],
-        counts: &mut Counts,
+        counts: &mut MergeCounts,
     ) -> Result<(), MergeError> {
         for to in wanted.values() {
             builders[*to].start_source(input.source);
@@ -149,7 +149,7 @@ impl<'a> RowsMerger<'a> {
     }
 }
 
-/// Maps the ids that some merged series have in one input to their positions.
+/// For one input, maps the series ids in that input to the positions of the merged series in `series`.
 fn find_in_input<'a>(series: impl Iterator<Item = &'a MergedSeries>, input: usize) -> BTreeMap<u32, usize> {
     let ids = |(to, one): (usize, &'a MergedSeries)| {
         one.from.iter().filter(move |from| from.0 == input).map(move |from| (from.1, to))
@@ -179,7 +179,7 @@ impl<'a> SeriesBuilder<'a> {
         }
     }
 
-    fn append(&mut self, batch: &SampleBatch<'_>, stacks: Option<&[u32]>, counts: &mut Counts) {
+    fn append(&mut self, batch: &SampleBatch<'_>, stacks: Option<&[u32]>, counts: &mut MergeCounts) {
         counts.profiles += batch.profiles.len() as u64;
         counts.samples += batch.stacks.len() as u64;
         // Copy runs of profiles with the same outcome at once. Usually the whole batch is one run.

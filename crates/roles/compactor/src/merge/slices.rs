@@ -14,17 +14,17 @@ use crate::error::MergeError;
 /// Maximum number of slices for one series. Each becomes a partition, and partition numbers have 16 bits.
 const PIECES_MAX: u64 = 1024;
 
-/// What the block writer keeps until a partition ends: for a profile, its row and its columns, and for a sample, its part of the rollups.
+/// The memory that the block writer holds until a partition ends: per profile for its row and columns, and per sample for the rollups.
 const KEPT_PROFILE_BYTES: u64 = 128;
 const KEPT_SAMPLE_BYTES: u64 = 8;
 
-/// Rows that are in memory together.
+/// A part of a service's rows that is small enough to be held in memory at once.
 #[derive(Debug)]
 pub(super) struct Slice {
     pub(super) series: Vec<MergedSeries>,
     pub(super) period: Period,
-    /// The profiles that an earlier source also has, possibly in another slice, as pairs of reader index and id. Empty if the slice holds
-    /// whole series.
+    /// The duplicate profiles, as pairs of reader index and profile id. The first copy is in an earlier source, possibly in another slice.
+    /// Empty if the slice holds whole series.
     pub(super) repeated: HashSet<(usize, ProfileId)>,
 }
 
@@ -56,13 +56,14 @@ pub(super) async fn slices(
     Ok(out)
 }
 
-/// Groups the slices that become one partition. Each further partition would repeat the symbols, and have sums of its own.
+/// Groups the slices that are written as one partition. Fewer partitions are better, because each one repeats the symbols and has its own
+/// precomputed sums.
 pub(super) fn join_slices(slices: Vec<Slice>, kept_bytes_max: u64) -> Vec<Vec<Slice>> {
     let mut partitions = Vec::<Vec<Slice>>::new();
     let mut room = None::<u64>;
     for slice in slices {
         let kept = |one: &MergedSeries| one.profiles * KEPT_PROFILE_BYTES + one.samples * KEPT_SAMPLE_BYTES;
-        // The pieces of one series stay apart, because a partition has each set of labels once.
+        // The time slices of one series must go into separate partitions, because a partition can contain each label set only once.
         let bytes = slice.period.is_always().then(|| slice.series.iter().map(kept).sum::<u64>());
         let take_from = |room: u64| room.checked_sub(bytes?);
         room = room.and_then(take_from);
@@ -91,7 +92,7 @@ fn neighbours(series: Vec<MergedSeries>, bytes_max: u64) -> Vec<Vec<MergedSeries
             out.push(Vec::new());
             bytes = one.bytes;
         }
-        out.last_mut().expect("pushed above if there was none").push(one);
+        out.last_mut().expect("a group was pushed above if the list was empty").push(one);
     }
     out
 }

@@ -1,4 +1,4 @@
-//! Uploads the result's files while they are being encoded, so that memory use does not grow with the size of the block.
+//! Uploads the files of a merged block while they are being encoded, so that memory use does not grow with the size of the block.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +24,7 @@ impl Uploads {
         Self { bucket, folder, begun: BTreeMap::new() }
     }
 
-    /// Uploads full parts. The parts of each file must be in order.
+    /// Uploads the finished parts of multipart uploads. The parts of each file must be in order.
     pub(super) async fn add(&mut self, parts: Vec<(String, Bytes)>) -> Result<(), MergeError> {
         for (file, part) in parts {
             let key = format!("{}{file}", self.folder);
@@ -46,7 +46,8 @@ impl Uploads {
         if let Err(MergeError::Upload { source, .. }) = &stored
             && source.code() == ErrorCode::ResourceExhausted
         {
-            // The sweeper would leave these files on the full disk for a day. `block.json` goes first, so that no damaged block is left.
+            // Delete the uploaded files now, because the sweeper would leave them on the full disk for a day. `block.json` is deleted
+            // first, so that an interruption does not leave a block that looks damaged.
             for (file, _) in block.files.iter().rev() {
                 if self.bucket.delete(&format!("{}{file}", self.folder)).await.is_err() {
                     break;
@@ -82,7 +83,7 @@ impl Uploads {
         for (file, upload) in self.begun {
             if let Err(error) = upload.abort().await {
                 let error = &error as &dyn std::error::Error;
-                warn!(folder = %self.folder, %file, error, "an unfinished upload is left to the store's own rule");
+                warn!(folder = %self.folder, %file, error, "cannot abort an unfinished multipart upload; it stays until a lifecycle rule of the bucket removes it");
             }
         }
     }

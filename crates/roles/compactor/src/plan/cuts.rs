@@ -15,10 +15,11 @@ use super::{Job, PlanLimits, RESTING_SHARE, Task, groups, rest_ends_ns};
 
 /// Maximum number of cuts per job. A job thus writes at most 16 blocks, as a split does.
 const CUTS_MAX: u64 = 15;
-/// A short window is cut into at most this many parts. Each part repeats the symbols, so shorter ones hardly get smaller.
+/// A level-1 window is cut into at most this many parts. Each part repeats the symbols, so shorter parts would hardly be smaller.
 const PARTS_PER_WINDOW_MAX: i64 = 128;
 
-/// Takes the blocks with rows of several days, once their first day is complete. Returns their tasks, and the days that get rows.
+/// Removes from `blocks` those that span several days and whose first day is complete. Returns the tasks that cut them by day, and the
+/// ranges of days that will receive rows.
 pub(super) fn take_across_days(
     blocks: &mut Vec<&BlockMeta>,
     limits: &PlanLimits,
@@ -33,7 +34,7 @@ pub(super) fn take_across_days(
     for block in &due {
         let days = windows_of(block, day_ns);
         let mut task = Task { ends_in_open_day: !is_complete(days.end()), ..cut(block, 2, multiples(block, day_ns)) };
-        // A small first day is merged by the same job, so that the cut costs only one more block.
+        // If the other blocks of the first day are small, merge them in the same job, so that the cut writes only one extra block.
         let position = |day: i64| blocks.partition_point(|other| other.min_time_ns.div_euclid(day_ns) < day);
         let first_day = &blocks[position(*days.start())..position(days.start() + 1)];
         let is_free = |other: &&BlockMeta| other.shard == block.shard && !taken.contains(&other.ulid);
@@ -51,8 +52,8 @@ pub(super) fn take_across_days(
     (tasks, due.iter().map(|block| windows_of(block, day_ns)).collect())
 }
 
-/// Takes the blocks of open days that overlap a block of another ingester in an earlier short window, and returns their tasks. Without the cut,
-/// the two would meet only in the merge of the day.
+/// Removes from `blocks` those of incomplete days that overlap another ingester's block in an earlier level-1 window, and returns the tasks
+/// that cut them. Without the cut, duplicates in the two blocks would be removed only when the whole day is merged.
 pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
     let [window_ns, day_ns] = limits.windows_ns;
     let is_open = |block: &BlockMeta| now_ns < limits.completion_ns(block.min_time_ns.div_euclid(day_ns), day_ns);
@@ -76,8 +77,8 @@ pub(super) fn take_across_windows(blocks: &mut Vec<&BlockMeta>, limits: &PlanLim
     tasks
 }
 
-/// Plans for a shard whose complete window is too large for one job. Blocks that overlap are cut until they fit together, and then merged.
-/// Neighbours are joined only after that.
+/// Plans the tasks for a shard whose complete window is too large for one job. Blocks that overlap in time are cut until they fit into a
+/// job, and then merged. Adjacent blocks that do not overlap are merged only afterwards.
 pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
     let merges = |blocks: &[&BlockMeta]| {
         let groups = groups(blocks, limits).into_iter().filter(|group| group.len() > 1);
@@ -92,7 +93,8 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
         end_ns = end_ns.max(block.max_time_ns);
         next.min_time_ns <= end_ns
     });
-    // One ingester drops retried pushes itself, unless they are very late. So its blocks can wait for the merge of the whole day.
+    // An ingester drops retried pushes itself, unless they are very late. So blocks from a single ingester can wait for the merge of the
+    // whole day.
     for chain in chains.filter(|chain| chain.len() > 1 && (level == 2 || have_several_ingesters(chain))) {
         overlapping.extend(chain.iter().map(|block| block.ulid));
         if !chain.iter().any(is_resting) {
@@ -103,14 +105,14 @@ pub(super) fn separate(blocks: &[&BlockMeta], level: u32, limits: &PlanLimits, n
     if !tasks.is_empty() {
         return tasks;
     }
-    // A merge across a block that stays would overlap it.
+    // Do not merge across a block that stays unchanged, because the result would overlap that block in time.
     let stays =
         |block: &&BlockMeta| overlapping.contains(&block.ulid) || is_resting(block) || block.bytes >= limits.bytes_max;
     blocks.split(stays).flat_map(merges).collect()
 }
 
-/// Cuts overlapping blocks at the same times, into parts of about half a job. The step is a power of two, so that the cuts of a later plan
-/// agree with those that have been made.
+/// Cuts overlapping blocks at the same times, into parts of about half the size limit of a job. The step between cuts is a power of two, so
+/// that the cuts of a later plan line up with earlier cuts.
 fn cut_to_fit(chain: &[&BlockMeta], level: u32, limits: &PlanLimits) -> Vec<Task> {
     if bytes_of(chain) <= limits.bytes_max {
         return Vec::new();
@@ -130,7 +132,8 @@ fn cut(block: &BlockMeta, level: u32, cuts: Vec<i64>) -> Task {
     Task { cuts, lane: block.ulid.random() as usize, ..Job { level, blocks: vec![block.ulid] }.into() }
 }
 
-/// The multiples of a step that lie between rows of the block. If there are too many, later jobs make the remaining cuts.
+/// Returns the multiples of `step_ns` within the block's time range, as cut times. If there are too many, later jobs make the remaining
+/// cuts.
 fn multiples(block: &BlockMeta, step_ns: i64) -> Vec<i64> {
     let (first, last) = windows_of(block, step_ns).into_inner();
     let every = last.abs_diff(first).div_ceil(CUTS_MAX).max(1) as usize;
@@ -141,8 +144,8 @@ fn windows_of(block: &BlockMeta, window_ns: i64) -> RangeInclusive<i64> {
     block.min_time_ns.div_euclid(window_ns)..=block.max_time_ns.div_euclid(window_ns)
 }
 
-/// Whether the rows come from more than one ingester. Several logs of one ingester count as one, because it remembers the ids of its
-/// profiles across a restart.
+/// Whether the rows of the blocks come from more than one ingester. Several logs of one ingester count as one, because an ingester still
+/// detects duplicate profile ids after a restart.
 fn have_several_ingesters(blocks: &[&BlockMeta]) -> bool {
     let mut ingesters = blocks.iter().flat_map(|block| &block.log_ranges).map(|range| range.log.split('/').next());
     ingesters.next().is_some_and(|first| ingesters.any(|other| other != first))

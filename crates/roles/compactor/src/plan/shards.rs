@@ -1,7 +1,8 @@
 //! Plans merges and splits for a catalog of format 2 (docs/design/shards.md#merging).
 //!
-//! Each window gets a number of shards from its size. Blocks of larger shards are split towards it, and the blocks of each shard are merged
-//! until no neighbours in time fit together. A split makes shards smaller and a merge makes blocks fewer, so compaction terminates.
+//! The size of a window determines its number of shards. Blocks of larger shards are split until they match that number. Then the blocks of
+//! each shard are merged until no two adjacent blocks fit into one job. A split makes shards smaller and a merge reduces the number of
+//! blocks, so compaction terminates.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,7 +13,8 @@ use flamelake_catalog::is_part_of_a_flush;
 
 use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns, weeks};
 
-/// One job writes at most 2 to the power of this many blocks. More would be so small that requests cost more than a second pass.
+/// One job writes at most `2^SPLIT_BITS_MAX` blocks. With more, the blocks would be so small that the requests cost more than a second
+/// split.
 const SPLIT_BITS_MAX: u8 = 4;
 /// Maximum number of blocks that one plan rewrites only to add the precomputed sums that they lack.
 const REWRITES_MAX: usize = 4;
@@ -27,8 +29,8 @@ struct Window<'a> {
 
 /// Returns tasks that share no block: level 1 before level 2, and the oldest window first. Blocks in `excluded` are ignored.
 ///
-/// Which compactor gets a block does not depend on other blocks. So the `compactors` processes rarely pick the same block, even if they
-/// plan with different versions of the catalog.
+/// The choice of the compactor for a block does not depend on other blocks. So the compactors (`compactors` is their number) rarely pick
+/// the same block, even if they plan with different versions of the catalog.
 pub fn plan_shards<'a>(
     blocks: impl IntoIterator<Item = &'a BlockMeta>,
     excluded: &BTreeSet<Ulid>,
@@ -52,7 +54,8 @@ pub fn plan_shards<'a>(
         tasks.extend(own);
     }
     tasks.extend(by_day);
-    // A day waits for its short windows and for its rows in other blocks. Otherwise each of them would have the day written again.
+    // Do not merge a day while its level-1 windows are being merged, or while pending cuts will add rows to it. Each such result would
+    // cause the whole day to be rewritten.
     let is_busy = |day: &i64| busy_days.contains(day) || days_to_cut.iter().any(|days| days.contains(day));
     let mut unsummed = Vec::new();
     for day in windows(blocks, 2, limits, now_ns).filter(|day| day.is_complete && !is_busy(&day.number)) {
@@ -66,7 +69,8 @@ pub fn plan_shards<'a>(
     by_week.retain(|task| days_to_cut.is_empty() && !task.job.blocks.iter().any(|block| in_days.contains(block)));
     tasks.extend(by_week);
     unsummed.retain(|block| !in_weeks.contains(&block.ulid));
-    // The newest days are read most. A few at a time leave room for the merges of new blocks.
+    // Rewrite the newest days first, because they are queried most. Only a few are planned at a time, so that merges of new blocks are not
+    // delayed.
     let rewrite = |block: &BlockMeta| Task {
         lane: block.ulid.random() as usize,
         ..Job { level: 2, blocks: vec![block.ulid] }.into()
@@ -127,7 +131,8 @@ impl Window<'_> {
             // Consecutive shards and windows go to different compactors.
             let lane = (self.number.unsigned_abs() as usize).wrapping_add(shard.index() as usize);
             let task = |blocks, split_bits, lane| Task { split_bits, lane, ..Job { level: self.level, blocks }.into() };
-            // A shard that is too large is split. Any other is merged, but only once no larger shard is left that still has rows for it.
+            // Split a shard that is too large. Merge the blocks of any other shard, but only when no enclosing shard is left whose split
+            // would add rows to it.
             if shard.bits() < bits {
                 let split_bits = (bits - shard.bits()).min(SPLIT_BITS_MAX);
                 for seat in 0..compactors {
@@ -154,7 +159,7 @@ impl Window<'_> {
     fn splits(&self, blocks: &[&BlockMeta], limits: &PlanLimits) -> Vec<Vec<Ulid>> {
         let mut groups = groups(blocks, limits);
         groups.pop_if(|last| !self.is_complete && last.len() < limits.blocks_max);
-        // A split holds one service at a time, so it can also take a block that is too large for any group.
+        // A split holds only one service in memory at a time, so it can also process a block that is too large for any group.
         groups.extend(blocks.iter().filter(|block| block.bytes >= limits.bytes_max).map(|block| vec![block.ulid]));
         groups
     }
@@ -170,7 +175,7 @@ impl Window<'_> {
         groups
     }
 
-    /// The window has 2 to the power of this many shards. Shards are never joined, so the number does not fall.
+    /// Returns the base-2 logarithm of the window's number of shards. Shards are never joined, so the number never decreases.
     fn bits(&self, limits: &PlanLimits) -> u8 {
         // Returns how many halvings bring `size` down to `max / share`. The margin leaves the shards room to grow.
         let needed = |size: u64, max: u64, share: u64| match size > max {
@@ -181,12 +186,12 @@ impl Window<'_> {
         let services = self.services() as u64;
         let services_max = limits.services_max.min(limits.partitions_max() / 2) as u64;
         let wanted = needed(bytes, limits.bytes_max, 2).max(needed(services, services_max, 4));
-        // A service is never divided, so more shards would be empty.
+        // A service is never divided among shards, so limit the shards by the number of services. Additional shards would be empty.
         let useful = (services / 2).checked_ilog2().unwrap_or(0).min(Shard::BITS_MAX.into());
         self.shards.keys().map(|shard| shard.bits()).fold(wanted.min(useful) as u8, u8::max)
     }
 
-    /// A lower bound of the number of services. It becomes exact as the blocks are merged.
+    /// Returns a lower bound for the number of services in the window. The bound becomes exact as the blocks are merged.
     fn services(&self) -> usize {
         let mut by_bits = [0; Shard::BITS_MAX as usize + 1];
         for (shard, blocks) in &self.shards {

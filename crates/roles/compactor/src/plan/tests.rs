@@ -116,7 +116,7 @@ proptest! {
                 live.insert(Ulid(next), block(next, job.level, min, max, bytes));
             }
         }
-        prop_assert!(false, "plans do not come to an end");
+        prop_assert!(false, "the planner keeps returning new tasks");
     }
 }
 

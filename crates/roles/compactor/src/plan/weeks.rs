@@ -1,7 +1,7 @@
 //! Plans the merges of days into blocks of a week, which is level 3 (docs/design/shards.md#weeks).
 //!
-//! The retention removes whole blocks, so a week is cut back into days before it begins to expire. This module then simply leaves the block
-//! to `cuts`, which divides every block that spans several days.
+//! The retention removes whole blocks, so the block of a week is cut back into days before it begins to expire. For that, this module
+//! leaves the block to `cuts`, which divides every block that spans several days.
 
 use std::collections::BTreeMap;
 
@@ -11,16 +11,17 @@ use super::{Job, PlanLimits, Task, cuts, groups, rest_ends_ns};
 
 const LEVEL: u32 = 3;
 const DAYS: i64 = 7;
-/// A week waits this many days for late rows. It is cut this long before its first day begins to expire.
+/// A week is merged this many days after its end, to allow for late rows. It is cut into days this many days before its first day begins to
+/// expire.
 const MARGIN_DAYS: i64 = 1;
 /// A week is merged only if the result can stay for this many days, because merging and cutting it rewrites its rows twice.
 const STAY_DAYS_MIN: i64 = 14;
-/// Maximum number of profiles in a block of a week. A query whose range ends inside a block reads all profiles of the partitions that it
-/// needs, so a week must not have many more than a large day.
+/// Maximum number of profiles in the block of a week. A query whose range ends inside a block reads all profiles of the partitions that it
+/// needs, so the block of a week must not be much larger than the block of a busy day.
 const PROFILES_MAX: u64 = 500_000;
 
-/// Removes from `blocks` the blocks of a week that need no cut yet, and returns the merges of weeks. The caller must drop a merge while
-/// another task uses one of its blocks.
+/// Removes from `blocks` the week blocks that do not have to be cut yet, and returns the tasks that merge days into weeks. The caller must
+/// drop such a task if another task uses one of its blocks.
 pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i64) -> Vec<Task> {
     let mut weeks = BTreeMap::<i64, BTreeMap<_, Vec<&BlockMeta>>>::new();
     for block in blocks.iter() {
@@ -60,7 +61,7 @@ pub(super) fn take(blocks: &mut Vec<&BlockMeta>, limits: &PlanLimits, now_ns: i6
     tasks
 }
 
-/// When the week of a block is merged, or cut if it has been.
+/// Returns when the block's week is due to be merged. For a block that already holds a week, returns when it is due to be cut into days.
 pub(super) fn change_ns(block: &BlockMeta, limits: &PlanLimits) -> i64 {
     let week = week_of(block.max_time_ns, limits);
     if block.level < LEVEL { merge_ns(week, limits) } else { cut_ns(week, limits) }

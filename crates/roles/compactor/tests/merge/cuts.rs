@@ -1,14 +1,14 @@
-//! Tests blocks that are cut by time: their answers, and deletes and repairs on them.
+//! Tests blocks that are cut by time: query results, deletes and catalog repairs.
 
 use flamelake_compactor::{DeleteRequest, Job, Task};
 use flamelake_model::TimestampMs;
 use flamelake_object_storage::faulty::{Fault, Operation};
 
 use crate::deletes::finish;
-use crate::shards::{blocks, expect_no_garbage, world_of};
+use crate::shards::{blocks, expect_no_garbage, world_with_blocks};
 use crate::world::{START_MS, World};
 
-/// Cuts all blocks into three. The rows are from one minute, so the first and the last of the five periods are empty.
+/// Cuts all blocks into three. The rows span one minute, so the first and the last of the five periods are empty.
 async fn cut(world: &World) -> bool {
     let state = world.state().await;
     let cuts = [-5, 20, 40, 70].map(|second| (START_MS + second * 1000) * 1_000_000).to_vec();
@@ -18,13 +18,13 @@ async fn cut(world: &World) -> bool {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lost() {
-    let world = world_of(&blocks("a_cut_changes_no_answer", 2)).await;
+    let world = world_with_blocks(&blocks("a_cut_changes_no_answer", 2)).await;
     let before = world.some_answers().await;
     world.faults.plan(Operation::Put, "block.json", 1, 1, Fault::Fail);
     assert!(!cut(&world).await);
     world.lose_catalog().await;
     assert_eq!(world.some_answers().await, before);
-    // The compactor has yet to notice the repair, as it does in its next cleanup.
+    // Run a sweep, as the next cleanup would, so that the compactor notices the catalog repair.
     world.catalog.sweep(&world.tenant).await.unwrap();
     world.upgrade().await;
     assert!(cut(&world).await);
@@ -41,8 +41,8 @@ async fn a_cut_changes_no_answer_even_if_it_is_interrupted_and_the_catalog_is_lo
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_delete_that_empties_one_period_spares_the_others() {
     let blocks = blocks("a_delete_that_empties_one_period", 2);
-    let whole = world_of(&blocks).await;
-    let world = world_of(&blocks).await;
+    let whole = world_with_blocks(&blocks).await;
+    let world = world_with_blocks(&blocks).await;
     assert!(cut(&world).await);
     let request = DeleteRequest::parse("{}", None, None, Some(TimestampMs(START_MS + 25_000))).unwrap();
     for world in [&whole, &world] {

@@ -13,7 +13,7 @@ use flamelake_wire::deletes::{DeleteState, DeleteStatus};
 use rand::rngs::StdRng;
 
 use crate::check;
-use crate::world::{Rows, START_MS, TYPES, World, random_block, without};
+use crate::world::{Rows, START_MS, TYPES, World, random_block, remove_matching_rows};
 
 pub(crate) const KIND: &str = TYPES[0];
 pub(crate) const POD: &str = "p1";
@@ -35,7 +35,7 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
     let rest = World::new(1 << 30);
     let mut gone = (0, 0);
     for block in &blocks {
-        let (stays, profiles, samples) = without(block, KIND, POD, &range());
+        let (stays, profiles, samples) = remove_matching_rows(block, KIND, POD, &range());
         gone = (gone.0 + profiles, gone.1 + samples);
         if !stays.is_empty() {
             rest.add(stays, 0).await;
@@ -44,7 +44,7 @@ async fn blocks(rng: &mut StdRng, count: usize) -> (Vec<Vec<Rows>>, Vec<String>,
     (blocks, rest.answers().await, gone)
 }
 
-/// Advances the delete and sweeps until the receipt exists.
+/// Advances the delete and sweeps until its receipt exists, and returns the final status.
 pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteStatus {
     for _ in 0..10 {
         let left = world.compactor.work_on_deletes(&world.tenant).await.unwrap();
@@ -56,7 +56,7 @@ pub(crate) async fn finish(world: &World, id: Ulid) -> DeleteStatus {
         assert_eq!(status.state, DeleteState::Purging);
         world.sweep_after(LONG).await;
     }
-    panic!("the delete is not done");
+    panic!("the delete is not done after 10 rounds");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -85,7 +85,7 @@ async fn what_is_deleted_was_never_there() {
             rewritten += u64::from(files.is_empty());
         }
         assert_eq!(receipt.blocks, rewritten);
-        // Merging works as before.
+        // Merging still works after the delete.
         world.compactor.compact_tenant(&world.tenant).await.unwrap();
         check(&world.answers().await, &expected, "after a merge");
     }
@@ -95,7 +95,7 @@ async fn what_is_deleted_was_never_there() {
 async fn everything_of_a_tenant_goes_and_nothing_of_others() {
     let mut rng = seeded_rng("everything_of_a_tenant_goes_and_nothing_of_others");
     let world = World::new(1 << 30);
-    let other = world.of_tenant("other");
+    let other = world.with_tenant("other");
     for tenant in [&world, &other, &world] {
         tenant.add(random_block(&mut rng), 0).await;
     }
@@ -105,7 +105,7 @@ async fn everything_of_a_tenant_goes_and_nothing_of_others() {
     finish(&world, status.id).await;
     assert!(world.state().await.blocks.is_empty());
     assert!(world.bucket.list(&format!("tenants/{}/blocks/", world.tenant)).await.unwrap().is_empty());
-    check(&other.answers().await, &before, "of the other");
+    check(&other.answers().await, &before, "of the other tenant");
     assert!(other.compactor.show_delete(&other.tenant, status.id).await.unwrap().is_none());
     assert!(other.compactor.list_deletes(&other.tenant, 10).await.unwrap().is_empty());
 }
@@ -117,7 +117,7 @@ async fn symbols_that_only_deleted_rows_used_go_too() {
     let mut kept = Vec::new();
     for _ in 0..3 {
         let block = random_block(&mut rng);
-        kept.push(without(&block, KIND, POD, &range()).0);
+        kept.push(remove_matching_rows(&block, KIND, POD, &range()).0);
         world.add(block, 0).await;
     }
     let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
@@ -167,7 +167,7 @@ async fn what_is_pushed_after_the_fence_stays_and_is_not_merged_with_what_goes()
     let both = World::new(1 << 30);
     let mut rng = seeded_rng("what_is_pushed_after_the_fence_stays");
     for block in (0..3).map(|_| random_block(&mut rng)).collect::<Vec<_>>() {
-        let stays = without(&block, KIND, POD, &range()).0;
+        let stays = remove_matching_rows(&block, KIND, POD, &range()).0;
         if !stays.is_empty() {
             both.add(stays, 0).await;
         }
@@ -231,7 +231,7 @@ async fn a_merge_under_the_rewrite_hides_nothing() {
     check(&world.answers().await, &expected, "after merge and delete");
 }
 
-/// The files of a merge's sources still exist, and they also contain the deleted rows.
+/// The files of a merge's source blocks still exist and contain the deleted rows, so a catalog repair must not make them live again.
 #[tokio::test]
 async fn a_delete_survives_the_loss_of_the_catalog_and_the_restore_of_an_older_one() {
     let mut rng = seeded_rng("a_delete_survives_the_loss_of_the_catalog");
@@ -281,7 +281,7 @@ async fn old_blocks_that_are_restored_alone_give_back_only_what_was_not_deleted(
     for entry in world.bucket.list("tenants/t/blocks/").await.unwrap() {
         old.push((world.bucket.get(&entry.key).await.unwrap(), entry.key));
     }
-    // No object of the delete names the old blocks.
+    // Merge and sweep first, so that the records of the delete do not mention the old blocks.
     world.merge_all().await;
     world.sweep_after(LONG).await;
     finish(&world, world.compactor.create_delete(&world.tenant, &request()).await.unwrap().id).await;

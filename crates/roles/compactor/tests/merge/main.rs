@@ -1,5 +1,5 @@
-//! Tests promises P1, P2 and P8 for merging. Every query has the same answer, whichever blocks are merged in whichever order, and wherever
-//! a merge stops.
+//! Tests that merging loses no profile, counts none twice and changes no query result (promises P1, P2 and P8). This must hold for any
+//! order of merges, and wherever a merge is interrupted.
 #![allow(missing_docs)]
 
 mod cuts;
@@ -25,7 +25,7 @@ fn check(now: &[String], before: &[String], when: &str) {
     let missing = |from: &[String], all: &[String]| from.iter().filter(|line| !all.contains(line)).cloned().collect();
     let new: Vec<String> = missing(now, before);
     let gone: Vec<String> = missing(before, now);
-    assert_eq!((new, gone), (Vec::new(), Vec::new()), "new and gone answers {when}");
+    assert_eq!((new, gone), (Vec::new(), Vec::new()), "unexpected and missing answers {when}");
     assert_eq!(now.len(), before.len(), "{when}");
 }
 
@@ -38,7 +38,7 @@ async fn any_merges_give_the_same_answers() {
             world.add(random_block(&mut rng), 0).await;
         }
         let before = world.answers().await;
-        assert!(before.len() > 300, "there is something to ask for");
+        assert!(before.len() > 300, "the test data gives too few answers");
         loop {
             let state = world.state().await;
             let mut live: Vec<_> = state.blocks.keys().copied().collect();
@@ -55,7 +55,12 @@ async fn any_merges_give_the_same_answers() {
         }
         let state = world.state().await;
         let (_, last) = state.blocks.first_key_value().unwrap();
-        assert_eq!(last.log_ranges.len(), 1, "all blocks were cut from one log: {:?}", last.log_ranges);
+        assert_eq!(
+            last.log_ranges.len(),
+            1,
+            "blocks from one log must merge into one log range: {:?}",
+            last.log_ranges
+        );
     }
 }
 
@@ -218,18 +223,19 @@ async fn a_damaged_block_is_excluded() {
 async fn tenants_are_never_mixed() {
     let mut rng = seeded_rng("tenants_are_never_mixed");
     let world = World::new(1 << 30);
-    let other = world.of_tenant("other");
+    let other = world.with_tenant("other");
     for tenant in [&world, &other, &world, &other] {
         tenant.add(random_block(&mut rng), 0).await;
     }
     let before = (world.answers().await, other.answers().await);
     world.compactor.compact_all().await;
     assert_eq!((world.state().await.blocks.len(), other.state().await.blocks.len()), (1, 1));
-    check(&world.answers().await, &before.0, "of one");
-    check(&other.answers().await, &before.1, "of the other");
+    check(&world.answers().await, &before.0, "of the first tenant");
+    check(&other.answers().await, &before.1, "of the second tenant");
 }
 
-/// A block that was written from a log with missing segments claims rows that it does not hold.
+/// A block that was written from a log with missing segments lists log ranges whose rows it does not hold, so equal ranges do not prove
+/// that two blocks are duplicates.
 #[tokio::test]
 async fn a_block_is_a_duplicate_by_its_profiles_and_not_only_by_its_ranges() {
     let mut rng = seeded_rng("a_block_is_a_duplicate_by_its_profiles");

@@ -1,4 +1,4 @@
-//! Tests that the compactor closes the marks that no ingester will close, and no others.
+//! Tests that the compactor closes the catalog marks of ingesters that are gone, and leaves all other marks open.
 
 use std::sync::atomic::Ordering;
 use std::time::Duration;

@@ -16,12 +16,12 @@ use crate::world::{World, random_block};
 const HOUR: u64 = 60;
 const DAY: u64 = 24 * HOUR;
 
-/// What an operator and the ring can change while a compactor runs.
+/// Test settings that can change while a compactor runs: tenant ownership, ring membership and retention.
 #[derive(Debug, Default)]
 struct Switches {
     is_owned_by_another: AtomicBool,
     is_joining: AtomicBool,
-    /// If set, the retention is a day, which all blocks are older than. Otherwise they are kept for ever.
+    /// If true, the retention is one day, so all test blocks are expired. Otherwise blocks are kept for ever.
     is_retention_short: AtomicBool,
 }
 
@@ -67,8 +67,8 @@ impl Owner {
         Self { world, switches, compactor }
     }
 
-    /// Runs the rounds of this many minutes, which must be a multiple of 15. Returns their price for a month in dollars, without the
-    /// listings that all tenants share.
+    /// Simulates the compactor's rounds for `minutes`, which must be a multiple of 15. Returns the cost of their bucket requests in dollars
+    /// per month, without the listings that all tenants share.
     async fn pass(&self, minutes: u64) -> f64 {
         let dollars = || {
             let count = |operation| self.world.requests(operation) as f64;
@@ -149,7 +149,8 @@ async fn a_grace_period_begins_with_a_shorter_retention_and_again_after_a_longer
     owner.pass(2 * DAY).await;
     owner.shorten_retention(true);
     owner.pass(47 * HOUR).await;
-    // The first attempt to delete the stored progress fails. It must be repeated, or a later owner would continue from it.
+    // The first attempt to delete the stored progress of the grace period fails. It must be retried, or a later owner would resume that
+    // grace period.
     owner.world.faults.next(Operation::Delete, 1, Fault::Fail);
     owner.shorten_retention(false);
     owner.pass(30).await;
@@ -206,11 +207,11 @@ async fn the_owner_completes_a_delete_that_another_process_has_accepted() {
 async fn a_backlog_does_not_keep_the_round_from_ending() {
     let mut rng = seeded_rng("a_backlog_does_not_keep_the_round_from_ending");
     let busy = World::new(1 << 30);
-    let small = busy.of_tenant("u");
+    let small = busy.with_tenant("u");
     for world in [&busy, &busy, &busy, &busy, &small, &small] {
         world.add(random_block(&mut rng), 0).await;
     }
-    // A turn lasts one interval, so here it is a single merge.
+    // A tenant's turn lasts one compaction interval. With an interval of zero, each turn is a single merge.
     let config =
         CompactorConfig { compaction_interval: Duration::ZERO, blocks_per_merge_max: 2, ..CompactorConfig::default() };
     let switches = Arc::new(Switches::default());
@@ -235,7 +236,7 @@ async fn blocks_are_destroyed_together_and_their_descriptions_first() {
     world.faults.plan(Operation::Delete, "block.json", 2, 1, Fault::Fail);
     owner.compactor.clean_all().await;
     let tables = |keys: &[String]| keys.iter().filter(|key| !key.ends_with("block.json")).count();
-    assert_eq!(tables(&files(world).await), tables(&all), "no other file goes while a block.json is left");
+    assert_eq!(tables(&files(world).await), tables(&all), "no other file may be deleted while a block.json remains");
     let before = world.requests("delete");
     owner.compactor.clean_all().await;
     assert_eq!(world.requests("delete") - before, 2);

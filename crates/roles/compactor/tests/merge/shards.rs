@@ -1,5 +1,5 @@
-//! Tests catalogs of format 2: the switch to it, splits into shards, their division among compactors, and deletes, retention and repair on
-//! shards.
+//! Tests catalogs of format 2: the upgrade to that format, splitting into shards, sharing merges among compactors, and deletes, retention
+//! and repair of sharded blocks.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,10 +15,10 @@ use flamelake_testkit::seeded_rng;
 
 use crate::check;
 use crate::deletes::{KIND, LONG, POD, finish, range, request};
-use crate::world::{Rows, World, block_of_many, without};
+use crate::world::{Rows, World, block_of_many, remove_matching_rows};
 
 const MINUTE: Duration = Duration::from_secs(60);
-/// More than the entry of a block lists.
+/// More services than a block's catalog entry lists by name.
 const SERVICES: [&str; 20] =
     ["a", "b", "c", "d", "e", "f", "g", "h", "i", "j", "k", "l", "m", "n", "o", "p", "q", "r", "s", "t"];
 
@@ -27,8 +27,8 @@ pub(crate) fn blocks(seed: &str, count: usize) -> Vec<Vec<Rows>> {
     (0..count).map(|_| block_of_many(&SERVICES, &mut rng)).collect()
 }
 
-/// A tenant whose blocks were written in format 1, and whose catalog was moved afterwards.
-pub(crate) async fn world_of(blocks: &[Vec<Rows>]) -> World {
+/// Creates a tenant whose blocks were written in format 1, and whose catalog was then upgraded to format 2.
+pub(crate) async fn world_with_blocks(blocks: &[Vec<Rows>]) -> World {
     let world = World::new(1 << 30);
     for block in blocks {
         world.add(block.clone(), 0).await;
@@ -54,7 +54,7 @@ fn shards(state: &CatalogState) -> Vec<Shard> {
     shards
 }
 
-/// Sweeps until nothing is left to wait for, and checks that exactly the live blocks have files.
+/// Sweeps until all grace periods have passed, and checks that exactly the live blocks have files.
 pub(crate) async fn expect_no_garbage(world: &World) {
     for _ in 0..3 {
         world.sweep_after(LONG).await;
@@ -70,7 +70,7 @@ async fn the_format_switches_when_all_members_have_been_new_for_the_delay() {
     for block in blocks("the_format_switches", 2) {
         world.add(block, 0).await;
     }
-    let compactor = world.compactor_among(&format);
+    let compactor = world.compactor_with_cluster_format(&format);
     let before = world.some_answers().await;
     // A rollback of one member starts the delay again.
     for (common, minutes, expected) in
@@ -94,12 +94,12 @@ async fn the_format_switches_when_all_members_have_been_new_for_the_delay() {
 #[tokio::test]
 async fn shards_give_the_same_answers_and_hold_repeated_pushes_once() {
     let blocks = blocks("shards_give_the_same_answers", 3);
-    let once = world_of(&blocks).await.some_answers().await;
-    let world = world_of(&blocks).await;
+    let once = world_with_blocks(&blocks).await.some_answers().await;
+    let world = world_with_blocks(&blocks).await;
     let compactor = compactor(&world, OwnsAll);
     compactor.compact_all().await;
     check(&world.some_answers().await, &once, "in shards");
-    // The copy arrives when the first one is already in shards.
+    // The duplicate block arrives after the original has already been split into shards.
     world.add(blocks[0].clone(), 0).await;
     assert_ne!(world.some_answers().await, once);
     world.advance(MINUTE);
@@ -133,7 +133,7 @@ impl Ownership for OneOfThree {
 #[tokio::test]
 async fn compactors_share_a_tenant_and_take_over_from_one_that_is_stuck() {
     for working in [3, 2] {
-        let world = world_of(&blocks("compactors_share_a_tenant", 4)).await;
+        let world = world_with_blocks(&blocks("compactors_share_a_tenant", 4)).await;
         let before = world.some_answers().await;
         let compactors = [0, 1, 2].map(|index| compactor(&world, OneOfThree(index)));
         let mut has_merged = BTreeSet::new();
@@ -143,7 +143,7 @@ async fn compactors_share_a_tenant_and_take_over_from_one_that_is_stuck() {
                 compactor.compact_all().await;
                 has_merged.extend((world.state().await.version > version).then_some(index));
             }
-            // Only the wait for a stuck compactor needs hours.
+            // Hours of simulated time are needed only when a compactor is stuck and its jobs must be taken over.
             world.advance(if working == 3 { MINUTE } else { 61 * MINUTE });
         }
         assert_eq!((has_merged.len(), world.state().await.blocks.len()), (working, 8));
@@ -158,7 +158,7 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
     for (operation, skip) in
         [0, 9, 10, 19].map(|skip| (Operation::Put, skip)).into_iter().chain([(Operation::Create, 0)])
     {
-        let world = world_of(&blocks).await;
+        let world = world_with_blocks(&blocks).await;
         let state = world.state().await;
         let before = world.some_answers().await;
         world.faults.plan(operation, "", skip, if operation == Operation::Put { 1 } else { 5 }, Fault::Fail);
@@ -174,7 +174,7 @@ async fn a_split_that_fails_at_any_write_loses_and_doubles_nothing_even_without_
         for _ in 0..3 {
             world.sweep_after(LONG).await;
         }
-        // After a repair, a folder without `block.json` is kept for the operator. Complete shards that lost are destroyed.
+        // After a repair, a folder without `block.json` is kept for the operator. Complete shards of the failed split are destroyed.
         let files = world.bucket.list("tenants/t/blocks/").await.unwrap();
         assert_eq!(files.iter().filter(|file| file.key.ends_with("block.json")).count(), 2, "{operation:?} {skip}");
         check(&world.some_answers().await, &before, "after a sweep");
@@ -202,11 +202,11 @@ async fn empty_shards_are_blocks_and_a_lost_catalog_finds_all_shards() {
 #[tokio::test]
 async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
     let blocks = blocks("a_delete_reaches_all_shards", 2);
-    let rest: Vec<Vec<Rows>> = blocks.iter().map(|block| without(block, KIND, POD, &range()).0).collect();
-    let expected = world_of(&rest).await.some_answers().await;
-    // The blocks are summarised or shards. A split that was planned earlier comes too late, or wins against the first rewrite.
+    let rest: Vec<Vec<Rows>> = blocks.iter().map(|block| remove_matching_rows(block, KIND, POD, &range()).0).collect();
+    let expected = world_with_blocks(&rest).await.some_answers().await;
+    // Cover three cases: no split, a split that commits before the delete's rewrite, and a split that comes too late.
     for (splits_before, splits_after) in [(false, false), (true, false), (false, true)] {
-        let world = world_of(&blocks).await;
+        let world = world_with_blocks(&blocks).await;
         let old = world.state().await;
         let status = world.compactor.create_delete(&world.tenant, &request()).await.unwrap();
         if splits_before {
@@ -218,7 +218,7 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
         }
         world.lose_catalog().await;
         world.advance(LONG);
-        // The shards of a late split can become live for a moment. The delete finds them by their sources.
+        // After the repair, the shards of the late split can be live for a moment. The delete finds them through their source blocks.
         world.compactor.work_on_deletes(&world.tenant).await.unwrap();
         check(&world.some_answers().await, &expected, "without the catalog");
         finish(&world, status.id).await;
@@ -229,7 +229,7 @@ async fn a_delete_reaches_all_shards_and_survives_the_catalog() {
 
 #[tokio::test]
 async fn an_emptied_shard_stays_empty_and_the_others_expire() {
-    let world = world_of(&blocks("an_emptied_shard", 2)).await;
+    let world = world_with_blocks(&blocks("an_emptied_shard", 2)).await;
     let state = world.state().await;
     assert!(world.compactor.run_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
     let first = Shard::new(1, 0).unwrap();

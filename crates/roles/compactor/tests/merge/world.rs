@@ -44,7 +44,7 @@ pub(crate) struct World {
     pub(crate) faults: Faults,
     pub(crate) compactor: Arc<Compactor>,
     pub(crate) ingester: Arc<FakeIngester>,
-    /// The compactor's own catalog store, which remembers how long it has seen each block.
+    /// The compactor's own catalog store, which tracks the grace period of each block.
     pub(crate) catalog: Arc<CatalogStore>,
     /// Holds the metrics of the bucket's requests.
     registry: Registry,
@@ -119,7 +119,7 @@ struct Profile {
 }
 
 /// Removes the rows that match a type, a pod and a range. Returns the remaining rows, and the numbers of profiles and samples removed.
-pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) -> (Vec<Rows>, u64, u64) {
+pub(crate) fn remove_matching_rows(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) -> (Vec<Rows>, u64, u64) {
     let mut rest = Vec::new();
     let mut profiles = 0;
     let mut samples = 0;
@@ -131,7 +131,8 @@ pub(crate) fn without(block: &[Rows], kind: &str, pod: &str, range: &TimeRange) 
         };
         let gone = rows.profiles.iter().filter(|profile| goes(profile));
         let gone: Vec<u64> = gone.map(|profile| profile.samples.len() as u64).collect();
-        (profiles, samples) = (profiles + gone.len() as u64, samples + gone.iter().sum::<u64>());
+        profiles += gone.len() as u64;
+        samples += gone.iter().sum::<u64>();
         let stays: Vec<Profile> = rows.profiles.iter().filter(|profile| !goes(profile)).cloned().collect();
         if !stays.is_empty() {
             rest.push(Rows { service: rows.service, profiles: stays });
@@ -178,15 +179,15 @@ impl World {
         }
     }
 
-    /// Like [`another_compactor`](Self::another_compactor), in a cluster whose members all read the format that `format` holds.
-    pub(crate) fn compactor_among(&self, format: &Arc<AtomicU32>) -> Compactor {
+    /// Creates another compactor in a cluster in which all members can read the catalog format stored in `format`.
+    pub(crate) fn compactor_with_cluster_format(&self, format: &Arc<AtomicU32>) -> Compactor {
         let format = Arc::clone(format);
         let catalog =
             catalog(&self.bucket, &self.clock).with_members(move || Some(format.load(Ordering::Relaxed)), drop);
         self.compactor_on(catalog, CompactorConfig::default(), Arc::new(OwnsAll), Arc::new(Arc::new(Limits::default())))
     }
 
-    /// A compactor in a process of its own, which shares only the bucket and the clock.
+    /// Creates a second compactor that behaves like a separate process: it shares only the bucket and the clock with the first.
     pub(crate) fn another_compactor(
         &self,
         config: CompactorConfig,
@@ -236,8 +237,8 @@ impl World {
         objects
     }
 
-    /// Another tenant of the same bucket and compactor.
-    pub(crate) fn of_tenant(&self, tenant: &str) -> Self {
+    /// Returns a fixture for another tenant that uses the same bucket and compactor.
+    pub(crate) fn with_tenant(&self, tenant: &str) -> Self {
         Self {
             tenant: TenantId::parse(tenant).unwrap(),
             bucket: self.bucket.clone(),
@@ -256,7 +257,7 @@ impl World {
         catalog(&self.bucket, &self.clock).load(&self.tenant).await.unwrap()
     }
 
-    /// Uploads a block of these rows without committing it. It claims the ten log rows after `from`.
+    /// Uploads a block of these rows without committing it. The block covers the ten log positions after `from`.
     pub(crate) async fn upload(&self, rows: &[Rows], level: u32, from: u64) -> BlockMeta {
         let identity = BlockIdentity {
             ulid: self.catalog.next_block_id(&*self.state().await),
@@ -320,7 +321,8 @@ impl World {
         self.answers_to(queries()).await
     }
 
-    /// The answers to the label queries and to one query of each kind, which takes much less time with many services.
+    /// Returns the answers to the label queries and to one query of each kind. With many services, this is much faster than running all
+    /// queries.
     pub(crate) async fn some_answers(&self) -> Vec<String> {
         self.answers_to(queries().into_iter().take(7).chain(queries().into_iter().skip(56).take(4)).collect()).await
     }
@@ -429,8 +431,8 @@ fn partition(rows: &Rows) -> PartitionRows {
 }
 
 fn queries() -> Vec<PartialQuery> {
-    // Label queries use the whole time range. They judge a series by its first and last profile, so in a narrower range a merge could
-    // change their answer.
+    // Label queries use the whole time range. They select a series by the times of its first and last profile, so in a narrower range a
+    // merge could change their answer.
     let everything = || Selection {
         profile_type: None,
         selector: Selector::parse("{}").unwrap(),

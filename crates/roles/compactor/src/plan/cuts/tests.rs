@@ -1,4 +1,4 @@
-//! Plays plans on blocks of one service, whose rows are pairs of a minute and an id.
+//! Tests the planning of cuts by simulating the merges. The blocks hold one service, and each row is a pair of a minute and an id.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +16,7 @@ type Rows = BTreeSet<(i64, u8)>;
 #[derive(Default)]
 struct Store {
     live: BTreeMap<Ulid, (BlockMeta, Rows)>,
-    /// The rows that one job may read.
+    /// Maximum number of rows that one job may read.
     rows_max: u64,
     retention_days: Option<i64>,
     written: u128,
@@ -41,7 +41,7 @@ impl Store {
         self.add(minutes.map(|minute| (minute, id)).collect(), 0, vec![LogRange::new(format!("i{ingester}/A"), 0, 1)]);
     }
 
-    /// Runs one task at a time, as a compactor does.
+    /// Plans and runs tasks one at a time, as a compactor does, until the plan is empty.
     fn settle(&mut self, minute: i64) {
         let windows_ns = [120 * MINUTE, DAY * MINUTE];
         let bytes_max = self.rows_max;
@@ -75,7 +75,7 @@ impl Store {
                 );
             }
         }
-        panic!("plans do not come to an end");
+        panic!("the planner keeps returning new tasks");
     }
 
     fn rows(&self) -> Vec<(i64, u8)> {

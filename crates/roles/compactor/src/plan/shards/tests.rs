@@ -1,4 +1,4 @@
-//! Plays plans on blocks that have only metadata.
+//! Tests the planning of shards by simulating the merges on blocks that have only metadata.
 
 use flamelake_block::meta::PartitionMeta;
 use proptest::prelude::*;
@@ -24,7 +24,7 @@ struct Store {
 }
 
 impl Store {
-    /// Adds a block in which each service has the given bytes, which `samples` stands for.
+    /// Adds a block with the given size in bytes for each service. The size is stored in the partition's `samples` field.
     fn add(&mut self, services: impl IntoIterator<Item = (String, u64)>, meta: BlockMeta) {
         let partition = |(service_name, samples)| PartitionMeta {
             part: 0,
@@ -83,10 +83,10 @@ impl Store {
             }
             tasks.into_iter().for_each(|task| self.run(task));
         }
-        panic!("plans do not come to an end");
+        panic!("the planner keeps returning new tasks");
     }
 
-    /// The numbers of blocks and of partitions.
+    /// Returns the number of live blocks and their total number of partitions.
     fn counts(&self) -> (usize, usize) {
         (self.live.len(), self.live.values().map(BlockMeta::partition_count).sum())
     }
