@@ -22,7 +22,7 @@ use flamelake_testkit::wire::varint;
 use flamelake_testkit::{FakeClock, shared_file};
 use tokio::runtime::Runtime;
 
-/// The same allocator as in the server.
+/// The benchmark uses the same allocator as the server.
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
@@ -59,7 +59,7 @@ fn distributor() -> Arc<Distributor> {
     Distributor::new(DistributorConfig::default(), deps)
 }
 
-/// Sorted, distinct stacks that share the half nearest to the root, as those of a server do.
+/// Generates sorted, distinct stacks. As in a real server, many stacks share the half of their frames that is nearest to the root.
 fn stacks() -> Vec<Vec<String>> {
     let mut seed = 7_u64;
     let mut next = move || {
@@ -109,7 +109,7 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
     let mut names: Vec<&String> = stacks.iter().flatten().collect();
     names.sort();
     names.dedup();
-    let index = |name: &String| names.binary_search(&name).expect("it is among them").to_string();
+    let index = |name: &String| names.binary_search(&name).expect("every function name is in the list").to_string();
     let frames: Vec<String> = names.iter().map(|name| format!(r#"{{"name":"{name}"}}"#)).collect();
     let samples: Vec<String> =
         stacks.iter().map(|stack| format!("[{}]", stack.iter().map(index).collect::<Vec<_>>().join(","))).collect();
@@ -122,7 +122,7 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
         r#"{{"$schema":"https://www.speedscope.app/file-format-schema.json","shared":{{"frames":[{frames}]}},"profiles":[{{"type":"sampled","name":"p","unit":"none","startValue":0,"endValue":{},"samples":[{samples}],"weights":[{weights}]}}]}}"#,
         stacks.len()
     )
-    .expect("text takes it");
+    .expect("writing to a String cannot fail");
     text.into()
 }
 
@@ -130,7 +130,7 @@ fn speedscope(stacks: &[Vec<String>]) -> Bytes {
 type Read = Box<dyn Fn() -> Vec<PushSeries>>;
 
 fn by_ingest(query: &'static str, body: Bytes) -> Read {
-    Box::new(move || read_body(query, "", &body, &limits(), 1).expect("a good body"))
+    Box::new(move || read_body(query, "", &body, &limits(), 1).expect("the benchmark's body is valid"))
 }
 
 fn contents() -> Vec<(&'static str, &'static str, Read)> {
@@ -149,7 +149,8 @@ fn contents() -> Vec<(&'static str, &'static str, Read)> {
         contents.extend(body.map(|body| (name, "jfr", by_ingest("name=a&format=jfr", body.into()))));
     }
     let body = shared_file("formats bench", "corpus/otlp/otel-ebpf-profile.pb.bin").map(Bytes::from);
-    let otlp = |body: Bytes| -> Read { Box::new(move || read_otlp(body.clone(), 1).expect("a good body")) };
+    let otlp =
+        |body: Bytes| -> Read { Box::new(move || read_otlp(body.clone(), 1).expect("the benchmark's body is valid")) };
     contents.extend(body.map(|body| ("otlp-ebpf", "otlp", otlp(body))));
     contents
 }
@@ -169,7 +170,7 @@ fn formats(c: &mut Criterion) {
     let distributor = distributor();
     let tenant = TenantId::anonymous();
     let push = |series: Vec<PushSeries>| {
-        runtime.block_on(distributor.push(&tenant, PushBatch { series })).expect("a good push");
+        runtime.block_on(distributor.push(&tenant, PushBatch { series })).expect("the push succeeds");
     };
     let only = std::env::var("ONLY").ok();
     let rounds = std::env::var("ROUNDS").ok().map(|rounds| rounds.parse::<u32>().expect("ROUNDS is a number"));

@@ -64,7 +64,7 @@ fn push(c: &mut Criterion) {
         group.bench_function(file, |b| {
             b.iter(|| {
                 let batch = PushBatch { series: vec![series.clone()] };
-                runtime.block_on(distributor.push(&tenant, batch)).expect("a good push");
+                runtime.block_on(distributor.push(&tenant, batch)).expect("the push succeeds");
             });
         });
     }

@@ -2,9 +2,10 @@
 //! which cost memory and planning time in every later component.
 //!
 //! A tenant's agents reach every distributor in turn, so each distributor counts all series by itself. A series stays active for five to
-//! ten minutes after its last push. The time of a check depends only on the size of the profile, and it holds only the tenant's own lock.
+//! ten minutes after its last push. A check takes time proportional to the size of the profile, and locks only that tenant's state.
 //!
-//! Series count against the limit without their thread labels. Those labels only use spare room, so they never cause a refusal.
+//! Series count against the limit without their thread labels, such as `thread.id`. Thread labels are stored only while the tenant is well
+//! below the limit, so they never cause a refusal.
 
 use std::collections::HashSet;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -15,40 +16,43 @@ use flamelake_runtime::clock::SharedClock;
 use flamelake_wire::pushes::LabelCount;
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::cardinality::Seen;
+use crate::cardinality::CardinalitySample;
 use crate::error::{PushError, Reason};
 use crate::label_values::{LabelValues, ValueSample};
 use crate::labels;
 use crate::per_tenant::PerTenant;
-use crate::sample_labels::SampleLabels;
+use crate::sample_labels::SampleLabelFilter;
 
 /// The length of one counting period. A series is active if it was pushed in the current or the previous period.
 const PERIOD: Duration = Duration::from_secs(300);
-/// Maximum number of series or services that are remembered if their limit is off.
+/// Maximum number of series or services that are tracked per tenant if the corresponding limit is disabled.
 const UNLIMITED_COUNT_MAX: usize = 2_000_000;
 /// Thread labels are kept while all series together stay within this percentage of the limit.
 pub(crate) const THREAD_ROOM_PERCENT: usize = 80;
 
-/// The limits of one tenant. 0 = no limit.
+/// One tenant's limits on active series and services. 0 = no limit.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SeriesLimits {
     pub(crate) series_max: usize,
     pub(crate) services_max: usize,
 }
 
-/// The series of one profile. They are hashed before the tenant is locked.
+/// The series of one profile, with their hashes. The hashes are computed before the tenant's lock is taken.
 #[derive(Debug)]
 pub(crate) struct ProfileSeries<'a> {
-    /// Each series once, with the hash of its labels except the thread labels.
+    /// The distinct series, each with the hash of its labels except the thread labels.
     series: Vec<(u64, &'a [(String, String)])>,
-    /// Each series that has thread labels once, with the hash of all its labels.
+    /// The distinct series that have thread labels, each with the hash of all its labels.
     threads: Vec<(u64, &'a [(String, String)])>,
     services: Vec<u64>,
-    thread_labels: SampleLabels<'a>,
+    thread_labels: SampleLabelFilter<'a>,
 }
 
 impl<'a> ProfileSeries<'a> {
-    pub(crate) fn new(groups: impl Iterator<Item = &'a [(String, String)]>, thread_labels: SampleLabels<'a>) -> Self {
+    pub(crate) fn new(
+        groups: impl Iterator<Item = &'a [(String, String)]>,
+        thread_labels: SampleLabelFilter<'a>,
+    ) -> Self {
         let mut series = Vec::new();
         let mut threads = Vec::new();
         let mut services = Vec::new();
@@ -73,7 +77,7 @@ impl<'a> ProfileSeries<'a> {
     }
 }
 
-/// How an admitted profile is stored.
+/// Whether a profile that passed the series limit is stored with or without its thread labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Admission {
     Whole,
@@ -94,7 +98,7 @@ impl ActiveSeries {
         Self { clock, tenants: PerTenant::new(lives), swept: AtomicU64::new(0) }
     }
 
-    /// Admits all series of a profile with samples, or none of them.
+    /// Checks a profile with samples against the limits, and records its series as active. Either all its series are admitted, or none.
     pub(crate) fn admit(
         &self,
         tenant: &TenantId,
@@ -109,13 +113,14 @@ impl ActiveSeries {
         self.with_tenant(tenant, |state| state.admit_empty(limits, profile))
     }
 
-    pub(crate) fn sample(&self, tenant: &TenantId, limits: SeriesLimits) -> Seen {
+    pub(crate) fn sample(&self, tenant: &TenantId, limits: SeriesLimits) -> CardinalitySample {
         let state = self.tenants.get(tenant).unwrap_or_default();
         let mut state = state.lock();
         state.advance(self.clock.monotonic());
         let sets = [&state.sampled.services, &state.sampled.series, &state.threads, &state.empty.series];
-        Seen {
-            sets: sets.map(|set| (ValueSample::of(set.current.iter().chain(&set.previous).copied()), set.len())),
+        CardinalitySample {
+            sets: sets
+                .map(|set| (ValueSample::from_hashes(set.current.iter().chain(&set.previous).copied()), set.len())),
             limits: [limits.services_max, limits.series_max],
             labels: state.labels.samples().chain(state.thread_labels.samples()).collect(),
         }
@@ -123,7 +128,7 @@ impl ActiveSeries {
 
     fn with_tenant<T>(&self, tenant: &TenantId, work: impl FnOnce(&mut TenantSeries) -> T) -> T {
         let now = self.clock.monotonic();
-        // One push in each period frees the memory of the tenants that have stopped.
+        // The first push in each period frees the state of the tenants that have stopped pushing.
         let period = now.as_secs() / PERIOD.as_secs();
         if self.swept.fetch_max(period, Ordering::Relaxed) < period {
             self.tenants.retain(|state| now.saturating_sub(state.since) < 2 * PERIOD);
@@ -139,13 +144,14 @@ impl ActiveSeries {
 struct TenantSeries {
     /// The start of the current period.
     since: Duration,
-    sampled: Population,
-    /// Series with only empty profiles are counted separately, so that they never take the place of a series with samples.
-    empty: Population,
+    sampled: SeriesSet,
+    /// Series that have only empty profiles. They are counted separately, so that they never use up the limit for series with samples.
+    empty: SeriesSet,
     /// The series that were stored with their thread labels.
     threads: RecentHashes,
     labels: LabelValues,
-    /// Thread labels are counted separately, because a refusal must not name them as its cause.
+    /// The values of thread labels. They are counted separately, because the error for an exceeded limit must not name a thread label as
+    /// the cause.
     thread_labels: LabelValues,
 }
 
@@ -156,7 +162,7 @@ impl TenantSeries {
             *self = Self { since: now, ..Self::default() };
         } else if passed >= PERIOD {
             self.since += PERIOD;
-            for Population { series, services } in [&mut self.sampled, &mut self.empty] {
+            for SeriesSet { series, services } in [&mut self.sampled, &mut self.empty] {
                 series.rotate();
                 services.rotate();
             }
@@ -167,7 +173,7 @@ impl TenantSeries {
     }
 
     fn admit(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> Result<Admission, PushError> {
-        // Refused series count here too, because a single profile can be the cause of its own refusal.
+        // Count the label values before the check, so that the error can name a label whose many values are all in this profile.
         self.count_values(profile);
         if let Some(excess) = self.sampled.excess(limits, profile) {
             return Err(excess.into_error(self.labels.largest()));
@@ -184,7 +190,8 @@ impl TenantSeries {
     }
 
     fn admit_empty(&mut self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> bool {
-        // An active series keeps its place while its process is idle, or it could be refused when the process has work again.
+        // An empty profile keeps an already active series active. Otherwise the series could be refused when its idle process has work
+        // again.
         if self.sampled.series.count_new(profile.hashes()) == 0 {
             return self.admit(limits, profile).is_ok();
         }
@@ -211,18 +218,24 @@ impl TenantSeries {
     }
 }
 
-/// Series and their services, which the two limits apply to.
+/// A set of active series and their services, to which the series limit and the service limit apply.
 #[derive(Debug, Default)]
-struct Population {
+struct SeriesSet {
     series: RecentHashes,
     services: RecentHashes,
 }
 
-impl Population {
-    /// Returns the limit that the profile would exceed. A profile that adds nothing passes, even if a limit has been lowered.
-    fn excess(&self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> Option<Excess> {
+impl SeriesSet {
+    /// Returns the limit that the profile would exceed, if any. A profile without new series or services passes, even if a limit has been
+    /// lowered.
+    fn excess(&self, limits: SeriesLimits, profile: &ProfileSeries<'_>) -> Option<ExceededLimit> {
         let check = |reason, known: &RecentHashes, new: usize, max: usize| {
-            (max > 0 && new > 0 && known.len() + new > max).then_some(Excess { reason, active: known.len(), new, max })
+            (max > 0 && new > 0 && known.len() + new > max).then_some(ExceededLimit {
+                reason,
+                active: known.len(),
+                new,
+                max,
+            })
         };
         let services = self.services.count_new(profile.services.iter().copied());
         check(Reason::ServiceLimit, &self.services, services, limits.services_max).or_else(|| {
@@ -238,14 +251,14 @@ impl Population {
 
 /// A limit that a profile would exceed.
 #[derive(Clone, Copy, Debug)]
-struct Excess {
+struct ExceededLimit {
     reason: Reason,
     active: usize,
     new: usize,
     max: usize,
 }
 
-impl Excess {
+impl ExceededLimit {
     fn into_error(self, largest: Option<LabelCount>) -> PushError {
         let Self { reason, active, new, max } = self;
         let (what, key, advice) = match reason {
@@ -256,12 +269,14 @@ impl Excess {
             let about = if is_estimate { "about " } else { "" };
             format!("; the label with the most values is {name} ({about}{values})")
         });
-        let message = format!("{active} {what} are active and {new} more would pass {max} ({key}): {advice}{cause}");
+        let message = format!(
+            "{active} {what} are active and {new} more would exceed the limit of {max} ({key}): {advice}{cause}"
+        );
         PushError::Rejected { reason, message }
     }
 }
 
-/// The hashes that were seen in the current or the previous period. Each is in only one of the sets, so their sizes add up.
+/// The hashes that were seen in the current or the previous period. Each hash is in only one of the two sets, so their sizes add up.
 #[derive(Debug, Default)]
 struct RecentHashes {
     current: HashSet<u64>,
@@ -277,7 +292,8 @@ impl RecentHashes {
         hashes.filter(|hash| !self.current.contains(hash) && !self.previous.contains(hash)).count()
     }
 
-    /// Marks hashes as seen in this period. The caller has checked `limit`, so it only matters here whether the limit is off.
+    /// Marks hashes as seen in this period. The caller has already enforced `limit`; if it is 0 (disabled), `UNLIMITED_COUNT_MAX` bounds
+    /// the set.
     fn extend(&mut self, hashes: impl Iterator<Item = u64>, limit: usize) {
         for hash in hashes {
             if self.previous.remove(&hash) || limit > 0 || self.len() < UNLIMITED_COUNT_MAX {

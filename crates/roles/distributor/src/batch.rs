@@ -1,8 +1,8 @@
-//! The form into which every ingest protocol converts its request: series of profiles that are not yet validated.
+//! The common form into which every ingest protocol converts its request: a list of series with their unvalidated profiles.
 
 use flamelake_formats::PushSeries;
 
-/// One request of one tenant.
+/// The profiles of one push request, which all belong to one tenant.
 #[derive(Clone, Debug, Default)]
 pub struct PushBatch {
     /// The series in request order. Error messages refer to them by index, starting at 0.

@@ -1,4 +1,5 @@
-//! Counts the active series, services and label values of several distributors, which have mostly seen the same ones.
+//! Combines the counts of active series, services and label values from several distributors. The distributors mostly see the same series,
+//! so their counts cannot simply be added.
 
 use std::collections::BTreeMap;
 
@@ -7,18 +8,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::label_values::ValueSample;
 
-/// What one distributor has seen of one tenant.
+/// One distributor's sample of a tenant's active series, services and label values.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub(crate) struct Seen {
-    /// Services, series, series of threads and empty series, each with its exact number.
+pub(crate) struct CardinalitySample {
+    /// A sample of hashes and the exact count for each of: services, series, series with thread labels, and series with only empty
+    /// profiles.
     pub(crate) sets: [(ValueSample, usize); 4],
-    /// Those of services and of series.
+    /// The tenant's limits on services and on series, in that order.
     pub(crate) limits: [usize; 2],
     pub(crate) labels: Vec<(String, ValueSample)>,
 }
 
-/// The input has one list per distributor, with one entry per tenant. With several tenants there is no common limit to report.
-pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardinality {
+/// Merges the samples of all distributors into one report. `parts` has one list per distributor, with one entry per tenant. Limits are
+/// reported only for a single tenant.
+pub(crate) fn merge_samples(parts: Vec<Vec<CardinalitySample>>, distributors_missing: usize) -> Cardinality {
     let limits = if let Some([only]) = parts.first().map(Vec::as_slice) { only.limits } else { [0; 2] };
     let [services, series, thread_series, empty_series] = std::array::from_fn(|set| {
         let of_tenant = |tenant: usize| {
@@ -31,7 +34,7 @@ pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardin
         .into_iter()
         .flatten()
         .flat_map(|seen| seen.labels)
-        .for_each(|(name, own)| values.entry(name).or_default().unite(&own));
+        .for_each(|(name, own)| values.entry(name).or_default().merge(&own));
     let mut labels = Vec::from_iter(values.iter().map(|(name, own)| own.count_for(name)));
     labels.sort_by_key(|label| std::cmp::Reverse(label.values));
     let services = ActiveCount { active: services, limit: limits[0] };
@@ -39,10 +42,11 @@ pub(crate) fn join(parts: Vec<Vec<Seen>>, distributors_missing: usize) -> Cardin
     Cardinality { services, series, thread_series, empty_series, labels, distributors_missing }
 }
 
-/// Estimates the size of the union. The size of the largest set is exact, and the sampled hashes show how much the others add.
+/// Estimates the size of the union of several sets. The size of the largest set is exact, and the sampled hashes estimate how much the
+/// other sets add.
 fn count_union(sets: &[&(ValueSample, usize)]) -> usize {
     let Some((largest, exact)) = sets.iter().max_by_key(|set| set.1) else { return 0 };
     let mut all = ValueSample::default();
-    sets.iter().for_each(|set| all.unite(&set.0));
+    sets.iter().for_each(|set| all.merge(&set.0));
     exact + all.count_without(largest) as usize
 }

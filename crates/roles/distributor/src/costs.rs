@@ -15,7 +15,7 @@ const OTHER: &str = "other";
 /// The costs of all services, by tenant.
 #[derive(Debug)]
 pub(crate) struct Costs {
-    /// The totals by service name. Their own `service_name` is filled in only when they are listed.
+    /// The totals by service name. The field `Cost::service_name` stays empty here, and is filled in when the costs are listed.
     tenants: PerTenant<HashMap<String, Cost>>,
 }
 
@@ -43,17 +43,19 @@ impl Costs {
         let Some(services) = self.tenants.get(tenant) else { return Vec::new() };
         let named = |(name, cost): (&String, &Cost)| Cost { service_name: name.clone(), ..*cost };
         let costs = services.lock().iter().map(named).collect();
-        add_up(costs)
+        sum_by_service(costs)
     }
 }
 
-/// Joins the costs of each service, and sorts them by bytes in descending order.
-pub(crate) fn add_up(mut costs: Vec<Cost>) -> Vec<Cost> {
+/// Adds up the costs that have the same service name, and sorts the result by bytes in descending order.
+pub(crate) fn sum_by_service(mut costs: Vec<Cost>) -> Vec<Cost> {
     costs.sort_by(|a, b| a.service_name.cmp(&b.service_name));
     costs.dedup_by(|next, sum| {
         if next.service_name == sum.service_name {
-            (sum.profiles, sum.bytes) = (sum.profiles + next.profiles, sum.bytes + next.bytes);
-            (sum.samples, sum.decode_seconds) = (sum.samples + next.samples, sum.decode_seconds + next.decode_seconds);
+            sum.profiles += next.profiles;
+            sum.bytes += next.bytes;
+            sum.samples += next.samples;
+            sum.decode_seconds += next.decode_seconds;
         }
         next.service_name == sum.service_name
     });

@@ -1,8 +1,9 @@
-//! Acts on what a client declares about its values: that they are states, or that they are cumulative.
+//! Handles a client's declarations that its values are states, or that they are cumulative.
 //!
 //! A *state* is a level at one moment, such as the memory in use. It is averaged over time instead of added up.
 //!
-//! Every protocol turns its declarations into the series labels `__states__` and `__delta__`, so the rules are here once.
+//! Every protocol converts its declarations into the series labels `__states__` and `__delta__`, so this module has the rules for all
+//! protocols.
 
 use std::collections::BTreeSet;
 
@@ -20,19 +21,19 @@ const CUMULATIVE: &str = "the profile declares cumulative values, but the server
                           sums over time count them repeatedly: send differences, for example with flamelake scrape, with \
                           ?seconds=, or with several files in one flamelake push";
 
-/// Returns the value of `__states__` to store for a profile: those of its sample types that are states only by declaration. `None` if it
-/// has no such type, so that the usual declarations of SDKs add no label.
+/// Returns the value of the label `__states__` to store for a profile. It lists the sample types that the client declares as states and
+/// that are not already known to be states. Returns `None` if the list is empty, so that the usual declarations of SDKs add no label.
 pub(crate) fn declared_states(declared: &str, name: &str, types: &[String]) -> Option<String> {
     let is_known = |kind: &&String| is_state(&format!("{name}:{kind}"));
     // If a whole Go heap profile is declared to be a state, that applies to its memory in use, not to its allocations.
     let covers_all = declared == ALL_TYPES && !types.iter().any(|kind| is_known(&kind));
-    // The repairs for .NET turn dashes in sample types into underscores.
+    // Also compare with dashes replaced, because the repairs for .NET profiles turn dashes in sample types into underscores.
     let is_named = |kind: &str| declared.split(':').any(|one| one == kind || one.replace('-', "_") == kind);
     let states = types.iter().filter(|kind| !is_known(kind) && (covers_all || is_named(kind)));
     Some(states.map(String::as_str).collect::<Vec<_>>().join(":")).filter(|states| !states.is_empty())
 }
 
-/// Lists the services that send cumulative values in `/api/v1/discarded`. Returns the warning for the client, if there are any.
+/// Records the services that send cumulative values, for `/api/v1/discarded`. Returns a warning for the client if there is such a service.
 pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[PushSeries]) -> Option<&'static str> {
     let cumulative = series.iter().filter(|series| is_cumulative(series));
     let services: BTreeSet<&str> = cumulative.map(|series| series.label(label_name::SERVICE_NAME)).collect();
@@ -43,7 +44,7 @@ pub(crate) fn report_cumulative(metrics: &Metrics, tenant: &TenantId, series: &[
     (!services.is_empty()).then_some(CUMULATIVE)
 }
 
-/// Profiles of godeltaprof are always differences, whatever their label says.
+/// Whether a series declares cumulative values. Profiles from godeltaprof are always differences, regardless of their `__delta__` label.
 fn is_cumulative(series: &PushSeries) -> bool {
     series.label(label_name::DELTA) == "true" && !series.label(label_name::NAME).starts_with("godeltaprof_")
 }

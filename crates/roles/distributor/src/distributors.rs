@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-/// Returns the current number of distributors. A result of 0 is treated as 1.
+/// A function that returns the current number of distributors. A result of 0 is treated as 1.
 #[derive(Clone)]
 pub struct Distributors(pub Arc<dyn Fn() -> usize + Send + Sync>);
 
 impl Distributors {
-    /// The count for a distributor that is the only one.
+    /// Returns a count that is always 1, for a deployment with a single distributor.
     pub fn alone() -> Self {
         Self(Arc::new(|| 1))
     }

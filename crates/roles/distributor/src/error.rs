@@ -3,19 +3,19 @@
 use flamelake_model::{Coded, ErrorCode, StatusError};
 use flamelake_pprof::{DecodeError, RejectReason};
 
-/// The value of the metric label `reason`.
+/// Why a profile or a part of it was discarded. It is the value of the metric label `reason`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Reason {
-    /// No labels, or no service name.
+    /// The series has no labels, or no service name.
     MissingLabels,
-    /// More labels than allowed.
+    /// The series has more labels than allowed.
     MaxLabelNamesPerSeries,
     /// A label name or value is invalid.
     InvalidLabels,
-    /// A name longer than allowed.
+    /// A label name is longer than allowed.
     LabelNameTooLong,
-    /// A value longer than allowed.
+    /// A label value is longer than allowed.
     LabelValueTooLong,
     /// A label name occurs twice.
     DuplicateLabelNames,
@@ -27,9 +27,9 @@ pub enum Reason {
     ProfileSizeLimit,
     /// The profiles of the request together are larger than allowed.
     BodySizeLimitExceeded,
-    /// More samples than allowed.
+    /// The profile has more samples than allowed.
     SamplesLimit,
-    /// More labels on a sample than allowed.
+    /// A sample has more labels than allowed.
     SampleLabelsLimit,
     /// The tenant has exceeded its ingestion rate.
     RateLimited,
@@ -59,7 +59,7 @@ pub enum Reason {
 }
 
 impl Reason {
-    /// The label value in metrics.
+    /// Returns the value of the metric label `reason`.
     pub fn name(self) -> &'static str {
         match self {
             Self::MissingLabels => "missing_labels",
@@ -89,7 +89,7 @@ impl Reason {
         }
     }
 
-    /// What the sender or an operator can do about it.
+    /// Returns advice on how the sender or an operator can avoid this kind of discard.
     pub(crate) fn remedy(self) -> &'static str {
         match self {
             Self::MissingLabels => "Give each profile the labels service_name and __name__.",
@@ -153,7 +153,7 @@ pub enum PushError {
     /// A rule or a limit refused the profile. It is counted as discarded.
     #[error("{message}")]
     Rejected {
-        /// The reason under which it is counted.
+        /// The reason under which the refusal is counted in the metrics.
         reason: Reason,
         /// The explanation for the client.
         message: String,
@@ -175,8 +175,8 @@ impl PushError {
         }
     }
 
-    /// Whether the same push can succeed soon. The limits of series and services do not count: room appears only if other series end, and
-    /// a collector that waits for that holds back the profiles of all its other senders.
+    /// Whether a retry of the same push can succeed soon. The limits on series and services do not count as transient: they clear only when
+    /// other series become inactive, and a collector that keeps retrying would delay the profiles of all its other senders.
     pub(crate) fn is_transient(&self) -> bool {
         use ErrorCode::{Aborted, Canceled, DeadlineExceeded, ResourceExhausted, Unavailable};
         match self {

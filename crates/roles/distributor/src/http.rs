@@ -1,5 +1,5 @@
-//! `POST /ingest` (docs/compatibility/ingest.md#post-ingest). The body is converted to a batch, which then takes the same path as that of
-//! `Push`.
+//! Handles `POST /ingest` (docs/compatibility/ingest.md#post-ingest). The body is converted to a batch, which is then processed like a
+//! batch of the `Push` RPC.
 
 pub(crate) mod query;
 mod datadog;
@@ -100,7 +100,8 @@ impl Distributor {
         warnings.extend(report_cumulative(&self.metrics, tenant, &series).map(str::to_owned));
         let is_average = query::declares_average(parts.uri.query().unwrap_or_default());
         for one in series.iter_mut().chain(&mut idle) {
-            // The label was needed only up to here. Remove it, so that it does not count against the limit on labels.
+            // The label `__delta__` was needed only for the warning above. Remove it, so that it does not count against the limit on
+            // labels.
             one.labels.retain(|(name, value)| name != label_name::DELTA || value != "true");
             if is_average && one.label(label_name::STATES).is_empty() {
                 one.labels.push((label_name::STATES.to_owned(), ALL_TYPES.to_owned()));
@@ -135,7 +136,8 @@ impl Distributor {
     ) -> Result<DecodedBody, HttpError> {
         let bytes = body.len() as u64;
         let _inflight = self.inflight.reserve(tenant, bytes).map_err(|_| {
-            let text = "too many bytes of profiles are in work (distributor.inflight-bytes-max); try again";
+            let text =
+                "the server is already processing too much profile data (distributor.inflight-bytes-max); try again";
             let reason = Reason::InflightBytes;
             let service = source.service();
             self.metrics.record_discarded(tenant, DiscardReport { reason, profiles: 1, bytes, service, message: text });
@@ -234,7 +236,7 @@ impl Distributor {
     }
 }
 
-/// Reads and discards the rest of the body, up to a limit. A client that is still sending may not read the response.
+/// Reads and discards the rest of the body, up to a limit. A client that is still sending might otherwise never read the response.
 async fn discard(body: &mut Body) {
     let mut left = DISCARDED_BYTES_MAX;
     while let Some(Ok(frame)) = body.frame().await {
@@ -257,7 +259,7 @@ fn content_type(headers: &HeaderMap) -> &str {
     headers.get(header::CONTENT_TYPE).and_then(|value| value.to_str().ok()).unwrap_or_default()
 }
 
-/// Decodes a body as `/ingest` does, but without a server. For benchmarks.
+/// Decodes a request body as `/ingest` does, but without a server. The benchmarks use it.
 ///
 /// # Errors
 /// A message that describes why the query string or the body is invalid.

@@ -25,21 +25,21 @@ struct ReservedBytes {
 
 /// Reserved bytes, which are released on drop.
 #[derive(Debug)]
-pub(crate) struct Reservation {
+pub(crate) struct InflightReservation {
     from: InflightBytes,
     tenant: TenantId,
     bytes: u64,
 }
 
 impl InflightBytes {
-    /// A `max` of 0 means no limit.
+    /// Creates a counter with a limit of `max` bytes. 0 = no limit.
     pub(crate) fn new(max: u64, gauge: IntGauge) -> Self {
         Self { used: Arc::default(), max: if max == 0 { u64::MAX } else { max }, gauge }
     }
 
     /// Reserves bytes, or fails with the number of bytes in use. A request that exceeds a limit by itself is admitted when no other bytes
     /// count against that limit. Otherwise it could never succeed.
-    pub(crate) fn reserve(&self, tenant: &TenantId, bytes: u64) -> Result<Reservation, u64> {
+    pub(crate) fn reserve(&self, tenant: &TenantId, bytes: u64) -> Result<InflightReservation, u64> {
         let mut used = self.used.lock();
         let own = used.by_tenant.get(tenant).copied().unwrap_or_default();
         let fits = |used: u64, max: u64| used == 0 || used.saturating_add(bytes) <= max;
@@ -51,11 +51,11 @@ impl InflightBytes {
             used.by_tenant.insert(tenant.clone(), own.saturating_add(bytes));
         }
         self.gauge.add(bytes as i64);
-        Ok(Reservation { from: self.clone(), tenant: tenant.clone(), bytes })
+        Ok(InflightReservation { from: self.clone(), tenant: tenant.clone(), bytes })
     }
 }
 
-impl Drop for Reservation {
+impl Drop for InflightReservation {
     fn drop(&mut self) {
         let mut used = self.from.used.lock();
         used.all = used.all.saturating_sub(self.bytes);
@@ -88,7 +88,7 @@ mod tests {
         let b = tenant("b");
         let first = inflight.reserve(&a, 5).unwrap();
         let second = inflight.reserve(&b, 3).unwrap();
-        assert_eq!(inflight.reserve(&b, 3).unwrap_err(), 8, "all of it");
+        assert_eq!(inflight.reserve(&b, 3).unwrap_err(), 8, "the error reports the bytes of all tenants");
         drop(first);
         drop(second);
         assert!(inflight.reserve(&a, 5).is_ok());

@@ -1,7 +1,7 @@
 //! Counts the different values of each label of a tenant in bounded memory, to show which label causes most series.
 //!
-//! A label keeps the hashes of its values. When they become too many, it keeps only every second hash, and each then stands for two values.
-//! Small counts are therefore exact, and large ones are typically within 2 %.
+//! The hashes of each label's values are stored. When they become too many, only half of the hashes are kept, and each then counts as two
+//! values. Small counts are therefore exact, and large counts are typically within 2 %.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -10,7 +10,7 @@ use flamelake_wire::pushes::LabelCount;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-/// Maximum number of hashes per label and period. Counts up to it are exact.
+/// Maximum number of hashes per label and period. Up to this number of values, the count is exact.
 const EXACT_MAX: usize = 10_000;
 /// Maximum number of label names per tenant. The values of further names are not counted.
 const NAMES_MAX: usize = 256;
@@ -22,11 +22,11 @@ pub(crate) struct LabelValues(BTreeMap<String, RecentValues>);
 #[derive(Debug, Default)]
 struct RecentValues {
     current: ValueSample,
-    /// The values of both periods. Keeping them together makes counting take constant time.
+    /// The values of the current and the previous period together. Maintaining this union makes counting take constant time.
     both: ValueSample,
 }
 
-/// The hashes that end in at least `zeros` zero bits.
+/// A bounded sample of a set, for estimating its size. It keeps only the hashes that end in at least `zeros` zero bits.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct ValueSample {
     zeros: u32,
@@ -34,19 +34,19 @@ pub(crate) struct ValueSample {
 }
 
 impl ValueSample {
-    pub(crate) fn of(hashes: impl Iterator<Item = u64>) -> Self {
+    pub(crate) fn from_hashes(hashes: impl Iterator<Item = u64>) -> Self {
         let mut sample = Self::default();
         hashes.for_each(|hash| sample.insert(hash));
         sample
     }
 
-    pub(crate) fn unite(&mut self, other: &Self) {
+    pub(crate) fn merge(&mut self, other: &Self) {
         self.zeros = self.zeros.max(other.zeros);
         self.hashes.retain(|hash| hash.trailing_zeros() >= self.zeros);
         other.hashes.iter().for_each(|hash| self.insert(*hash));
     }
 
-    /// The number of values that a part of this union lacks.
+    /// Estimates the number of values that are in this set but not in its subset `part`.
     pub(crate) fn count_without(&self, part: &Self) -> u64 {
         (self.hashes.difference(&part.hashes).count() as u64) << self.zeros
     }

@@ -7,9 +7,9 @@ use flamelake_model::label_name;
 use crate::error::{PushError, Reason};
 
 /// Labels sorted by name. A name may still occur with several values, which [`check`] refuses.
-pub(crate) type Pairs = Vec<(String, String)>;
+pub(crate) type LabelPairs = Vec<(String, String)>;
 
-/// The label limits of one tenant.
+/// One tenant's limits on the number and the length of series labels.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct LabelLimits {
     /// Maximum number of labels per series. 0 allows none.
@@ -24,7 +24,7 @@ pub(crate) struct LabelLimits {
 
 /// Sorts the labels and removes exact duplicates. A label with an empty value is removed, together with all others of the same name. Sets
 /// `service_name` if it is absent or empty.
-pub(crate) fn prepare(mut labels: Pairs, sessions_max: u64) -> Pairs {
+pub(crate) fn normalise(mut labels: LabelPairs, sessions_max: u64) -> LabelPairs {
     let empty: Vec<String> =
         labels.iter().filter(|(_, value)| value.is_empty()).map(|(name, _)| name.clone()).collect();
     labels.retain(|(name, _)| !empty.contains(name));
@@ -37,16 +37,16 @@ pub(crate) fn prepare(mut labels: Pairs, sessions_max: u64) -> Pairs {
     labels
 }
 
-/// Returns prepared labels with the session label as the client sent it.
-pub(crate) fn with_session(labels: &Pairs, session: (String, String)) -> Pairs {
+/// Returns a copy of normalised labels in which the session label has the original value that the client sent.
+pub(crate) fn with_session(labels: &LabelPairs, session: (String, String)) -> LabelPairs {
     let others = labels.iter().filter(|(name, _)| name != label_name::SESSION_ID);
-    let mut labels: Pairs = others.cloned().chain([session]).collect();
+    let mut labels: LabelPairs = others.cloned().chain([session]).collect();
     labels.sort();
     labels
 }
 
 /// Maps session ids to at most `sessions_max` distinct values. Removes the label if `sessions_max` is 0 or the id is not 16 hex digits.
-fn cap_sessions(labels: &mut Pairs, sessions_max: u64) {
+fn cap_sessions(labels: &mut LabelPairs, sessions_max: u64) {
     labels.retain_mut(|(name, value)| {
         if name != label_name::SESSION_ID {
             return true;
@@ -74,8 +74,8 @@ pub(crate) fn get<'a>(labels: &'a [(String, String)], name: &str) -> &'a str {
     labels.iter().find(|(n, _)| n == name).map_or("", |(_, value)| value.as_str())
 }
 
-/// Bytes of all names and values.
-pub(crate) fn bytes(labels: &[(String, String)]) -> usize {
+/// Returns the total length of all label names and values, in bytes.
+pub(crate) fn total_bytes(labels: &[(String, String)]) -> usize {
     labels.iter().map(|(name, value)| name.len() + value.len()).sum()
 }
 
@@ -84,7 +84,7 @@ pub(crate) fn hash(labels: &[(String, String)]) -> u64 {
     hash_each(labels.iter())
 }
 
-/// Like [`hash`], for a selection of labels.
+/// Hashes the labels that an iterator yields, in the same way as [`hash`].
 pub(crate) fn hash_each<'a>(labels: impl Iterator<Item = &'a (String, String)>) -> u64 {
     let mut hasher = xxhash_rust::xxh3::Xxh3::new();
     for (name, value) in labels {
@@ -97,7 +97,7 @@ pub(crate) fn hash_each<'a>(labels: impl Iterator<Item = &'a (String, String)>) 
 }
 
 /// Replaces `.` with `_` in names, and merges labels that become equal. Returns the number of changed names.
-pub(crate) fn sanitize(labels: &mut Pairs) -> Result<usize, PushError> {
+pub(crate) fn sanitize(labels: &mut LabelPairs) -> Result<usize, PushError> {
     let is_start = |byte: u8| byte.is_ascii_alphabetic() || byte == b'_' || byte == b'.';
     let is_valid =
         |name: &str| name.bytes().enumerate().all(|(at, byte)| is_start(byte) || (at > 0 && byte.is_ascii_digit()));
@@ -117,8 +117,8 @@ pub(crate) fn sanitize(labels: &mut Pairs) -> Result<usize, PushError> {
     Ok(changed)
 }
 
-/// Prefixes of OpenTelemetry attributes that describe a machine or a build, the least useful first. SDKs and collectors add them by
-/// default, and they are not used to select profiles.
+/// Prefixes of OpenTelemetry attributes that describe a machine or a build, the least useful first. SDKs and collectors add these
+/// attributes by default, and users rarely select profiles by them.
 const DESCRIPTIVE_PREFIXES: [&str; 16] = [
     "telemetry.",
     "process.command",
@@ -138,8 +138,9 @@ const DESCRIPTIVE_PREFIXES: [&str; 16] = [
     "cloud.account",
 ];
 
-/// Removes as many [`DESCRIPTIVE_PREFIXES`] from an OpenTelemetry series as needed to meet the label limit. Returns the number removed.
-pub(crate) fn shed(labels: &mut Pairs, names_max: usize) -> usize {
+/// Removes labels that match [`DESCRIPTIVE_PREFIXES`] from an OpenTelemetry series, as many as needed to meet the label limit. Returns the
+/// number removed.
+pub(crate) fn drop_descriptive(labels: &mut LabelPairs, names_max: usize) -> usize {
     let before = labels.len();
     if before <= names_max || get(labels, label_name::OTEL).is_empty() {
         return 0;

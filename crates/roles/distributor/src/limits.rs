@@ -18,7 +18,7 @@ pub(crate) struct PushLimits {
     pub(crate) rate: Rate,
     /// Maximum uncompressed size of all profiles of a request.
     pub(crate) body_bytes_max: u64,
-    /// The current time is not set here. [`at`](Self::at) adds it.
+    /// The limits for one profile, without the current time. [`for_arrival_at`](Self::for_arrival_at) fills in the time.
     profile: ProfileLimits,
     pub(crate) labels: LabelLimits,
     pub(crate) series: SeriesLimits,
@@ -29,7 +29,7 @@ pub(crate) struct PushLimits {
 
 impl PushLimits {
     /// The limits for a profile that arrives at `now_ns`.
-    pub(crate) fn at(&self, now_ns: i64) -> ProfileLimits {
+    pub(crate) fn for_arrival_at(&self, now_ns: i64) -> ProfileLimits {
         ProfileLimits { now_ns, ..self.profile }
     }
 
@@ -81,7 +81,7 @@ impl From<&Limits> for PushLimits {
 /// The limits for decoders of formats other than pprof. A size or count of 0 (no limit) is replaced by a large number.
 pub(crate) fn decode_limits(limits: &Limits) -> DecodeLimits {
     let or_all = |limit: usize, all: usize| if limit == 0 { all } else { limit };
-    // Small enough for every size and count to fit into 32 bits.
+    // The replacement for "no limit". It is small enough for every size and count to fit into 32 bits.
     const ALL: usize = 1 << 30;
     let ns = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
     let body_bytes_max = usize::try_from(PushLimits::from(limits).body_bytes_max).unwrap_or(ALL);

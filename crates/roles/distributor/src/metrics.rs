@@ -17,11 +17,12 @@ use crate::refusals::{DiscardReport, Refusals};
 
 /// Maximum number of usage groups with their own counters, over all tenants.
 const USAGE_GROUPS_MAX: usize = 1000;
-/// So many groups of a tenant get counters although other tenants have used up [`USAGE_GROUPS_MAX`].
+/// Each tenant gets counters for at least this many usage groups, even if other tenants have used up [`USAGE_GROUPS_MAX`].
 const USAGE_GROUPS_RESERVED: usize = 20;
 
 flamelake_runtime::metrics! {
-    /// A profile is one pprof message. Bytes are uncompressed and include labels, unless the name says otherwise.
+    /// The Prometheus metrics of the distributor. A profile is one pprof message. Bytes are uncompressed and include labels, unless the
+    /// name says otherwise.
     pub(crate) struct Counters {
         received_profiles: IntCounterVec = "flamelake_distributor_received_profiles_total",
             "Received profiles that could be decompressed.", &["tenant"];
@@ -48,7 +49,7 @@ flamelake_runtime::metrics! {
 
 impl Counters {
     fn by_tenant(&self) -> [&IntCounterVec; 8] {
-        // Naming every field makes the compiler ask about each new one.
+        // Destructure every field, so that adding a counter without listing it here is a compile error.
         let Self {
             received_profiles,
             received_bytes,
@@ -82,7 +83,8 @@ struct CountedGroups {
 }
 
 impl CountedGroups {
-    /// Whether the group has its own counters. It gets them if there is room. `tenant` is the value of the label.
+    /// Returns whether the usage group has its own counters, and assigns them if the limits allow. `tenant` is the value of the metric
+    /// label.
     fn admit(&mut self, tenant: &str, group: &str) -> bool {
         if self.by_tenant.get(tenant).is_some_and(|groups| groups.contains(group)) {
             return true;
@@ -101,10 +103,10 @@ impl CountedGroups {
     }
 }
 
-/// Exports the registry of the counters, without those of removed tenants.
-struct CurrentCounters(Metrics, Registry);
+/// A Prometheus collector that removes the counters of removed tenants before it exports the remaining ones.
+struct CounterExporter(Metrics, Registry);
 
-impl Collector for CurrentCounters {
+impl Collector for CounterExporter {
     fn desc(&self) -> Vec<&Desc> {
         self.0.counters.by_tenant().into_iter().flat_map(|counters| counters.desc()).collect()
     }
@@ -115,13 +117,13 @@ impl Collector for CurrentCounters {
     }
 }
 
-/// Counts by tenant, with a limit on the number of series.
+/// Records metrics per tenant, and limits the number of Prometheus series that they create.
 #[derive(Clone, Debug)]
 pub(crate) struct Metrics {
     pub(crate) counters: Counters,
     /// The totals per service, for `/api/v1/costs`.
     pub(crate) costs: Arc<Costs>,
-    /// The tenants that have their own counters, each with the number of the life that they count.
+    /// The tenants that have their own counters, each with the number of the tenant's life that the counters belong to.
     tenants: Arc<RwLock<HashMap<TenantId, u64>>>,
     tenants_max: usize,
     usage_groups: Arc<Mutex<CountedGroups>>,
@@ -140,11 +142,12 @@ impl Metrics {
             usage_groups: Arc::default(),
             refusals: Arc::new(refusals),
         };
-        flamelake_runtime::metrics::export(registry, Box::new(CurrentCounters(metrics.clone(), own)));
+        flamelake_runtime::metrics::export(registry, Box::new(CounterExporter(metrics.clone(), own)));
         metrics
     }
 
-    /// Removes the counters of removed tenants. A tenant can read those of its name, and usage groups can name services.
+    /// Removes the counters of removed tenants. A new tenant with the same name could otherwise read them, and their usage groups can
+    /// reveal service names.
     fn drop_ended_lives(&self) {
         let mut known = self.tenants.write();
         let ended = known.extract_if(|tenant, life| *life != self.refusals.lives.number(tenant));
@@ -164,8 +167,8 @@ impl Metrics {
         }
     }
 
-    /// The value of the `tenant` label. Without authentication, clients can invent any number of tenants, so those beyond the limit share
-    /// one value.
+    /// Returns the value of the metric label `tenant`. Without authentication, clients can invent any number of tenants, so tenants beyond
+    /// the limit share one value.
     fn label<'a>(&self, tenant: &'a TenantId) -> &'a str {
         let life = self.refusals.lives.number(tenant);
         let known = self.tenants.read();

@@ -8,7 +8,7 @@ use flamelake_model::StatusError;
 use flamelake_rpc::{RequestMemory, metered};
 use http::HeaderMap;
 
-/// The name is in lower case, as gRPC metadata requires.
+/// The header that states the OTLP profiles version. The name is in lower case, as gRPC metadata requires.
 const HEADER: &str = "otlp-profiles-development-version";
 const SUPPORTED: &str = "1";
 /// Maximum length of a header value that is quoted in an error message.
@@ -33,19 +33,22 @@ pub(crate) fn decode_batch(raw: &RawExport, is_newest: bool, now_ns: i64) -> Res
 
 /// Refuses unsupported versions and malformed version headers before the body is decoded.
 pub(crate) fn check_version(headers: &HeaderMap) -> Result<(), StatusError> {
-    let refused = |what: String| StatusError::invalid_argument(format!("OTLP-Profiles-Development-Version {what}"));
+    let refused =
+        |what: String| StatusError::invalid_argument(format!("the header OTLP-Profiles-Development-Version {what}"));
     let mut values = headers.get_all(HEADER).iter();
     let Some(value) = values.next() else { return Ok(()) };
     if values.next().is_some() {
-        return Err(refused("is there more than once: send it once, or leave it out for version 1".to_owned()));
+        return Err(refused("was sent more than once: send it once, or leave it out for version 1".to_owned()));
     }
     let text = String::from_utf8_lossy(value.as_bytes());
     let quoted: String = text.chars().take(CHARS_MAX).collect();
     let is_number = text.bytes().all(|byte| byte.is_ascii_digit()) && !text.is_empty() && !text.starts_with('0');
     match &*text {
         SUPPORTED => Ok(()),
-        _ if is_number => Err(refused(format!("{quoted} is not supported here: version {SUPPORTED} is"))),
-        _ => Err(refused(format!("must be a whole number from 1 on without leading zeros: got {quoted:?}"))),
+        _ if is_number => Err(refused(format!(
+            "has the value {quoted}, which is not supported here: the supported version is {SUPPORTED}"
+        ))),
+        _ => Err(refused(format!("must be a whole number of at least 1, without leading zeros: got {quoted:?}"))),
     }
 }
 

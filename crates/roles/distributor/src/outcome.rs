@@ -1,4 +1,4 @@
-//! The outcome of a profile, and the only place that counts it: in metrics, `/api/v1/discarded`, costs and usage groups.
+//! The outcome of processing a profile. This is the only module that records it: in metrics, `/api/v1/discarded`, costs and usage groups.
 
 use std::borrow::Cow;
 use std::time::Duration;
@@ -42,10 +42,10 @@ impl<E: Into<PushError>> From<E> for NotStored {
     }
 }
 
-/// What the steps record about a profile for the metrics, whether or not it is stored.
+/// Measurements that the processing steps collect for one profile, whether or not it is stored. They are added to the metrics at the end.
 #[derive(Debug, Default)]
-pub(crate) struct Tally {
-    /// The size as sent. After decompression, the uncompressed size including labels.
+pub(crate) struct ProfileStats {
+    /// The size of the profile as it was sent. After decompression, it is replaced by the uncompressed size including labels.
     pub(crate) bytes: u64,
     /// Whether the profile was decompressed and its request is within the size limit.
     pub(crate) is_received: bool,
@@ -57,8 +57,8 @@ pub(crate) struct Tally {
     pub(crate) dropped_parts: Vec<DroppedData>,
 }
 
-impl Tally {
-    /// Updates the metrics. For a profile that is passed on, `outcome` has its number of samples.
+impl ProfileStats {
+    /// Adds the measurements to the metrics. For a profile that is sent to an ingester, `outcome` has its number of samples.
     pub(crate) fn count(
         self,
         metrics: &Metrics,
@@ -68,7 +68,7 @@ impl Tally {
         took: Duration,
     ) {
         let tenant = &request.tenant;
-        let service = refusals::service(labels);
+        let service = refusals::service_name(labels);
         let bytes = self.bytes;
         if self.is_received {
             metrics.record_received(tenant, bytes);
@@ -101,8 +101,8 @@ impl Tally {
     }
 }
 
-/// Whether a discard counts for the profile's usage groups. The rate limit applies to the whole tenant. Profiles that relabelling drops or
-/// that have no positive value are not considered a loss.
+/// Whether a discard is counted for the profile's usage groups. A refusal by the rate limit is not, because that limit applies to the whole
+/// tenant. Nor are profiles that relabelling drops or that have no positive value, because they are not considered a loss.
 fn counts_for_usage_groups(reason: Reason) -> bool {
     !matches!(reason, Reason::RateLimited | Reason::DroppedByRelabelRules | Reason::NegativeValues)
 }
@@ -133,7 +133,7 @@ mod tests {
         let limits = Limits { distributor_usage_groups: groups, ..Limits::default() };
         let request = Request::new(tenant.clone(), &limits, PushRules::default());
         let labels = [("service_name".to_owned(), "s".to_owned())];
-        let tally = Tally { bytes: 10, is_received, dropped_parts, ..Tally::default() };
+        let tally = ProfileStats { bytes: 10, is_received, dropped_parts, ..ProfileStats::default() };
         let is_stored = outcome.is_ok();
         tally.count(&metrics, &request, &labels, outcome.as_ref().copied(), Duration::ZERO);
         let mut counted = Vec::new();

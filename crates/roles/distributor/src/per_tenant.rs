@@ -14,7 +14,8 @@ const SHARDS: usize = 64;
 /// Each tenant's state, with the number of the tenant's life (`TenantLife`) to which it belongs.
 type Shard<T> = RwLock<HashMap<TenantId, (u64, Arc<Mutex<T>>)>>;
 
-/// One `T` for each tenant that has needed one. A tenant that is removed and created again under the same name starts without it.
+/// A map with one value of `T` per tenant, created on first use. A tenant that is removed and created again under the same name gets a new
+/// value.
 #[derive(Debug)]
 pub(crate) struct PerTenant<T> {
     shards: Vec<Shard<T>>,
@@ -44,7 +45,7 @@ impl<T> PerTenant<T> {
         })
     }
 
-    /// Removes the states that fail `keep`. A state that is in use stays, so this never waits for a tenant's lock.
+    /// Removes the states for which `keep` returns `false`. A state that is in use stays, so this never waits for a tenant's lock.
     pub(crate) fn retain(&self, keep: impl Fn(&T) -> bool) {
         for shard in &self.shards {
             shard.write().retain(|_, (_, state)| Arc::get_mut(state).is_none_or(|state| keep(state.get_mut())));

@@ -1,10 +1,11 @@
-//! Turns one profile from the bytes that were sent into frames, in a sequence of steps.
+//! Converts one pushed profile from its raw bytes into profile frames for the ingesters, in a sequence of steps.
 //!
-//! `Passage::admit` and `Passage::convert` list the steps in the order of docs/compatibility/ingest.md#order-of-the-steps. The order decides which error the client
-//! gets if a profile has several faults. Each step is one function, which returns what later steps need, or why the profile is not stored
-//! ([`NotStored`]).
+//! `Pipeline::admit` and `Pipeline::convert` list the steps in the order of docs/compatibility/ingest.md#order-of-the-steps. The order
+//! decides which error the client gets if a profile has several faults. Each step is one function, which returns what later steps need, or
+//! why the profile is not stored ([`NotStored`]).
 //!
-//! Steps do not update metrics. They record what they find in a [`Tally`], which `outcome.rs` counts once. To add a rule, add a step.
+//! Steps do not update metrics. They record their measurements in [`ProfileStats`], which `outcome.rs` counts once. To add a rule, add a
+//! step.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,11 +26,11 @@ use crate::declarations::{ALL_TYPES, declared_states};
 use crate::error::{PushError, Reason};
 use crate::labels;
 use crate::metrics::Metrics;
-use crate::outcome::{DroppedData, NotStored, Tally};
+use crate::outcome::{DroppedData, NotStored, ProfileStats};
 use crate::profile_id::ProfileIdentity;
-use crate::rate_limit::{RateLimiter, binary_units};
-use crate::request::{Job, Request};
-use crate::sample_labels::{SampleLabels, cut_long_values};
+use crate::rate_limit::{RateLimiter, format_binary_size};
+use crate::request::{ProfileJob, Request};
+use crate::sample_labels::{SampleLabelFilter, truncate_long_values};
 use crate::service_version::ServiceVersion;
 use crate::usage::SamplingDecision;
 
@@ -44,10 +45,10 @@ pub(crate) struct PreparedProfile {
     pub(crate) bytes: u64,
 }
 
-/// The state that the steps need, shared by all threads.
+/// Runs the processing steps on profiles. It holds the state that the steps need, and is shared by all threads.
 #[derive(Debug)]
 pub(crate) struct Preparer {
-    /// A pool of decoders, which keep their buffers. It never has more entries than there are threads.
+    /// A pool of decoders, so that their buffers are reused. It never has more entries than there are threads.
     decoders: Mutex<Vec<Decoder>>,
     limiter: RateLimiter,
     series: Arc<ActiveSeries>,
@@ -63,37 +64,39 @@ impl Preparer {
     /// Runs the steps and counts the outcome.
     ///
     /// If `may_pause` is true and the profile has stack frames of scripts that a source map could rename, this returns
-    /// [`Progress::Paused`] after the checks. The caller then fetches the original names and calls [`Self::finish`].
-    pub(crate) fn prepare(&self, request: &Request, mut job: Job, may_pause: bool) -> Progress {
+    /// [`PrepareProgress::Paused`] after the checks. The caller then fetches the original names and calls [`Self::finish`].
+    pub(crate) fn prepare(&self, request: &Request, mut job: ProfileJob, may_pause: bool) -> PrepareProgress {
         // Do not decompress further profiles once the request has exceeded its size limit.
         if let Err(error) = request.check_size() {
-            return Progress::Done(Err(error));
+            return PrepareProgress::Done(Err(error));
         }
         let started = self.clock.monotonic();
         let mut decoder = self.decoders.lock().pop().unwrap_or_default();
         let content = std::mem::take(&mut job.content);
-        let mut passage = Passage { tools: self, request, job: &job, decoder: &mut decoder, tally: Tally::default() };
-        let admitted = passage.admit(content);
-        let tally = passage.tally;
+        let mut pipeline =
+            Pipeline { tools: self, request, job: &job, decoder: &mut decoder, tally: ProfileStats::default() };
+        let admitted = pipeline.admit(content);
+        let tally = pipeline.tally;
         let frames = match &admitted {
             Ok(admitted) if may_pause => decoder.list_script_frames(admitted.language),
             _ => Vec::new(),
         };
-        let half = HalfPrepared { job, decoder, tally, admitted, took: self.clock.monotonic().saturating_sub(started) };
+        let half =
+            DecodedProfile { job, decoder, tally, admitted, took: self.clock.monotonic().saturating_sub(started) };
         if frames.is_empty() {
-            Progress::Done(self.finish(request, half))
+            PrepareProgress::Done(self.finish(request, half))
         } else {
-            Progress::Paused(Box::new(half), frames)
+            PrepareProgress::Paused(Box::new(half), frames)
         }
     }
 
     /// Runs the remaining steps. Returns `None` if the profile is dropped, which is not an error.
-    pub(crate) fn finish(&self, request: &Request, half: HalfPrepared) -> Result<Option<PreparedProfile>, PushError> {
-        let HalfPrepared { job, mut decoder, tally, admitted, took } = half;
+    pub(crate) fn finish(&self, request: &Request, half: DecodedProfile) -> Result<Option<PreparedProfile>, PushError> {
+        let DecodedProfile { job, mut decoder, tally, admitted, took } = half;
         let started = self.clock.monotonic();
-        let mut passage = Passage { tools: self, request, job: &job, decoder: &mut decoder, tally };
-        let outcome = admitted.and_then(|admitted| passage.convert(&admitted));
-        let tally = passage.tally;
+        let mut pipeline = Pipeline { tools: self, request, job: &job, decoder: &mut decoder, tally };
+        let outcome = admitted.and_then(|admitted| pipeline.convert(&admitted));
+        let tally = pipeline.tally;
         self.decoders.lock().push(decoder);
         let took = took + self.clock.monotonic().saturating_sub(started);
         let samples = outcome.as_ref().map(|prepared| prepared.samples);
@@ -106,33 +109,33 @@ impl Preparer {
     }
 }
 
-/// How far [`Preparer::prepare`] has come.
-pub(crate) enum Progress {
+/// The result of [`Preparer::prepare`]: the profile is either finished, or paused until source maps have been read.
+pub(crate) enum PrepareProgress {
     Done(Result<Option<PreparedProfile>, PushError>),
     /// The profile waits for the original names of these stack frames. Source maps are read from the bucket, and a decoding thread must
     /// not block on that.
-    Paused(Box<HalfPrepared>, Vec<ScriptFrame>),
+    Paused(Box<DecodedProfile>, Vec<ScriptFrame>),
 }
 
-/// A profile that has been decoded and checked.
-pub(crate) struct HalfPrepared {
-    job: Job,
+/// A profile that has been decoded and checked, but not yet converted into frames.
+pub(crate) struct DecodedProfile {
+    job: ProfileJob,
     decoder: Decoder,
-    tally: Tally,
+    tally: ProfileStats,
     admitted: Result<AdmittedProfile, NotStored>,
     took: Duration,
 }
 
-impl HalfPrepared {
+impl DecodedProfile {
     /// Replaces the stack frames of scripts with the originals that the source maps gave.
-    pub(crate) fn rename(&mut self, originals: Originals) {
+    pub(crate) fn apply_source_maps(&mut self, originals: Originals) {
         self.decoder.replace_script_frames(&originals.frames);
         let note = |problem| DroppedData::new(Reason::SourceMapUnused, 0, problem);
         self.tally.dropped_parts.extend(originals.problem.map(note));
     }
 }
 
-/// What the checks have found out for later steps.
+/// The results of the admission checks that later steps need.
 struct AdmittedProfile {
     time_ns: i64,
     decision: SamplingDecision,
@@ -140,15 +143,15 @@ struct AdmittedProfile {
 }
 
 /// The state of one profile while it passes through the steps.
-struct Passage<'a> {
+struct Pipeline<'a> {
     tools: &'a Preparer,
     request: &'a Request,
-    job: &'a Job,
+    job: &'a ProfileJob,
     decoder: &'a mut Decoder,
-    tally: Tally,
+    tally: ProfileStats,
 }
 
-impl Passage<'_> {
+impl Pipeline<'_> {
     /// The first half of the steps: decodes the profile, and checks whether it may be stored.
     fn admit(&mut self, content: Content) -> Result<AdmittedProfile, NotStored> {
         // Both values describe the content as it was sent, which `unpack` consumes.
@@ -200,12 +203,12 @@ impl Passage<'_> {
         };
         let stats = stats.inspect_err(|error| {
             if matches!(error, DecodeError::TooLarge { .. }) {
-                // Decompression stopped at the limit, so the limit is all that is known of the size.
+                // Decompression stopped at the limit, so the true size is unknown. Count the limit instead.
                 self.tally.bytes = bytes_max as u64;
             }
         })?;
-        self.tally.bytes = (labels::bytes(&self.job.labels) + stats.uncompressed_bytes) as u64;
-        self.request.add(stats.uncompressed_bytes as u64);
+        self.tally.bytes = (labels::total_bytes(&self.job.labels) + stats.uncompressed_bytes) as u64;
+        self.request.record_decompressed(stats.uncompressed_bytes as u64);
         Ok(stats.time_nanos)
     }
 
@@ -216,7 +219,8 @@ impl Passage<'_> {
         Ok(())
     }
 
-    /// Admits or refuses the whole request. `estimate` is this profile's part of the request's estimated size.
+    /// Applies the tenant's rate limit, which admits or refuses the whole request. `estimate` is this profile's part of the request's
+    /// estimated size.
     fn limit_rate(&self, estimate: u64) -> Result<(), NotStored> {
         let Request { tenant, limits, rate_bytes, rate_decision, .. } = self.request;
         let limiter = &self.tools.limiter;
@@ -231,8 +235,8 @@ impl Passage<'_> {
             }
             return Ok(());
         }
-        let limit = binary_units(rate.bytes_per_second);
-        let size = binary_units(bytes as f64);
+        let limit = format_binary_size(rate.bytes_per_second);
+        let size = format_binary_size(bytes as f64);
         let message =
             format!("push rate limit ({limit}) exceeded while adding {size}: send less, or raise ingestion_rate_mb");
         Err(PushError::Rejected { reason: Reason::RateLimited, message }.into())
@@ -246,7 +250,8 @@ impl Passage<'_> {
         let decision = usage.decide(&groups, labels, hash);
         self.tally.groups = Some(groups);
         if decision == SamplingDecision::Dropped {
-            let message = "a sampling rule of the tenant keeps a share of such profiles only";
+            let message =
+                "the profile was dropped by a sampling rule of the tenant, which keeps only a share of such profiles";
             return Err(NotStored::Dropped(DroppedData::new(Reason::DroppedBySamplingRules, 1, message)));
         }
         Ok(decision)
@@ -255,8 +260,9 @@ impl Passage<'_> {
     /// Validates the profile and returns its language. The language is detected first, because validation truncates long strings.
     fn validate(&mut self) -> Result<Language, NotStored> {
         let language = self.decoder.language(&self.job.labels);
-        let mut limits = self.request.limits.at(self.tools.clock.unix_nanos());
-        // A long recording becomes many profiles. Widen the window by its length, so that its first profiles are not refused as too old.
+        let mut limits = self.request.limits.for_arrival_at(self.tools.clock.unix_nanos());
+        // A long recording is split into many profiles. Widen the accepted time window by the recording's length, so that its first
+        // profiles are not refused as too old.
         if !limits.reject_older_than.is_zero() {
             limits.reject_older_than = limits.reject_older_than.saturating_add(self.request.recording_span);
         }
@@ -300,7 +306,11 @@ impl Passage<'_> {
         }
         let samples = self.decoder.normalise();
         let negatives = self.decoder.negative_values();
-        let message = || format!("{negatives} negative values count as 0, as in the difference of two heap profiles");
+        let message = || {
+            format!(
+                "{negatives} negative values count as 0 (such values occur, for example, in the difference of two heap profiles)"
+            )
+        };
         match (samples, negatives) {
             (_, 0) => {}
             (0, _) => {
@@ -320,7 +330,7 @@ impl Passage<'_> {
     /// Applies the relabelling rules to each series. The profile still counts as one received profile, however many series are dropped.
     fn relabel(&mut self, split: &mut Split) -> Result<(), NotStored> {
         let before = split.groups.len();
-        split.groups.retain_mut(|group| self.request.rules.series(&mut group.labels));
+        split.groups.retain_mut(|group| self.request.rules.relabel_series(&mut group.labels));
         let dropped = before - split.groups.len();
         if split.groups.is_empty() {
             return Err(NotStored::Dropped(dropped_by_rules(dropped as u64)));
@@ -331,13 +341,13 @@ impl Passage<'_> {
         Ok(())
     }
 
-    /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server sets those.
+    /// Validates the labels of each series, and adds the labels that record the sampling decision. Only the server may set these labels.
     fn check_labels(&mut self, split: &mut Split, decision: &SamplingDecision) -> Result<(), NotStored> {
         let limits = self.request.limits.labels;
         let mut shed = 0;
         let states = self.states();
         for group in &mut split.groups {
-            // The declaration is hidden, so it does not count against the limits of labels.
+            // Remove the hidden label `__states__` for now, so that it does not count against the label limits.
             set(&mut group.labels, label_name::STATES, None);
             if *decision == SamplingDecision::Stripped {
                 set(&mut group.labels, label_name::SAMPLED, Some("true"));
@@ -345,7 +355,7 @@ impl Passage<'_> {
             if limits.sanitizes {
                 self.tally.sanitized += labels::sanitize(&mut group.labels)?;
             }
-            shed = shed.max(labels::shed(&mut group.labels, limits.names_max));
+            shed = shed.max(labels::drop_descriptive(&mut group.labels, limits.names_max));
             labels::check(&group.labels, limits)?;
             let annotation =
                 if let SamplingDecision::Sampled(annotation) = decision { Some(&**annotation) } else { None };
@@ -354,7 +364,7 @@ impl Passage<'_> {
         }
         if shed > 0 {
             let message = format!(
-                "{shed} labels that describe the machine were left out: a series has at most {} (max_label_names_per_series)",
+                "{shed} labels that describe the machine were left out: a series may have at most {} labels (max_label_names_per_series)",
                 limits.names_max
             );
             self.tally.dropped_parts.push(DroppedData::new(Reason::MaxLabelNamesPerSeries, 0, message));
@@ -362,7 +372,8 @@ impl Passage<'_> {
         Ok(())
     }
 
-    /// The sample types of the profile that are states because the client says so.
+    /// Returns the value of the label `__states__`: the sample types that are averaged over time because the client declares them as
+    /// states.
     fn states(&self) -> Option<String> {
         let label = |name| labels::get(&self.job.labels, name);
         let declared = Some(label(label_name::STATES)).filter(|declared| !declared.is_empty());
@@ -371,13 +382,14 @@ impl Passage<'_> {
         declared_states(declared, label(label_name::NAME), &types.collect::<Vec<_>>())
     }
 
-    /// Removes noise and applies `drop_thread_labels`. It runs before the labels are checked, so that these do not count against limits.
+    /// Removes sample labels that are only noise, applies `drop_thread_labels`, and truncates long values. It runs before the labels are
+    /// checked, so that the removed labels do not count against limits.
     fn tidy_sample_labels(&self, split: &mut Split) {
         let limits = &self.request.limits;
-        let unwanted = SampleLabels::unwanted(&self.job.labels, limits.drops_thread_labels);
+        let unwanted = SampleLabelFilter::unwanted(&self.job.labels, limits.drops_thread_labels);
         for group in &mut split.groups {
             unwanted.remove_from(&mut group.labels);
-            cut_long_values(&mut group.labels, &self.job.labels, limits.labels.value_bytes_max);
+            truncate_long_values(&mut group.labels, &self.job.labels, limits.labels.value_bytes_max);
         }
     }
 
@@ -385,7 +397,7 @@ impl Passage<'_> {
     fn limit_series(&mut self, split: &mut Split, samples: usize) -> Result<(), NotStored> {
         let tenant = &self.request.tenant;
         let limits = self.request.limits.series;
-        let thread_labels = SampleLabels::dispensable(&self.job.labels);
+        let thread_labels = SampleLabelFilter::dispensable(&self.job.labels);
         let series = ProfileSeries::new(split.groups.iter().map(|group| group.labels.as_slice()), thread_labels);
         if samples == 0 {
             return self.tools.series.admit_empty(tenant, limits, &series).then_some(()).ok_or(NotStored::Empty);
@@ -393,7 +405,7 @@ impl Passage<'_> {
         if self.tools.series.admit(tenant, limits, &series)? == Admission::WithoutThreadLabels {
             split.groups.iter_mut().for_each(|group| thread_labels.remove_from(&mut group.labels));
             let message = format!(
-                "labels of threads, cores and messages, such as thread.id, were left out, because with them the active series would pass \
+                "labels of threads, cores and messages, such as thread.id, were left out, because with them the active series would exceed \
                  {THREAD_ROOM_PERCENT} % of {} (max_global_series_per_tenant); all samples are stored",
                 limits.series_max
             );
@@ -402,9 +414,9 @@ impl Passage<'_> {
         Ok(())
     }
 
-    /// Derives the id from what the client sent, so that an ingester recognises a retry.
+    /// Derives the profile's id from what the client sent, so that an ingester recognises a retry.
     fn identify(&self, time_ns: i64) -> ProfileId {
-        let Job { id, labels, sent_labels, repeat, .. } = self.job;
+        let ProfileJob { id, labels, sent_labels, repeat, .. } = self.job;
         let labels = sent_labels.as_ref().unwrap_or(labels);
         let tenant = &self.request.tenant;
         let content = self.decoder.content();
@@ -420,7 +432,8 @@ impl Passage<'_> {
         let to_append = |frame: Frame| AppendFrame {
             encoded: encoded(&frame),
             shard_key,
-            // Keep the decoded frame only for a single profile. Those of many profiles would take too much memory at once.
+            // Keep the decoded frame only if the request has a single profile. The decoded frames of many profiles would take too much
+            // memory.
             decoded: self.job.is_alone.then(|| Arc::new(frame)),
         };
         Ok(PreparedProfile {
@@ -432,11 +445,15 @@ impl Passage<'_> {
 }
 
 fn dropped_by_rules(series: u64) -> DroppedData {
-    DroppedData::new(Reason::DroppedByRelabelRules, series, "a relabelling rule of the tenant drops it")
+    DroppedData::new(
+        Reason::DroppedByRelabelRules,
+        series,
+        "the series was dropped by a relabelling rule of the tenant",
+    )
 }
 
 /// Replaces all labels with this name by `value`, or removes them if it is `None`.
-fn set(labels: &mut labels::Pairs, name: &str, value: Option<&str>) {
+fn set(labels: &mut labels::LabelPairs, name: &str, value: Option<&str>) {
     labels.retain(|(known, _)| known != name);
     if let Some(value) = value {
         labels.push((name.to_owned(), value.to_owned()));

@@ -13,15 +13,15 @@
 use flamelake_model::{ProfileId, TenantId};
 use xxhash_rust::xxh3::Xxh3;
 
-/// What the client sent for one profile.
+/// The data that the client sent for one profile, from which the profile's id is computed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ProfileIdentity<'a> {
     pub(crate) tenant: &'a TenantId,
-    /// Sorted by name.
+    /// The series labels, sorted by name.
     pub(crate) labels: &'a [(String, String)],
     /// The client's id for the profile. It is ignored unless it is a non-nil UUID.
     pub(crate) client_id: &'a str,
-    /// 0 or less if the profile has no time.
+    /// The time of the profile in Unix nanoseconds, or 0 or less if it has no time.
     pub(crate) time_ns: i64,
     /// The uncompressed pprof, or the hash of a profile that came in another format.
     pub(crate) content: &'a [u8],
@@ -81,7 +81,7 @@ mod tests {
 
     #[test]
     fn ids_never_change_between_releases() {
-        // The retry may reach a distributor of another version.
+        // The id must be stable across releases, because a retry may reach a distributor of another version.
         assert_eq!(id("t", "cpu", UUID, 5, "x").to_string(), "7bd0abc9-4b4e-2649-083a-1af76f675af6");
     }
 

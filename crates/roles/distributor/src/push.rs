@@ -16,14 +16,14 @@ use tracing::Instrument as _;
 use xxhash_rust::xxh3::xxh3_128;
 
 use crate::error::{PushError, Reason};
-use crate::inflight::Reservation;
+use crate::inflight::InflightReservation;
 use crate::labels;
 use crate::prepare::PreparedProfile;
-use crate::rate_limit::binary_units;
+use crate::rate_limit::format_binary_size;
 use crate::refusals::{self, DiscardReport};
 use crate::relabel::PushRules;
 use crate::report::{BUSY_RETRY_AFTER, Outcome, ProfileRef, PushReport};
-use crate::request::{Job, Request, recording_span};
+use crate::request::{ProfileJob, Request, recording_span};
 use crate::route::to_client_error;
 use crate::{Distributor, PushBatch, PushSeries, RawProfile};
 
@@ -31,16 +31,16 @@ use crate::{Distributor, PushBatch, PushSeries, RawProfile};
 const BYTES_PER_TIMEOUT: usize = 4 << 20;
 
 /// The service of the first profile, which represents the request in `/api/v1/discarded`.
-fn service_of(jobs: &[Job]) -> &str {
-    jobs.first().map_or("", |job| refusals::service(&job.labels))
+fn service_of(jobs: &[ProfileJob]) -> &str {
+    jobs.first().map_or("", |job| refusals::service_name(&job.labels))
 }
 
 impl Distributor {
     /// Stores a batch. `Ok` means that every profile is durable and visible to queries, unless it was empty or dropped by a rule.
     ///
     /// # Errors
-    /// The error has the code of the first failure that a retry can overcome, or else of the first failure. Its message names the failed
-    /// profiles. The other profiles are stored.
+    /// The error has the code of the first transient failure, or else of the first failure. Its message names the failed profiles. The
+    /// other profiles are stored.
     pub async fn push(&self, tenant: &TenantId, batch: PushBatch) -> Result<(), StatusError> {
         let report = self.push_each(tenant, batch.series, Vec::new()).await;
         report.and_then(PushReport::into_result).map_err(|error| error.status)
@@ -49,7 +49,7 @@ impl Distributor {
     /// Stores the profiles that a decoder found in a request.
     ///
     /// `idle` holds the empty profiles that the decoder added to record that a process was running but did no work. They count against the
-    /// same limits as the others. Their failures are not reported, because the client did not send them.
+    /// same limits as other profiles. Their failures are not reported, because the client did not send them.
     pub(crate) async fn push_decoded(
         &self,
         tenant: &TenantId,
@@ -71,7 +71,7 @@ impl Distributor {
         let limits = self.limits.for_tenant(tenant);
         let idle = jobs(idle, &limits);
         let mut jobs = jobs(series, &limits);
-        let names: Vec<ProfileRef> = jobs.iter().map(ProfileRef::of).collect();
+        let names: Vec<ProfileRef> = jobs.iter().map(ProfileRef::from_job).collect();
         let recording_span = recording_span(&jobs);
         jobs.extend(idle);
         if jobs.is_empty() {
@@ -81,8 +81,8 @@ impl Distributor {
         let labels = Vec::from_iter(jobs.iter().map(|job| Arc::clone(&job.labels)));
         let mut request = Request::new(tenant.clone(), &limits, PushRules::new(&limits, &self.default_rules));
         request.recording_span = recording_span;
-        // The rate limit admits or refuses a request as a whole, before all of its profiles are decompressed, so it needs an estimate. For
-        // a single profile, the exact size is known in time.
+        // The rate limit admits or refuses a request as a whole, before all of its profiles are decompressed, so it needs an estimate. A
+        // request with a single profile needs none, because its exact size is known before the check.
         request.rate_bytes =
             (jobs.len() > 1).then(|| jobs.iter().map(|job| request.rate_estimate(&job.content, &job.labels)).sum());
         let request = Arc::new(request);
@@ -107,7 +107,7 @@ impl Distributor {
         for ((labels, bytes), outcome) in labels.iter().zip(sizes).zip(&outcomes) {
             if let (Some(bytes), Ok(())) = (bytes, outcome) {
                 let now_ms = self.clock.unix_nanos() / 1_000_000;
-                let service = refusals::service(labels);
+                let service = refusals::service_name(labels);
                 self.meter().count(now_ms, tenant, service, |work| {
                     work.profiles += 1;
                     work.bytes += bytes;
@@ -120,7 +120,7 @@ impl Distributor {
     }
 
     /// Refuses the request if the tenant stores more than `max_stored_bytes`. While the stored size is unknown, the request passes.
-    fn check_stored_bytes(&self, tenant: &TenantId, limits: &Limits, jobs: &[Job]) -> Result<(), StatusError> {
+    fn check_stored_bytes(&self, tenant: &TenantId, limits: &Limits, jobs: &[ProfileJob]) -> Result<(), StatusError> {
         let max = limits.max_stored_bytes.0;
         if max == 0 {
             return Ok(());
@@ -128,7 +128,7 @@ impl Distributor {
         let Some(stored) = self.meter().stored_bytes(tenant).filter(|stored| *stored > max) else {
             return Ok(());
         };
-        let [stored, max] = [stored, max].map(|bytes| binary_units(bytes as f64));
+        let [stored, max] = [stored, max].map(|bytes| format_binary_size(bytes as f64));
         let reason = Reason::StoredBytesLimit;
         let message = format!(
             "the tenant stores {stored}, more than its limit of {max} (max_stored_bytes): ask the operator to raise it, or delete profiles"
@@ -143,12 +143,12 @@ impl Distributor {
     }
 
     /// Reserves the estimated uncompressed size of the profiles until the push is answered.
-    fn reserve(&self, request: &Request, jobs: &[Job]) -> Result<Reservation, RpcError> {
+    fn reserve(&self, request: &Request, jobs: &[ProfileJob]) -> Result<InflightReservation, RpcError> {
         let bytes = jobs.iter().map(|job| request.bytes_estimate(&job.content)).sum();
         self.inflight.reserve(&request.tenant, bytes).map_err(|used| {
             let max = self.config.inflight_bytes_max;
             let message = format!(
-                "{used} bytes of profiles are in work and {bytes} more would pass {} (distributor.inflight-bytes-max); try again",
+                "the server is already processing {used} bytes of profiles, and {bytes} more would exceed the limit of {} (distributor.inflight-bytes-max); try again",
                 max.0
             );
             let reason = Reason::InflightBytes;
@@ -164,7 +164,7 @@ impl Distributor {
     async fn prepare(
         &self,
         request: &Arc<Request>,
-        jobs: Vec<Job>,
+        jobs: Vec<ProfileJob>,
         concurrency: usize,
     ) -> Vec<Result<Option<PreparedProfile>, PushError>> {
         let concurrency = if concurrency == 0 { jobs.len() } else { concurrency };
@@ -237,12 +237,12 @@ fn timed_out(waited: Duration) -> StatusError {
 }
 
 fn missing_outcome() -> StatusError {
-    StatusError::internal("the ingester told fewer outcomes than it was given frames")
+    StatusError::internal("internal error: the ingester did not return a result for every profile; please report this")
 }
 
 /// Creates one job per profile in request order, with normalised labels.
-fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<Job> {
-    // A single profile cannot be a repeat, so its content need not be hashed.
+fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<ProfileJob> {
+    // A single profile cannot be a duplicate within its request, so its content need not be hashed.
     let is_alone = batch.iter().map(|series| series.profiles.len()).sum::<usize>() < 2;
     let mut repeats = RepeatCounter::default();
     let mut jobs = Vec::new();
@@ -250,16 +250,16 @@ fn jobs(batch: Vec<PushSeries>, limits: &Limits) -> Vec<Job> {
         if one.profiles.is_empty() {
             continue;
         }
-        // `labels::prepare` may shorten or drop the session id. The profile's id needs the original, so that equal profiles of two
+        // `labels::normalise` may shorten or drop the session id. The profile's id needs the original, so that equal profiles of two
         // processes are not mistaken for a retry.
         let session = one.labels.iter().find(|(name, id)| name == label_name::SESSION_ID && !id.is_empty()).cloned();
-        let labels = Arc::new(labels::prepare(one.labels, limits.max_sessions_per_series as u64));
+        let labels = Arc::new(labels::normalise(one.labels, limits.max_sessions_per_series as u64));
         let sent_labels = session.map(|session| Arc::new(labels::with_session(&labels, session)));
         for profile in one.profiles {
             let RawProfile { content, id } = profile;
             let repeat =
                 if is_alone { 0 } else { repeats.count(sent_labels.as_ref().unwrap_or(&labels), &id, content.hash()) };
-            jobs.push(Job {
+            jobs.push(ProfileJob {
                 series,
                 id,
                 content,

@@ -1,4 +1,5 @@
-//! One token bucket per tenant, measured in uncompressed bytes of profiles (docs/compatibility/ingest.md#rate-limit).
+//! The ingestion rate limit: one token bucket per tenant, measured in uncompressed bytes of profiles
+//! (docs/compatibility/ingest.md#rate-limit).
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -9,7 +10,7 @@ use parking_lot::Mutex;
 
 use crate::distributors::Distributors;
 
-/// When there are this many buckets, the full ones of idle tenants are removed.
+/// When this many tenants have a token bucket, the buckets of idle tenants are removed.
 const TENANTS_MAX: usize = 10_000;
 
 /// The token buckets of all tenants on this distributor. Each call passes the limits, so a change takes effect immediately.
@@ -34,7 +35,7 @@ struct Bucket {
 pub(crate) struct Rate {
     /// The refill rate. 0 = no limit.
     pub(crate) bytes_per_second: f64,
-    /// Size of the bucket.
+    /// The size of the token bucket, in bytes.
     pub(crate) burst_bytes: f64,
 }
 
@@ -56,7 +57,7 @@ impl RateLimiter {
         Self { clock, distributors, buckets: Mutex::default() }
     }
 
-    /// Takes `bytes` from the tenant's bucket if it has enough tokens. Otherwise it returns how long they take to arrive.
+    /// Takes `bytes` from the tenant's bucket if it has enough tokens. Otherwise returns how long the caller must wait for enough tokens.
     ///
     /// A request that is larger than the bucket passes when the bucket is full, and the next such request is refused until the debt is
     /// repaid. Every request within the size limit can therefore pass eventually, and the average rate still holds.
@@ -69,7 +70,8 @@ impl RateLimiter {
             }
             let is_large = wanted > rate.burst_bytes;
             if is_large && rate.is_idle(*bucket) {
-                (bucket.tokens, bucket.owed) = (0.0, wanted - rate.burst_bytes);
+                bucket.tokens = 0.0;
+                bucket.owed = wanted - rate.burst_bytes;
                 return Ok(());
             }
             let needed = if is_large { rate.burst_bytes + bucket.owed } else { wanted };
@@ -78,8 +80,8 @@ impl RateLimiter {
         taken.unwrap_or(Ok(()))
     }
 
-    /// Takes `bytes` even if the bucket lacks them, for a request that turned out larger than its estimate. All requests of the tenant are
-    /// refused until they are repaid.
+    /// Takes `bytes` even if the bucket has too few tokens, for a request that turned out larger than its estimate. All requests of the
+    /// tenant are refused until the bucket has refilled.
     pub(crate) fn overdraw(&self, tenant: &TenantId, rate: Rate, bytes: u64) {
         self.with_bucket(tenant, rate, |bucket, _| bucket.tokens -= bytes as f64);
     }
@@ -105,7 +107,7 @@ impl RateLimiter {
 }
 
 /// Formats a number of bytes in binary units for messages: `4.0 MiB`, `12 KiB`, `7 B`.
-pub(crate) fn binary_units(bytes: f64) -> String {
+pub(crate) fn format_binary_size(bytes: f64) -> String {
     const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
     let mut value = bytes;
     let mut unit = 0;
@@ -167,11 +169,11 @@ mod tests {
         assert!(limiter.allow(&tenant, RATE, 1));
         assert!(!limiter.allow(&tenant, RATE, 10), "the bucket is not full");
         clock.advance(Duration::from_millis(250));
-        assert!(limiter.allow(&tenant, RATE, 10), "now it is");
+        assert!(limiter.allow(&tenant, RATE, 10), "the bucket is full again");
         clock.advance(Duration::from_millis(250));
-        assert!(limiter.allow(&tenant, RATE, 1), "small ones go on");
+        assert!(limiter.allow(&tenant, RATE, 1), "small requests still pass");
         clock.advance(Duration::from_millis(2250));
-        assert!(!limiter.allow(&tenant, RATE, 10), "seven of eight are paid");
+        assert!(!limiter.allow(&tenant, RATE, 10), "only seven of the eight owed bytes are repaid");
         clock.advance(Duration::from_millis(250));
         assert!(limiter.allow(&tenant, RATE, 10));
     }
@@ -193,7 +195,7 @@ mod tests {
         let tenant = TenantId::anonymous();
         assert!(limiter.allow(&tenant, RATE, 2), "a whole burst");
         clock.advance(Duration::from_millis(500));
-        assert!(!limiter.allow(&tenant, RATE, 1), "a quarter of four a second");
+        assert!(!limiter.allow(&tenant, RATE, 1), "each of four distributors gets one byte per second");
         clock.advance(Duration::from_millis(500));
         assert!(limiter.allow(&tenant, RATE, 1));
     }
@@ -221,7 +223,7 @@ mod tests {
             (4 << 20, "4.0 MiB"),
             (2_686_288, "2.6 MiB"),
         ] {
-            assert_eq!(binary_units(f64::from(bytes)), text);
+            assert_eq!(format_binary_size(f64::from(bytes)), text);
         }
     }
 }

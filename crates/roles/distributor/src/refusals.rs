@@ -14,11 +14,11 @@ use parking_lot::Mutex;
 
 use crate::error::Reason;
 
-/// Maximum number of entries per tenant.
-pub(crate) const KEPT_MAX: usize = 100;
-/// Maximum number of tenants. Above it, the tenant whose last refusal is the oldest is removed.
+/// Maximum number of recent refusals that are kept per tenant.
+pub(crate) const REFUSALS_MAX: usize = 100;
+/// Maximum number of tenants whose refusals are kept. Above it, the tenant whose last refusal is the oldest is removed.
 const TENANTS_MAX: usize = 256;
-/// How long a refusal is part of the summary.
+/// How long a refusal is included in the summary of recent refusals, in milliseconds.
 const RECENT_MS: i64 = 3_600_000;
 const SERVICE_BYTES_MAX: usize = 256;
 const MESSAGE_BYTES_MAX: usize = 1024;
@@ -30,7 +30,7 @@ pub(crate) struct DiscardReport<'a> {
     pub(crate) profiles: u64,
     /// Uncompressed bytes including labels, as far as they are known.
     pub(crate) bytes: u64,
-    /// Empty if the service is not known.
+    /// The service name, or an empty string if it is not known.
     pub(crate) service: &'a str,
     pub(crate) message: &'a str,
 }
@@ -40,7 +40,7 @@ pub(crate) type Refusal = pushes::Refusal<Reason>;
 fn find_outcome(refusal: &Refusal) -> Outcome {
     match refusal.reason {
         _ if refusal.profiles == 0 => Outcome::Stored,
-        // Bytes are counted only if nothing of the file was stored.
+        // For this reason, bytes are counted only if nothing of the file was stored. So 0 bytes means that the rest was stored.
         Reason::PartlyLeftOut if refusal.bytes == 0 => Outcome::Stored,
         Reason::PartlyLeftOut
         | Reason::NegativeValues
@@ -69,7 +69,7 @@ struct RecentTenants {
 }
 
 impl RecentTenants {
-    /// Makes the tenant the most recent one. Returns its entries, and those of the tenant that had to make room.
+    /// Marks the tenant as most recently used. Returns its entries, and the entries of the tenant that was evicted to make room, if any.
     fn touch(&mut self, tenant: &TenantLife) -> (Entries, Option<Entries>) {
         let newest = self.order.last_key_value().map_or(0, |(key, _)| key + 1);
         let (key, entries) = self.entries.entry(tenant.clone()).or_insert_with(|| (newest, Entries::default()));
@@ -106,16 +106,17 @@ impl Refusals {
         // The removed entries are freed here, after the shared lock is released.
         let (kept, _removed) = self.tenants.lock().touch(&self.lives.current(tenant));
         let mut kept = kept.lock();
-        // A note about part of a profile tends to recur with every push, so keep only the latest per reason and service.
+        // An entry with 0 profiles is a note about a dropped part. It tends to recur with every push, so keep only the latest per reason
+        // and service.
         if refusal.profiles == 0 {
             kept.retain(|one| {
                 one.profiles > 0 || one.reason != refusal.reason || one.service_name != refusal.service_name
             });
         }
-        if kept.len() >= KEPT_MAX {
-            // The notes of a large fleet must not displace all refusals.
+        if kept.len() >= REFUSALS_MAX {
+            // If notes fill half of the list, evict the oldest note, so that the notes of many services do not displace the real refusals.
             let is_note = |one: &Refusal| one.profiles == 0;
-            let has_many_notes = kept.iter().filter(|one| is_note(one)).count() >= KEPT_MAX / 2;
+            let has_many_notes = kept.iter().filter(|one| is_note(one)).count() >= REFUSALS_MAX / 2;
             let oldest = if has_many_notes { kept.iter().position(is_note) } else { None };
             kept.remove(oldest.unwrap_or(0));
         }
@@ -162,7 +163,7 @@ fn cut(text: &str, bytes_max: usize) -> String {
 }
 
 /// The value of `service_name`, or an empty string. The labels need not be sorted.
-pub(crate) fn service(labels: &[(String, String)]) -> &str {
+pub(crate) fn service_name(labels: &[(String, String)]) -> &str {
     labels.iter().find(|(name, _)| name == "service_name").map_or("", |(_, value)| value)
 }
 
@@ -235,13 +236,13 @@ mod tests {
         let refusals = Refusals::new(FakeClock::at_unix_nanos(0).shared(), Lives::default());
         let tenant = TenantId::parse("a").unwrap();
         refusals.add(&tenant, refused("shop", "whole"));
-        for service in 0..2 * KEPT_MAX {
+        for service in 0..2 * REFUSALS_MAX {
             refusals.add(&tenant, DiscardReport { profiles: 0, ..refused(&service.to_string(), "part") });
         }
         let kept = refusals.for_tenant(&tenant);
         assert_eq!(
-            (kept.len(), &kept[0].service_name[..], &kept[KEPT_MAX - 1].message[..]),
-            (KEPT_MAX, "199", "whole")
+            (kept.len(), &kept[0].service_name[..], &kept[REFUSALS_MAX - 1].message[..]),
+            (REFUSALS_MAX, "199", "whole")
         );
     }
 
@@ -256,7 +257,7 @@ mod tests {
             refusals.add(&tenant(number), refused("s", "m"));
             assert_eq!(refusals.for_tenant(&tenant(number)).len(), 1);
         }
-        assert_eq!((refusals.for_tenant(&tenant(0)).len(), refusals.for_tenant(&tenant(1)).len()), (KEPT_MAX, 0));
+        assert_eq!((refusals.for_tenant(&tenant(0)).len(), refusals.for_tenant(&tenant(1)).len()), (REFUSALS_MAX, 0));
     }
 
     #[test]
@@ -266,11 +267,11 @@ mod tests {
         let tenant = |number: usize| TenantId::parse(&format!("t{number}")).unwrap();
         let long = "s".repeat(1000);
         let text = "ö".repeat(5000);
-        for _ in 0..=KEPT_MAX {
+        for _ in 0..=REFUSALS_MAX {
             refusals.add(&tenant(0), refused(&long, &text));
         }
         let kept = refusals.for_tenant(&tenant(0));
-        assert_eq!(kept.len(), KEPT_MAX);
+        assert_eq!(kept.len(), REFUSALS_MAX);
         assert_eq!((kept[0].service_name.len(), kept[0].message.len()), (SERVICE_BYTES_MAX, MESSAGE_BYTES_MAX));
         for number in 1..=TENANTS_MAX {
             clock.advance(Duration::from_millis(1));

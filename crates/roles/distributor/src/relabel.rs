@@ -27,7 +27,7 @@ impl PushRules {
     }
 
     /// Relabels a series. Returns `false` if a rule drops it.
-    pub(crate) fn series(&self, labels: &mut Vec<(String, String)>) -> bool {
+    pub(crate) fn relabel_series(&self, labels: &mut Vec<(String, String)>) -> bool {
         self.series.iter().all(|rules| rules.apply(labels))
     }
 
@@ -91,7 +91,7 @@ mod tests {
 
     fn check(rules: &PushRules, before: &str, after: &str) {
         let mut changed = labels(before);
-        let kept = rules.series(&mut changed);
+        let kept = rules.relabel_series(&mut changed);
         let text: Vec<String> = changed.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(if kept { text.join(" ") } else { "dropped".to_owned() }, after);
     }

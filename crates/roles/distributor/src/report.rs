@@ -1,4 +1,4 @@
-//! Turns the outcomes of a request's profiles into its answer, and decides whether the client should repeat the request.
+//! Turns the outcomes of a request's profiles into the response, and decides whether the client should retry the request.
 
 use std::fmt::Write as _;
 use std::time::Duration;
@@ -7,14 +7,15 @@ use flamelake_model::{Coded as _, ErrorCode, StatusError};
 use flamelake_rpc::RpcError;
 
 use crate::error::{PushError, Reason};
-use crate::request::Job;
+use crate::request::ProfileJob;
 
 /// Maximum length of the combined error message of a request. Further errors are only counted.
 const ERRORS_TEXT_BYTES_MAX: usize = 64 << 10;
 
-/// How long a client should wait if the distributor or the ingesters are full. Neither knows when it will have room.
+/// How long a client should wait before a retry if the distributor or the ingesters are full. It is fixed, because the real time is
+/// unpredictable.
 pub(crate) const BUSY_RETRY_AFTER: Duration = Duration::from_secs(2);
-/// The longest wait that is asked of a client. Collectors drop a request at once if the wait exceeds their own time limit.
+/// The longest `Retry-After` that is sent to a client. Collectors drop a request at once if the wait exceeds their own time limit.
 const RETRY_AFTER_MAX: Duration = Duration::from_secs(30);
 
 /// The result of one profile.
@@ -28,12 +29,12 @@ pub(crate) struct ProfileRef {
 }
 
 impl ProfileRef {
-    pub(crate) fn of(job: &Job) -> Self {
+    pub(crate) fn from_job(job: &ProfileJob) -> Self {
         Self { series: job.series, id: job.id.clone() }
     }
 }
 
-/// The failed profiles of a request.
+/// The outcome of a push: the profiles that failed, and whether any profile was stored.
 #[derive(Debug, Default)]
 pub(crate) struct PushReport {
     failed: Vec<(ProfileRef, PushError)>,
@@ -61,7 +62,8 @@ impl PushReport {
         report
     }
 
-    /// Combines all errors into one. A transient error decides the code, because a client that gave up would lose that profile.
+    /// Combines all errors into one. A transient error determines the status code, so that the client retries instead of losing that
+    /// profile.
     pub(crate) fn into_result(self) -> Result<(), RpcError> {
         let transient = self.errors().find(|error| error.is_transient());
         let Some(deciding) = transient.or_else(|| self.errors().next()) else { return Ok(()) };
@@ -71,8 +73,8 @@ impl PushReport {
         Err(RpcError { status: StatusError::new(code, self.message()), retry_after })
     }
 
-    /// Like [`PushReport::into_result`], but succeeds if some profiles were stored and all others are refused for good. It then returns
-    /// their number and the error message.
+    /// Like [`PushReport::into_result`], but succeeds if some profiles were stored and all others were refused permanently. It then returns
+    /// the number of refused profiles and the error message.
     pub(crate) fn into_partial_result(self) -> Result<Option<(usize, String)>, RpcError> {
         let is_refused = |error: &PushError| error.reason().is_some() || error.code() == ErrorCode::InvalidArgument;
         let is_partial = self.has_stored && self.errors().all(|error| is_refused(error) && !error.is_transient());
@@ -87,7 +89,7 @@ impl PushReport {
         self.failed.iter().map(|(_, error)| error)
     }
 
-    /// Several messages are joined as `N errors: a; b`.
+    /// Builds the error message of the request. Several errors are joined as `N errors: a; b`.
     fn message(&self) -> String {
         let failed = &self.failed;
         let mut text = if failed.len() > 1 { format!("{} errors: ", failed.len()) } else { String::new() };
@@ -98,7 +100,7 @@ impl PushReport {
             }
             let separator = if at > 0 { "; " } else { "" };
             let place = match &*name.id {
-                // With one failure and no success, the client does not need to be told which profile is meant.
+                // If the only profile of the request failed, the message need not identify it.
                 _ if failed.len() == 1 && !self.has_stored => String::new(),
                 "" => format!("series {}: ", name.series),
                 id => format!("series {}, profile {id}: ", name.series),

@@ -1,5 +1,5 @@
-//! `GET /api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality`. Each distributor has only its own part, so any process that serves them
-//! calls all distributors.
+//! Serves `GET /api/v1/discarded`, `/api/v1/costs` and `/api/v1/cardinality`. Each distributor has only its own part of the data, so the
+//! process that serves a request calls all distributors.
 
 use std::sync::Arc;
 
@@ -19,9 +19,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use crate::Distributor;
-use crate::costs::add_up;
+use crate::costs::sum_by_service;
 use crate::limits::PushLimits;
-use crate::refusals::{KEPT_MAX, Refusal, summarise};
+use crate::refusals::{REFUSALS_MAX, Refusal, summarise};
 
 #[derive(Clone, Copy, Serialize, Deserialize)]
 enum Report {
@@ -32,7 +32,7 @@ enum Report {
 
 #[async_trait]
 impl Respondent for Distributor {
-    /// Has one entry for each tenant of the request.
+    /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let (report, names): (Report, Vec<String>) = from_json(request)?;
         let tenants = names.iter().flat_map(|name| TenantId::parse(name));
@@ -55,7 +55,8 @@ struct Reports {
     clock: SharedClock,
 }
 
-/// The routes. The tools of `/mcp` call them too, to explain why they find no profiles.
+/// Returns the routes for the reports on discarded profiles, costs and cardinality. The tools of `/mcp` call them too, to explain why they
+/// find no profiles.
 pub fn report_routes(members: Arc<dyn Inquiries>, tenancy: Tenancy, clock: SharedClock) -> Router {
     Router::new()
         .route("/api/v1/discarded", get(discarded))
@@ -65,7 +66,8 @@ pub fn report_routes(members: Arc<dyn Inquiries>, tenancy: Tenancy, clock: Share
 }
 
 impl Reports {
-    /// `join` receives each distributor's answers, one per tenant, and the number of distributors that did not answer.
+    /// Collects a report from all distributors. `join` receives each distributor's answers, one per tenant, and the number of distributors
+    /// that did not answer.
     async fn respond<T: DeserializeOwned, R: Serialize>(
         &self,
         report: Report,
@@ -89,7 +91,7 @@ async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result
         let mut all = parts.concat().concat();
         all.sort_by_key(|refusal| -refusal.time_ms);
         let recent = summarise(&all, now_ms);
-        all.truncate(KEPT_MAX);
+        all.truncate(REFUSALS_MAX);
         RefusalList { discarded: all, recent, distributors_missing }
     };
     reports.respond(Report::Discarded, &headers, join).await
@@ -97,12 +99,12 @@ async fn discarded(State(reports): State<Reports>, headers: HeaderMap) -> Result
 
 async fn costs(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
     let join = |parts: Vec<Vec<Vec<_>>>, distributors_missing| CostList {
-        services: add_up(parts.concat().concat()),
+        services: sum_by_service(parts.concat().concat()),
         distributors_missing,
     };
     reports.respond(Report::Costs, &headers, join).await
 }
 
 async fn cardinality(State(reports): State<Reports>, headers: HeaderMap) -> Result<Response, HttpError> {
-    reports.respond(Report::Cardinality, &headers, crate::cardinality::join).await
+    reports.respond(Report::Cardinality, &headers, crate::cardinality::merge_samples).await
 }

@@ -16,26 +16,27 @@ use crate::usage::UsageRules;
 
 /// One profile of a request, not yet decoded.
 #[derive(Clone, Debug)]
-pub(crate) struct Job {
+pub(crate) struct ProfileJob {
     /// Index of its series in the request.
     pub(crate) series: usize,
     /// The client's id for the profile.
     pub(crate) id: String,
     pub(crate) content: Content,
     /// The series labels, sorted and always including a service name.
-    pub(crate) labels: Arc<labels::Pairs>,
-    /// The labels with the client's own `__session_id__`, if it sent one. They tell equal profiles of different processes apart.
-    pub(crate) sent_labels: Option<Arc<labels::Pairs>>,
+    pub(crate) labels: Arc<labels::LabelPairs>,
+    /// The labels with the client's original `__session_id__`, if it sent one. The session id distinguishes equal profiles of different
+    /// processes.
+    pub(crate) sent_labels: Option<Arc<labels::LabelPairs>>,
     /// The number of equal profiles earlier in the request.
     pub(crate) repeat: u64,
     /// Whether this is the only profile of the request.
     pub(crate) is_alone: bool,
 }
 
-/// Returns the time from the first profile of a recording to the last, or zero for other requests. Its profiles pass `reject_older_than`
-/// together, if the last one does. They are recognised by the id that the decoder gives to all of them.
-pub(crate) fn recording_span(jobs: &[Job]) -> Duration {
-    let time = |job: &Job| match &job.content {
+/// Returns the time between the first and the last profile of a recording, or zero if the request is not a recording. The decoder gives all
+/// profiles of a recording the same id. They all pass `reject_older_than` if the last profile does.
+pub(crate) fn recording_span(jobs: &[ProfileJob]) -> Duration {
+    let time = |job: &ProfileJob| match &job.content {
         Content::Tables(tables) if job.id == jobs[0].id && !job.id.is_empty() => Some(tables.time_ns()),
         _ => None,
     };
@@ -51,16 +52,17 @@ pub(crate) struct Request {
     pub(crate) limits: PushLimits,
     pub(crate) rules: PushRules,
     pub(crate) usage: UsageRules,
-    /// See [`recording_span`].
+    /// The length of the recording that the request contains, or zero; see [`recording_span`].
     pub(crate) recording_span: Duration,
     /// The sum of [`Request::rate_estimate`] if the request has several profiles. A single profile is charged its exact size.
     pub(crate) rate_bytes: Option<u64>,
-    /// The decision of the rate limit, with the time to wait after a refusal. The first profile makes it for all. Otherwise, the first
-    /// profiles of a large request would use up the burst at each attempt, and the later ones would never be stored.
+    /// The decision of the rate limit, with the time to wait after a refusal. One decision applies to all profiles of the request.
+    /// Otherwise, the first profiles of a large request would use up the burst at each attempt, and the later profiles would never be
+    /// stored.
     pub(crate) rate_decision: OnceLock<Result<(), Duration>>,
     /// The number of profiles decompressed so far.
     profiles: AtomicU64,
-    /// Their uncompressed bytes.
+    /// The uncompressed bytes of the profiles decompressed so far.
     bytes: AtomicU64,
 }
 
@@ -93,18 +95,18 @@ impl Request {
         sent.max(if max > 0 { unpacked.min(max) } else { unpacked })
     }
 
-    /// Estimates what a profile counts against the rate limit, before it is decompressed.
-    pub(crate) fn rate_estimate(&self, content: &Content, labels: &labels::Pairs) -> u64 {
-        self.bytes_estimate(content) + labels::bytes(labels) as u64
+    /// Estimates how many bytes a profile counts against the rate limit, before it is decompressed.
+    pub(crate) fn rate_estimate(&self, content: &Content, labels: &labels::LabelPairs) -> u64 {
+        self.bytes_estimate(content) + labels::total_bytes(labels) as u64
     }
 
     /// Counts a decompressed profile.
-    pub(crate) fn add(&self, bytes: u64) {
+    pub(crate) fn record_decompressed(&self, bytes: u64) {
         self.profiles.fetch_add(1, Ordering::AcqRel);
         self.bytes.fetch_add(bytes, Ordering::AcqRel);
     }
 
-    /// Profiles and uncompressed bytes so far.
+    /// Returns the number of profiles decompressed so far, and their uncompressed bytes.
     pub(crate) fn totals(&self) -> (u64, u64) {
         (self.profiles.load(Ordering::Acquire), self.bytes.load(Ordering::Acquire))
     }
@@ -119,7 +121,7 @@ impl Request {
         Err(PushError::Rejected {
             reason: Reason::BodySizeLimitExceeded,
             message: format!(
-                "profiles of the request hold {bytes} bytes uncompressed; limit {max} (ingestion_body_limit_mb)"
+                "the profiles of the request have {bytes} bytes uncompressed, which exceeds the limit of {max} (ingestion_body_limit_mb)"
             ),
         })
     }

@@ -143,7 +143,7 @@ impl RoutedIngesters {
                 tenant_needs.map_or(usize::MAX, |needed| self.members.agree_on_shards(&tenant, None, needed, time_ns));
             let needed = self.service_rates.shards(&tenant, &service, frame.len() as u64);
             let shards = self.members.agree_on_shards(&tenant, Some(&service), needed, time_ns);
-            // Ask for more members than shards, so that even the last shard has fallbacks after it.
+            // Request more members than shards, so that even the last shard has fallback ingesters after it.
             let candidates =
                 known.entry((service, tenant_shards, shards)).or_insert_with_key(|(service, ..)| Candidates {
                     members: self
@@ -186,7 +186,7 @@ impl RoutedIngesters {
     }
 }
 
-/// Appends the frames, and retries once those with an unclear outcome. Returns one outcome per frame.
+/// Appends the frames to one ingester, and retries once each frame whose outcome is unknown. Returns one outcome per frame.
 async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Bytes>) -> Vec<Outcome> {
     let first = append(api, tenant, frames.clone()).await;
     if first.iter().all(|outcome| outcome.as_ref().err().is_none_or(is_definite)) {
@@ -197,7 +197,8 @@ async fn append_with_retry(api: &dyn IngesterAppendApi, tenant: &TenantId, frame
     let second = append(api, tenant, again.iter().map(|at| frames[*at].clone()).collect()).await;
     let mut outcomes = first;
     for (at, outcome) in again.into_iter().zip(second) {
-        // The first attempt may have stored the frame, whatever the second one returns, so it must not go to another ingester.
+        // The first attempt may have stored the frame. So report a failed retry as `unavailable`, which keeps the frame from going to
+        // another ingester.
         outcomes[at] = outcome.map_err(|error| StatusError::unavailable(error.message));
     }
     outcomes
@@ -207,7 +208,12 @@ async fn append(api: &dyn IngesterAppendApi, tenant: &TenantId, frames: Vec<Byte
     let count = frames.len();
     match api.append(AppendRequest::new(tenant.clone(), frames)).await {
         Ok(outcomes) if outcomes.len() == count => outcomes,
-        Ok(_) => vec![Err(StatusError::internal("the ingester told fewer outcomes than it was given frames")); count],
+        Ok(_) => vec![
+            Err(StatusError::internal(
+                "internal error: the ingester did not return a result for every profile; please report this"
+            ));
+            count
+        ],
         Err(error) => vec![Err(error); count],
     }
 }
@@ -223,7 +229,7 @@ fn is_definite(error: &StatusError) -> bool {
 }
 
 fn no_ingester_error() -> StatusError {
-    StatusError::unavailable("no ingester takes pushes at the moment: try again")
+    StatusError::unavailable("no ingester is accepting pushes at the moment: try again")
 }
 
 /// Converts `failed_precondition` to `unavailable`, because it is not the client's fault if no ingester accepted the frame.

@@ -64,8 +64,10 @@ async fn export(
     let batch =
         flamelake_runtime::spawn_blocking(move || memory.within(|| otlp::decode_batch(&request, is_newest, now_ns)))
             .await;
-    let batch = batch.map_err(|_| StatusError::internal("the conversion of OTLP profiles ended early"))?;
-    // A lack of memory looks like a decoding error, but the profiles are not at fault.
+    let batch = batch.map_err(|_| {
+        StatusError::internal("internal error: the task that converts OTLP profiles panicked or was cancelled")
+    })?;
+    // Running out of request memory surfaces as a decoding error. Check for it first, so that the profiles are not counted as malformed.
     if let Some(error) = RequestMemory::current().refusal().filter(|error| error.code == ErrorCode::Unavailable) {
         return Err(error.into());
     }
@@ -88,7 +90,7 @@ async fn export(
     Ok(ExportResponse { partial_success })
 }
 
-/// Decodes an OTLP export without a server. For benchmarks.
+/// Decodes an OTLP export without a server. The benchmarks use it.
 ///
 /// # Errors
 /// A message that describes why the body is invalid.

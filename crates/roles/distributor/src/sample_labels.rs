@@ -1,27 +1,27 @@
-//! The sample labels that would make too many series (docs/compatibility/ingest.md#active-series).
+//! Finds the sample labels that would create too many series (docs/compatibility/ingest.md#active-series).
 //!
-//! Some profilers put the thread or the core on every sample, so one process makes hundreds of series. Without such labels, all totals stay
-//! the same.
+//! Some profilers put the thread or the CPU core on every sample, so one process creates hundreds of series. Removing such labels does not
+//! change any total.
 
 use flamelake_model::label_meaning::Meaning;
 use flamelake_model::label_name;
 
-use crate::labels::{self, Pairs};
+use crate::labels::{self, LabelPairs};
 
 /// Selects the sample labels of one profile by their meaning, such as those that name a thread.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct SampleLabels<'a> {
+pub(crate) struct SampleLabelFilter<'a> {
     meanings: &'static [Meaning],
     push_labels: &'a [(String, String)],
 }
 
-impl<'a> SampleLabels<'a> {
-    /// The labels that are left out when a tenant comes near its limit of series.
+impl<'a> SampleLabelFilter<'a> {
+    /// Selects the labels that are left out when a tenant comes near its limit of series.
     pub(crate) fn dispensable(push_labels: &'a [(String, String)]) -> Self {
         Self { meanings: &[Meaning::ThreadId, Meaning::Detail], push_labels }
     }
 
-    /// The labels that are never stored.
+    /// Selects the labels that are never stored.
     pub(crate) fn unwanted(push_labels: &'a [(String, String)], drops_threads: bool) -> Self {
         Self {
             meanings: if drops_threads { &[Meaning::Noise, Meaning::ThreadId] } else { &[Meaning::Noise] },
@@ -29,20 +29,21 @@ impl<'a> SampleLabels<'a> {
         }
     }
 
-    /// A label of the whole push distinguishes processes, so it is never selected, whatever its name.
+    /// Whether the label is selected. A label that is set on the whole push is never selected, whatever its name, because it distinguishes
+    /// processes.
     pub(crate) fn contains(&self, name: &str) -> bool {
         let is_of_push = || self.push_labels.iter().any(|(own, _)| own == name || own.replace('.', "_") == name);
         self.meanings.iter().any(|meaning| meaning.has(name)) && !is_of_push()
     }
 
-    pub(crate) fn remove_from(&self, labels: &mut Pairs) {
+    pub(crate) fn remove_from(&self, labels: &mut LabelPairs) {
         labels.retain(|(name, _)| !self.contains(name));
     }
 }
 
-/// Cuts the values that a profiler has taken from the program, such as the message of an exception. One that is too long would get the whole
-/// profile refused, and its sender cannot shorten it.
-pub(crate) fn cut_long_values(labels: &mut Pairs, push_labels: &[(String, String)], bytes_max: usize) {
+/// Truncates label values that a profiler has copied from the program, such as the message of an exception. An overlong value would cause
+/// the whole profile to be refused, and the sender cannot shorten it.
+pub(crate) fn truncate_long_values(labels: &mut LabelPairs, push_labels: &[(String, String)], bytes_max: usize) {
     for (name, value) in labels.iter_mut().filter(|(_, value)| value.len() > bytes_max) {
         let is_of_profiler =
             Meaning::Detail.has(name) || labels::get(push_labels, label_name::PYROSCOPE_SPY) == "datadog";

@@ -27,7 +27,7 @@ pub struct DistributorDeps {
     pub clock: SharedClock,
     /// Limits of each tenant.
     pub limits: Arc<dyn LimitsSource>,
-    /// Stores the frames: a local ingester, or the router to those of a cluster.
+    /// Receives the profile frames: a local ingester, or the router to the ingesters of a cluster.
     pub ingester: Arc<dyn IngesterAppendApi>,
     /// The number of distributors that share a tenant's rate limit.
     pub distributors: Distributors,
@@ -66,15 +66,15 @@ impl Distributor {
         let series = Arc::new(ActiveSeries::new(Arc::clone(&clock), limits.lives()));
         let preparer = Preparer::new(limiter, Arc::clone(&series), Arc::clone(&clock), metrics.clone());
         let workers = Workers::new(config.decode_threads, preparer, source_maps);
-        // An alert divides by this gauge, so it is not 0 without a limit.
+        // Without a limit, set the gauge to the maximum instead of 0, because an alert divides by it.
         let limit = i64::try_from(config.inflight_bytes_max.0).ok().filter(|max| *max > 0);
         metrics.counters.inflight_bytes_max.set(limit.unwrap_or(i64::MAX));
         let inflight = InflightBytes::new(config.inflight_bytes_max.0, metrics.counters.inflight_bytes.clone());
-        let default_rules = relabel::default_rules().expect("literals that a test compiles");
+        let default_rules = relabel::default_rules().expect("the default relabelling rules are valid");
         Arc::new(Self { config, clock, limits, ingester, metrics, workers, series, inflight, default_rules })
     }
 
-    /// Counts what each tenant has pushed.
+    /// Returns the usage meter, which counts what each tenant has pushed.
     pub fn meter(&self) -> &Arc<Meter> {
         &self.metrics.refusals.meter
     }

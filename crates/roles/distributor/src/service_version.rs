@@ -30,7 +30,7 @@ impl<'a> ServiceVersion<'a> {
         }
     }
 
-    /// Empty fields are left out.
+    /// Formats the version and the build id as a JSON object. Empty fields are left out.
     fn json(self, build_id: &str) -> String {
         let fields = [
             ("repository", self.repository),

@@ -1,8 +1,8 @@
 //! Measures the ingestion rate of services or of whole tenants, and derives the number of ingesters that each needs
 //! (docs/design/pushes.md#routing).
 //!
-//! Above the rate that one shard accepts, the number grows to 2, 4, 8 or more. This is one distributor's estimate. Routing follows the
-//! highest estimate of all distributors.
+//! A shard is one ingester's share. When the rate exceeds what the current shards accept, their number doubles to 2, 4, 8 or more. This is
+//! one distributor's estimate. Routing follows the highest estimate of all distributors.
 
 use std::collections::HashMap;
 use std::time::Duration;
@@ -24,7 +24,8 @@ const SWEEP_EVERY: Duration = Duration::from_secs(10);
 const SHRINK_BELOW: f64 = 4.0;
 const SHARDS_MAX: u32 = 1 << 10;
 
-/// The measured rates of all services on this distributor. A table of tenants counts each tenant as one service.
+/// Measures the push rate of each service on this distributor. To measure whole tenants, a separate instance treats each tenant as one
+/// service.
 #[derive(Debug)]
 pub(crate) struct ShardRates {
     clock: SharedClock,
@@ -76,7 +77,7 @@ impl ShardRates {
         Self { clock, distributors, bytes_per_shard: bytes_per_shard as f64, spread, services }
     }
 
-    /// Records pushed bytes of a tenant. Returns the number of ingesters that it needs, or `None` if tenants use all of them.
+    /// Records pushed bytes of a tenant. Returns the number of ingesters that it needs, or `None` if every tenant uses all ingesters.
     pub(crate) fn tenant_shards(&self, tenant: &TenantId, bytes: u64) -> Option<usize> {
         (self.bytes_per_shard > 0.0).then(|| self.shards(tenant, "", bytes))
     }

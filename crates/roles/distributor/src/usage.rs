@@ -18,9 +18,9 @@ pub(crate) struct UsageRules {
 /// What sampling does with a profile.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum SamplingDecision {
-    /// The profile is stored, because no rule samples it.
+    /// The profile is stored, because no sampling rule applies to it.
     Kept,
-    /// The profile is stored as one of a sample. The value is its annotation `pyroscope.ingest.sampled`.
+    /// A sampling rule applies and keeps the profile. The value is its annotation `pyroscope.ingest.sampled`.
     Sampled(String),
     /// Only the totals of the profile are stored.
     Stripped,
@@ -43,13 +43,14 @@ impl UsageRules {
         if self.sampling.is_empty() { 0 } else { content.hash() }
     }
 
-    /// Decides by a hash of content and labels instead of a random number, so that a retried push gets the same decision.
+    /// Decides whether sampling keeps a profile. It uses a hash of content and labels instead of a random number, so that a retried push
+    /// gets the same decision.
     pub(crate) fn decide(&self, groups: &[UsageGroup], labels: &[(String, String)], content: u128) -> SamplingDecision {
         let Some((group, probability)) = self.sampling.rule(groups).filter(|(_, probability)| *probability < 1.0)
         else {
             return SamplingDecision::Kept;
         };
-        // An `f64` has 53 bits of precision.
+        // Map the hash to a number between 0 and 1, using the 53 bits of precision that an `f64` has.
         let position =
             (xxh3_64_with_seed(&content.to_le_bytes(), labels::hash(labels)) >> 11) as f64 / (1_u64 << 53) as f64;
         match position < probability {

@@ -10,14 +10,14 @@ use flamelake_runtime::spawn_blocking;
 
 use crate::error::PushError;
 use crate::labels;
-use crate::prepare::{PreparedProfile, Preparer, Progress};
-use crate::request::{Job, Request};
+use crate::prepare::{PrepareProgress, PreparedProfile, Preparer};
+use crate::request::{ProfileJob, Request};
 
 /// Profiles up to this size are decoded on the calling thread. That takes about 0.2 ms, which is less than a handover to another thread and
 /// back costs under load.
 const INLINE_BYTES_MAX: u64 = 64 << 10;
 
-/// The same threshold for request bodies. It is lower, because they may be compressed.
+/// Request bodies up to this size are decoded on the calling thread. It is lower than `INLINE_BYTES_MAX`, because bodies may be compressed.
 const INLINE_BODY_BYTES_MAX: u64 = 4 << 10;
 
 /// The decoding threads. Cheap to clone.
@@ -29,14 +29,18 @@ pub(crate) struct Workers {
 }
 
 impl Workers {
-    /// If `threads` is 0, there is one thread per CPU.
+    /// Creates the workers. If `threads` is 0, there is one thread per CPU.
     pub(crate) fn new(threads: usize, preparer: Preparer, source_maps: Option<Arc<dyn SourceMaps>>) -> Self {
         let threads = if threads == 0 { FairTurns::one_per_core() } else { FairTurns::new(threads) };
         Self { threads, preparer: Arc::new(preparer), source_maps }
     }
 
     /// Prepares one profile when a thread is free. Returns `None` if the profile is empty or dropped, which is not an error.
-    pub(crate) async fn prepare(&self, request: Arc<Request>, job: Job) -> Result<Option<PreparedProfile>, PushError> {
+    pub(crate) async fn prepare(
+        &self,
+        request: Arc<Request>,
+        job: ProfileJob,
+    ) -> Result<Option<PreparedProfile>, PushError> {
         let turn = self.threads.acquire(&request.tenant).await;
         let is_small = request.bytes_estimate(&job.content) <= INLINE_BYTES_MAX;
         let labels = Arc::clone(&job.labels);
@@ -47,8 +51,8 @@ impl Workers {
         let may_pause = maps.is_some();
         let progress = run(turn, is_small, move || preparer.prepare(&own_request, job, may_pause)).await;
         let (mut half, frames) = match progress.map_err(PushError::Storage)? {
-            Progress::Done(outcome) => return outcome,
-            Progress::Paused(half, frames) => (half, frames),
+            PrepareProgress::Done(outcome) => return outcome,
+            PrepareProgress::Paused(half, frames) => (half, frames),
         };
         let service = labels::get(&labels, label_name::SERVICE_NAME);
         let originals = match maps {
@@ -58,7 +62,7 @@ impl Workers {
         let turn = self.threads.acquire(&request.tenant).await;
         let preparer = Arc::clone(&self.preparer);
         let finish = move || {
-            half.rename(originals);
+            half.apply_source_maps(originals);
             preparer.finish(&request, *half)
         };
         run(turn, is_small, finish).await.map_err(PushError::Storage)?
@@ -76,7 +80,8 @@ impl Workers {
     }
 }
 
-/// Runs small work inline and other work on a blocking thread. The turn is held until the work ends, even if the caller is cancelled.
+/// Runs small work inline and other work on a blocking thread. The thread slot (`turn`) is held until the work ends, even if the caller is
+/// cancelled.
 async fn run<T: Send + 'static>(
     turn: Turn<TenantId>,
     is_small: bool,
@@ -90,7 +95,7 @@ async fn run<T: Send + 'static>(
         work()
     });
     work.await.map_err(|error| {
-        tracing::error!(error = %error, "a thread that decodes profiles ended");
-        StatusError::internal("the profiles could not be decoded because of a fault of the server")
+        tracing::error!(error = %error, "a thread that decodes profiles panicked or was cancelled");
+        StatusError::internal("internal error while decoding the profiles; see the server logs")
     })
 }

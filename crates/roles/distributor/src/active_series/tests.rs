@@ -6,7 +6,7 @@ use flamelake_testkit::FakeClock;
 use serde_json::{Value, json};
 
 use super::*;
-use crate::labels::Pairs;
+use crate::labels::LabelPairs;
 
 struct Harness {
     clock: FakeClock,
@@ -22,11 +22,11 @@ impl Harness {
         Self { clock, active, tenant: TenantId::anonymous(), limits: SeriesLimits { series_max, services_max } }
     }
 
-    fn admit(&self, groups: &[Pairs]) -> Result<Admission, PushError> {
+    fn admit(&self, groups: &[LabelPairs]) -> Result<Admission, PushError> {
         self.active.admit(&self.tenant, self.limits, &profile(groups))
     }
 
-    fn admit_empty(&self, groups: &[Pairs]) -> bool {
+    fn admit_empty(&self, groups: &[LabelPairs]) -> bool {
         self.active.admit_empty(&self.tenant, self.limits, &profile(groups))
     }
 
@@ -37,15 +37,15 @@ impl Harness {
     }
 
     fn report(&self) -> Value {
-        json!(crate::cardinality::join(vec![vec![self.active.sample(&self.tenant, self.limits)]], 0))
+        json!(crate::cardinality::merge_samples(vec![vec![self.active.sample(&self.tenant, self.limits)]], 0))
     }
 }
 
-fn profile(groups: &[Pairs]) -> ProfileSeries<'_> {
-    ProfileSeries::new(groups.iter().map(Vec::as_slice), SampleLabels::dispensable(&[]))
+fn profile(groups: &[LabelPairs]) -> ProfileSeries<'_> {
+    ProfileSeries::new(groups.iter().map(Vec::as_slice), SampleLabelFilter::dispensable(&[]))
 }
 
-fn series(service: &str, label: &str, values: Range<usize>) -> Vec<Pairs> {
+fn series(service: &str, label: &str, values: Range<usize>) -> Vec<LabelPairs> {
     let service = ("service_name".to_owned(), service.to_owned());
     values.map(|value| vec![(label.to_owned(), value.to_string()), service.clone()]).collect()
 }
@@ -54,7 +54,7 @@ fn series(service: &str, label: &str, values: Range<usize>) -> Vec<Pairs> {
 fn new_series_are_refused_at_the_limit_and_old_ones_make_room() {
     let mut harness = Harness::new(3, 0);
     assert_eq!(harness.admit_ids(1..3), Ok(()));
-    assert_eq!(harness.admit_ids(3..5), Err(2), "all of a profile or nothing");
+    assert_eq!(harness.admit_ids(3..5), Err(2), "a profile's series are admitted together or not at all");
     assert_eq!(harness.admit_ids(3..4), Ok(()));
     harness.clock.advance(PERIOD);
     assert_eq!(harness.admit_ids(1..3), Ok(()), "known series pass");
@@ -76,12 +76,16 @@ fn a_refusal_names_the_label_with_the_most_values() {
     harness.admit(&series("b", "thread.id", 0..50)).unwrap();
     assert_eq!(
         harness.admit(&series("a", "request", 0..7)).unwrap_err().to_string(),
-        "4 series are active and 7 more would pass 10 (max_global_series_per_tenant): give labels fewer values; the label with the \
+        "4 series are active and 7 more would exceed the limit of 10 (max_global_series_per_tenant): give labels fewer values; the label with the \
          most values is request (7)"
     );
     let refused = harness.admit(&series("c", "pod", 0..1)).unwrap_err();
     assert_eq!(refused.reason(), Some(Reason::ServiceLimit));
-    assert!(refused.to_string().starts_with("2 services are active and 1 more would pass 2 (max_services_per_tenant)"));
+    assert!(
+        refused
+            .to_string()
+            .starts_with("2 services are active and 1 more would exceed the limit of 2 (max_services_per_tenant)")
+    );
     assert_eq!(harness.admit(&series("b", "pod", 0..1)), Ok(Admission::Whole), "a known service may add series");
     let count = |name: &str, values: u64| json!({ "name": name, "values": values, "is_estimate": false });
     let expected = json!({
@@ -124,7 +128,7 @@ fn tenants_are_counted_apart_and_forgotten_when_they_stop() {
     harness.admit_ids(0..1).unwrap();
     harness.tenant = TenantId::parse("other").unwrap();
     assert_eq!(harness.report()["labels"], json!([]));
-    assert!(harness.active.tenants.get(&harness.tenant).is_none(), "reading keeps nothing");
+    assert!(harness.active.tenants.get(&harness.tenant).is_none(), "a report must not create state for the tenant");
     assert_eq!(harness.admit_ids(1..2), Ok(()));
     assert!(harness.active.tenants.get(&TenantId::anonymous()).is_some());
     harness.clock.advance(2 * PERIOD);

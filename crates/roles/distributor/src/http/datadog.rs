@@ -1,4 +1,4 @@
-//! The routes of Datadog's agent that its libraries call (docs/agents.md#datadog). Only profiles are stored.
+//! Imitates the routes of the Datadog agent that Datadog's libraries call (docs/agents.md#datadog). Only profiles are stored.
 
 use axum::body::Body;
 use axum::extract::Request;
@@ -13,7 +13,7 @@ pub(super) fn routes(ingest: MethodRouter) -> Router {
         *request.uri_mut() = Uri::from_static("/ingest?name=unknown_service&spyName=datadog");
         request
     };
-    // A library whose traces are refused logs an error for each batch.
+    // Accept and ignore traces and telemetry, because a library logs an error for each batch that is refused.
     let ignore = any(async |mut body: Body| {
         super::discard(&mut body).await;
         Json(json!({"rate_by_service": {}}))

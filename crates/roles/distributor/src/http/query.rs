@@ -21,7 +21,7 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
     let time =
         |key: &str| Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| moment_ns(text, now_ns));
     let from_ns = time("from").unwrap_or(now_ns);
-    // A duration needs both ends. A guessed one would give a false rate.
+    // Give the profile a duration only if both `from` and `until` are valid. A guessed duration would give a wrong rate.
     let until_ns = time("from").and(time("until")).unwrap_or(from_ns);
     let source = RequestParams {
         app: AppName::parse(get("name"))?,
@@ -44,7 +44,7 @@ pub(crate) fn declares_average(query: &str) -> bool {
 /// Parses a rate in samples per second, in any number notation. Returns the default if it is missing or invalid.
 fn sample_rate(text: &str) -> u32 {
     let rate = text.trim().parse::<f64>().ok().filter(|rate| (0.0..=f64::from(u32::MAX)).contains(rate));
-    // 0 has a special meaning, so a small positive rate must not be rounded to it.
+    // A rate of 0 has a special meaning, so a small positive rate must not be rounded down to 0.
     rate.map_or(RATE_DEFAULT, |rate| if rate > 0.0 { rate.round().max(1.0) as u32 } else { 0 })
 }
 

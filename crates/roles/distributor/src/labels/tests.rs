@@ -7,7 +7,7 @@ const LIMITS: LabelLimits =
 
 const BASE: [(&str, &str); 2] = [("__name__", "process_cpu"), ("service_name", "s")];
 
-fn with(more: &[(&str, &str)]) -> Pairs {
+fn with(more: &[(&str, &str)]) -> LabelPairs {
     let mut labels = own(&[&BASE[..], more].concat());
     labels.sort();
     labels
@@ -112,27 +112,28 @@ fn texts_stay_short() {
     assert!(error.to_string().len() < 10_000);
 }
 
-fn own(pairs: &[(&str, &str)]) -> Pairs {
+fn own(pairs: &[(&str, &str)]) -> LabelPairs {
     pairs.iter().map(|(n, v)| ((*n).to_owned(), (*v).to_owned())).collect()
 }
 
 #[test]
 fn a_service_name_is_set_if_absent_or_empty() {
     let expected = own(&[("__name__", "cpu"), ("service_name", "unknown_service")]);
-    assert_eq!(prepare(own(&[("__name__", "cpu")]), 0), expected);
-    assert_eq!(prepare(own(&[("service_name", ""), ("__name__", "cpu")]), 0), expected);
-    assert_eq!(prepare(own(&[("service_name", "mine")]), 0), own(&[("service_name", "mine")]));
+    assert_eq!(normalise(own(&[("__name__", "cpu")]), 0), expected);
+    assert_eq!(normalise(own(&[("service_name", ""), ("__name__", "cpu")]), 0), expected);
+    assert_eq!(normalise(own(&[("service_name", "mine")]), 0), own(&[("service_name", "mine")]));
 }
 
 #[test]
 fn empty_values_take_their_name_with_them() {
     let labels = own(&[("a", "1"), ("a", ""), ("b", "2"), ("service_name", "s")]);
-    assert_eq!(prepare(labels, 0), own(&[("b", "2"), ("service_name", "s")]));
+    assert_eq!(normalise(labels, 0), own(&[("b", "2"), ("service_name", "s")]));
 }
 
 #[test]
 fn session_ids_are_dropped_or_capped() {
-    let session = |value: &str, max| get(&prepare(own(&[("__session_id__", value)]), max), "__session_id__").to_owned();
+    let session =
+        |value: &str, max| get(&normalise(own(&[("__session_id__", value)]), max), "__session_id__").to_owned();
     assert_eq!(session("0b00000000000000", 0), "");
     assert_eq!(session("0b00000000000000", 4), "0300000000000000");
     assert_eq!(session("0b00000000000000", 400), "0b00000000000000");
@@ -162,15 +163,19 @@ fn names_are_made_as_prometheus_of_old_wants_them() {
 
 #[test]
 fn descriptions_of_a_machine_give_way_to_labels() {
-    let pairs = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), "x".to_owned())).collect::<Pairs>();
+    let pairs = |names: &[&str]| names.iter().map(|name| ((*name).to_owned(), "x".to_owned())).collect::<LabelPairs>();
     let names = ["__otel__", "host.name", "os.type", "pod", "process_runtime_name", "telemetry.sdk.name"];
     let left = |max| {
         let mut labels = pairs(&names);
-        let shed = shed(&mut labels, max);
+        let shed = drop_descriptive(&mut labels, max);
         (shed, labels.into_iter().map(|(name, _)| name).collect::<Vec<_>>().join(" "))
     };
     assert_eq!(left(6), (0, names.join(" ")));
     assert_eq!(left(5), (1, names[..5].join(" ")));
     assert_eq!(left(2), (3, "__otel__ host.name pod".to_owned()));
-    assert_eq!(shed(&mut pairs(&names[1..]), 2), 0, "other senders choose their labels");
+    assert_eq!(
+        drop_descriptive(&mut pairs(&names[1..]), 2),
+        0,
+        "labels of senders other than OpenTelemetry are never removed"
+    );
 }

@@ -34,7 +34,7 @@ fn profile(samples: &[Sample]) -> Vec<u8> {
         .plain()
 }
 
-/// Sums by pod and stack.
+/// Computes the expected sum of values for each pod and stack.
 fn expected(samples: &[Sample]) -> BTreeMap<(String, String), i64> {
     let mut sums = BTreeMap::new();
     for (frames, value, label) in samples.iter().filter(|(_, value, _)| *value > 0) {

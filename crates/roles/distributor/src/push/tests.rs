@@ -176,7 +176,7 @@ async fn gzip_and_plain_are_one() {
     harness.push_one(cpu().folded("main;a 1").plain()).await.unwrap();
     harness.push_one(good()).await.unwrap();
     let [plain, zipped] = harness.frames().try_into().unwrap();
-    assert_eq!(plain, zipped, "even their ids");
+    assert_eq!(plain, zipped, "the frames must be equal, including their ids");
 }
 
 #[tokio::test]
@@ -249,11 +249,11 @@ async fn good_profiles_are_stored_beside_bad_ones() {
         .push(vec![series("a", vec![good(), bad.clone()]), series("refuse", vec![good()]), series("b", vec![good()])])
         .await
         .unwrap_err();
-    assert_eq!(error.code, ErrorCode::ResourceExhausted, "of the one that a retry can overcome");
+    assert_eq!(error.code, ErrorCode::ResourceExhausted, "the transient failure decides the code");
     assert!(error.message.starts_with("2 errors: series 0: "), "{error}");
     assert!(error.message.ends_with("; series 1: the head is full"), "{error}");
     assert_eq!(harness.frames().len(), 2);
-    assert_eq!(harness.discarded(), "malformed_profile=1", "what a retry may cure is not discarded");
+    assert_eq!(harness.discarded(), "malformed_profile=1", "a transient failure is not counted as discarded");
 }
 
 #[tokio::test]
@@ -313,7 +313,8 @@ async fn both_ends_of_the_window_are_outside() {
 #[tokio::test]
 async fn a_window_can_be_switched_off() {
     let harness = Harness::limited(|limits| {
-        (limits.reject_older_than, limits.retention_period) = (Duration::ZERO, Duration::ZERO)
+        limits.reject_older_than = Duration::ZERO;
+        limits.retention_period = Duration::ZERO;
     });
     harness.push_one(cpu().folded("main 1").time_ns(1).gzip()).await.unwrap();
     assert!(harness.push_one(cpu().folded("main 1").time_ns(NOW + HOUR).gzip()).await.is_err());
@@ -577,7 +578,7 @@ async fn sampling_drops_and_counts() {
     harness.push_one(good()).await.unwrap();
     assert_eq!((harness.frames().len(), harness.discarded()), (0, "dropped_by_sampling_rules=1".to_owned()));
     harness.push(vec![series("other", vec![good()])]).await.unwrap();
-    assert_eq!(harness.frames().len(), 1, "of another group");
+    assert_eq!(harness.frames().len(), 1, "a profile of another usage group is kept");
     let costs = harness.distributor.metrics.costs.for_tenant(&TenantId::anonymous());
     assert_eq!((costs.len(), &costs[0].service_name[..], costs[0].profiles), (1, "other", 1));
     let families = harness.registry.gather();
@@ -621,19 +622,20 @@ async fn what_sampling_keeps_says_so() {
         harness.frames().into_iter().find(|frame| labels_contain(frame, &service)).unwrap()
     };
     assert!(labels_contain(&of("s"), by_rule), "{}", labels(&of("s"), 0));
-    assert!(!labels(&of("other"), 0).contains("__sampled_by__"), "no rule is for it");
+    assert!(!labels(&of("other"), 0).contains("__sampled_by__"), "no sampling rule applies to this service");
 }
 
-/// Every `Push` in the golden data gets the recorded status. The end-to-end tests check what is stored.
+/// Checks that every `Push` request in the golden data gets its recorded status. The end-to-end tests check what is stored.
 #[tokio::test]
 async fn golden_pushes_get_their_status() {
     let Some(shared) = flamelake_testkit::shared_dir("golden_pushes_get_their_status") else { return };
     let harness = Harness::limited(|limits| {
-        (limits.reject_older_than, limits.retention_period) = (Duration::ZERO, Duration::ZERO);
+        limits.reject_older_than = Duration::ZERO;
+        limits.retention_period = Duration::ZERO;
         limits.reject_newer_than = Duration::ZERO;
         limits.ingestion_rate_mb = 1000.0;
         limits.ingestion_burst_size_mb = 2000.0;
-        // The recorded server had this limit, and one push exceeds it.
+        // The server from which the golden data was recorded had this limit, and one push exceeds it.
         limits.max_profile_stacktrace_samples = 16_000;
     });
     let mut pushed = 0;
@@ -662,7 +664,8 @@ async fn golden_pushes_get_their_status() {
 async fn profiles_of_the_corpus_pass() {
     let Some(shared) = flamelake_testkit::shared_dir("profiles_of_the_corpus_pass") else { return };
     let harness = Harness::limited(|limits| {
-        (limits.reject_older_than, limits.retention_period) = (Duration::ZERO, Duration::ZERO);
+        limits.reject_older_than = Duration::ZERO;
+        limits.retention_period = Duration::ZERO;
         limits.ingestion_rate_mb = 0.0;
         limits.max_profile_stacktrace_samples = 0;
     });

@@ -160,7 +160,7 @@ async fn a_hot_service_is_spread_by_labels_and_a_series_stays_where_it_is() {
         assert!(outcomes.iter().all(Result::is_ok), "{outcomes:?}");
     };
     send(vec![frame("a", 1), frame("a", 2)], vec![0, 1]).await;
-    assert_eq!(stored(&fakes), [2, 0, 0], "a cool service stays together");
+    assert_eq!(stored(&fakes), [2, 0, 0], "a service with a low rate stays on one ingester");
     routed.service_rates.shards(&tenant, "a", 100 << 20);
     send((10..30).map(|number| frame("a", number)).collect(), (0..20).map(|at| at % 2).collect()).await;
     assert_eq!(stored(&fakes), [12, 10, 0]);

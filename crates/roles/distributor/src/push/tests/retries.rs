@@ -1,4 +1,4 @@
-//! Tests of which refusals a client should repeat, and of what a refused request leaves behind.
+//! Tests which refusals a client should retry, and what is stored of a refused request.
 
 use flamelake_rpc::RpcError;
 
@@ -15,9 +15,12 @@ impl Harness {
     }
 }
 
-/// A limit of 1 KiB per second with a burst of 16 KiB.
+/// Creates a distributor with a rate limit of 1 KiB per second and a burst of 16 KiB.
 fn slow() -> Harness {
-    Harness::limited(|limits| (limits.ingestion_rate_mb, limits.ingestion_burst_size_mb) = (1.0 / 1024.0, 1.0 / 64.0))
+    Harness::limited(|limits| {
+        limits.ingestion_rate_mb = 1.0 / 1024.0;
+        limits.ingestion_burst_size_mb = 1.0 / 64.0;
+    })
 }
 
 /// A profile of a little more than 3 KiB.
@@ -35,7 +38,7 @@ fn idle() -> Vec<PushSeries> {
 
 #[tokio::test]
 async fn the_rate_limit_refuses_a_request_as_a_whole_and_says_when_it_passes() {
-    // The second size is larger than the burst.
+    // A request of 8 profiles is larger than the burst size.
     for count in [3, 8] {
         let harness = slow();
         harness.push(several(3)).await.unwrap();

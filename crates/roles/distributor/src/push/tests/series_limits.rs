@@ -1,4 +1,4 @@
-//! Tests of what the limits on series and services do to whole pushes.
+//! Tests how the limits on series and services affect whole pushes.
 
 use super::*;
 
