@@ -1,5 +1,5 @@
-//! Measures the cost of a frame from its encoded bytes to the acknowledgement, with a log in memory. It runs with n and 2n frames per
-//! request, in few and in many series. `make bench` prints the ratio.
+//! Measures the cost of appending a profile frame, from its encoded bytes to the acknowledgement, with a log in memory. It runs with n and
+//! 2n frames per request, in few and in many series. `make bench` prints the ratio.
 #![allow(missing_docs, reason = "criterion's macros")]
 
 use std::sync::Arc;
@@ -35,7 +35,9 @@ async fn ingester() -> Ingester {
         clock,
         registry,
     };
-    Ingester::start("bench", IngesterConfig::default(), journal, deps).await.expect("nothing to recover")
+    Ingester::start("bench", IngesterConfig::default(), journal, deps)
+        .await
+        .expect("the ingester starts on an empty bucket")
 }
 
 /// Builds frames with 100 stacks each. Half of the stacks are unique to their frame.
@@ -66,7 +68,8 @@ fn append(criterion: &mut Criterion) {
                     || (runtime.block_on(ingester()), frames.clone()),
                     |(ingester, frames)| {
                         let request = AppendRequest::new(TenantId::anonymous(), frames);
-                        let outcomes = runtime.block_on(ingester.append(request)).expect("room for all");
+                        let outcomes =
+                            runtime.block_on(ingester.append(request)).expect("the head has room for all frames");
                         assert!(outcomes.iter().all(Result::is_ok));
                         ingester
                     },

@@ -1,7 +1,7 @@
 //! The write path: open the tenant's mark, reserve memory, deduplicate, write the log, apply to the head, acknowledge.
 //!
-//! A *mark* is an entry in the tenant's catalog that tells queries to ask this ingester (see `marks.rs`). A log is *sealed* when another
-//! process has closed it for good, in order to recover its rows.
+//! A *mark* is an entry in the tenant's catalog that directs queries to this ingester (see `marks.rs`). A log is *sealed* when another
+//! process has closed it permanently, in order to recover its rows.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,8 +18,8 @@ use crate::decoded_frames::DecodedFrames;
 use crate::dedup::{DedupStatus, PushTicket, wait_for_outcome};
 use crate::error::IngesterError;
 use crate::head::memory::Reservation;
-use crate::marks::{self, MarkHold};
-use crate::shared::Shared;
+use crate::marks::{self, MarkGuard};
+use crate::shared::IngesterState;
 
 /// Upper estimate of the head memory per byte of an encoded frame. Varints become fixed-width columns, and new symbols are indexed.
 const HEAD_BYTES_PER_FRAME_BYTE: u64 = 6;
@@ -35,7 +35,7 @@ struct AppendResult {
     sealed: Option<String>,
 }
 
-/// The frames of a request that must be written, which excludes duplicates.
+/// The profile frames of a request that must be written to the log. Duplicates are not included.
 struct Batch {
     tenant: TenantId,
     frames: Vec<Bytes>,
@@ -43,15 +43,15 @@ struct Batch {
     tickets: Vec<PushTicket>,
     /// The log to write to. It is chosen before the mark is opened, because a mark is valid for one log only.
     journal: Result<Arc<Journal>, IngesterError>,
-    mark: Option<MarkHold>,
+    mark: Option<MarkGuard>,
     _reservation: Reservation,
 }
 
 /// Makes the frames durable and visible to queries. Returns one outcome per frame.
 ///
-/// If a peer considered this process dead and sealed its log, the request is repeated on the next log. By then the ingester has read which
-/// of the frames the sealed log contains, so no frame counts twice.
-pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
+/// If a peer considered this process dead and sealed its log, the request is retried on the next log. By then the ingester has replayed the
+/// sealed log, so the deduplication prevents any frame from being counted twice.
+pub(crate) async fn append(shared: &Arc<IngesterState>, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
     let AppendRequest { tenant, frames } = &request;
     // The first attempt consumes the request. The copy is cheap, because it shares the encoded bytes.
     let again = AppendRequest::new(tenant.clone(), frames.iter().map(|frame| frame.encoded.clone()).collect());
@@ -59,14 +59,14 @@ pub(crate) async fn append(shared: &Arc<Shared>, request: AppendRequest) -> Resu
     let Some(log) = sealed else { return Ok(outcomes) };
     let is_open = tokio::select! {
         biased;
-        is_open = shared.log.next_after(&log) => is_open,
+        is_open = shared.log.wait_for_next_log(&log) => is_open,
         () = shared.clock.sleep(NEXT_LOG_WAIT) => false,
     };
     if is_open { Ok(append_once(shared, again).await?.outcomes) } else { Ok(outcomes) }
 }
 
 /// Makes one attempt to write the request to the log that is currently open.
-async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<AppendResult, StatusError> {
+async fn append_once(shared: &Arc<IngesterState>, request: AppendRequest) -> Result<AppendResult, StatusError> {
     let to_status = |error: IngesterError| StatusError::from_coded(&error);
     if shared.stopping.is_cancelled() {
         return Err(to_status(IngesterError::ShuttingDown));
@@ -77,7 +77,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     // Open the mark before writing. Otherwise a query could miss rows that have been acknowledged.
     let mark = match &journal {
         Ok(journal) if shared.needs_marks => {
-            Some(marks::hold(shared, &head, &journal.log_name()).await.map_err(to_status)?)
+            Some(marks::acquire(shared, &head, &journal.log_name()).await.map_err(to_status)?)
         }
         _ => None,
     };
@@ -85,7 +85,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     // Reserve before writing, because a frame that is in the log can no longer be refused.
     let reservation = shared.head.memory.reserve(bytes * HEAD_BYTES_PER_FRAME_BYTE).map_err(|error| {
         shared.metrics.head_full_total.inc();
-        shared.flush_wanted.notify_one();
+        shared.flush_requested.notify_one();
         to_status(error)
     })?;
     let mut batch = Batch {
@@ -107,7 +107,7 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     let (written, sealed) = write(shared, batch).instrument(span).await;
     // Wake the flush task now, because a small log could fill its other half before the next periodic check.
     if !was_half_full && shared.half_full_log().is_some() {
-        shared.flush_wanted.notify_one();
+        shared.flush_requested.notify_one();
     }
     if written.is_ok() {
         trace_until_flushed(shared, &tenant);
@@ -124,25 +124,25 @@ async fn append_once(shared: &Arc<Shared>, request: AppendRequest) -> Result<App
     Ok(AppendResult { outcomes: settled, sealed })
 }
 
-/// Opens a span for a traced push that lasts until a flush writes its rows into a block.
-fn trace_until_flushed(shared: &Shared, tenant: &TenantId) {
+/// For a traced push, opens a tracing span that lasts until a flush writes the push's rows into a block.
+fn trace_until_flushed(shared: &IngesterState, tenant: &TenantId) {
     if let Some(head) = shared.head.tenant(tenant) {
         head.traces.track(|| tracing::trace_span!(target: "flamelake::span", "in head", flamelake.block = Empty));
     }
 }
 
-/// Where the outcome of a frame comes from.
+/// The deduplication result for one frame of a request, which determines where its outcome comes from.
 enum FrameState {
     /// The frame is new, and gets the outcome of this request's write.
     First,
     /// The outcome is already known: the frame is invalid, or was stored earlier.
     Settled(Outcome),
-    /// The same frame is being written right now, and this one gets the outcome of that write.
+    /// Another request is writing the same frame right now. This frame gets the outcome of that write.
     Retry(tokio::sync::watch::Receiver<Option<Outcome>>),
 }
 
 /// Looks the frame up among the recent profile ids, and adds it to the batch if it is new.
-fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
+fn begin(shared: &IngesterState, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     let header = match Frame::peek_header(&frame.encoded) {
         Ok(header) => header,
         Err(source) => {
@@ -153,7 +153,7 @@ fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
     match shared.dedup.begin(shared.dedup_key(&batch.tenant, header.service_name, header.id)) {
         DedupStatus::First(ticket) => {
             // Keeping the decoded frame saves decoding it again when it is applied to the head.
-            let kept = frame.decoded.and_then(|decoded| shared.decoded_budget.keep(decoded, frame.encoded.len()));
+            let kept = frame.decoded.and_then(|decoded| shared.decoded_budget.try_keep(decoded, frame.encoded.len()));
             batch.decoded.push(kept);
             batch.frames.push(frame.encoded);
             batch.tickets.push(ticket);
@@ -174,7 +174,7 @@ fn begin(shared: &Shared, batch: &mut Batch, frame: AppendFrame) -> FrameState {
 ///
 /// The write runs in its own task, so that it records its outcome even if the caller is cancelled. Retries of the same profiles wait for
 /// that outcome.
-async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) {
+async fn write(shared: &Arc<IngesterState>, batch: Batch) -> (Outcome, Option<String>) {
     if batch.frames.is_empty() {
         return (Ok(()), None);
     }
@@ -187,7 +187,7 @@ async fn write(shared: &Arc<Shared>, batch: Batch) -> (Outcome, Option<String>) 
             }
             Err(error) => Err(error),
         };
-        // The rows are now in the head or have failed, so this push no longer has to keep the mark open.
+        // The rows are now in the head or the write has failed, so this push no longer has to keep the catalog mark open.
         drop(batch.mark);
         let sealed = match &result {
             Err(IngesterError::Journal(JournalError::Sealed { log })) => Some(log.clone()),

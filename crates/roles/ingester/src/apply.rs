@@ -15,36 +15,37 @@ use tracing::error;
 
 use crate::decoded_frames::DecodedFrames;
 use crate::head::Head;
-use crate::head::generation::Scratch;
+use crate::head::generation::AppendBuffers;
 use crate::metrics::Metrics;
 
-/// Adds durable segments to the head. The journal calls it in order of `seq`.
+/// Adds durable log segments to the head. The journal calls it in the order of the segments' sequence numbers.
 #[derive(Debug)]
 pub(crate) struct HeadApplier {
     head: Arc<Head>,
     clock: SharedClock,
     metrics: Arc<Metrics>,
-    /// When a tenant's open generation reaches this size, `flush_wanted` is notified.
+    /// When a tenant's open generation reaches this size, `flush_requested` is notified.
     flush_bytes: u64,
-    flush_wanted: Arc<Notify>,
-    scratch: Mutex<Scratch>,
+    flush_requested: Arc<Notify>,
+    scratch: Mutex<AppendBuffers>,
     epochs: Mutex<Vec<AppliedEpoch>>,
 }
 
-/// How much of a log that this process opened has been applied to the head.
+/// Tracks how much of one of this process's own logs has been applied to the head.
 #[derive(Clone, Debug)]
 pub(crate) struct AppliedEpoch {
     pub(crate) log: String,
-    /// All segments up to and including this one are in the head.
+    /// The sequence number of the last segment that is in the head. All earlier segments are in the head too.
     pub(crate) seq: u64,
-    /// The segments without rows. The purge that ends a delete writes one, so that all earlier segments can be removed.
+    /// The segments without rows. The log purge at the end of a delete writes an empty segment, so that all earlier segments can be
+    /// removed.
     empty: BTreeSet<u64>,
 }
 
 impl AppliedEpoch {
-    /// The last segment with rows up to `seq`. The log may be deleted only up to there. No watermark covers an empty segment, so a replay
-    /// would report the log as damaged if that segment were missing.
-    pub(crate) fn last_with_rows(&self, seq: u64) -> u64 {
+    /// Returns the last segment up to `seq` that has rows. The log may be deleted only up to that segment. No watermark covers an empty
+    /// segment, so a replay would report the log as damaged if such a segment were missing.
+    pub(crate) fn last_segment_with_rows(&self, seq: u64) -> u64 {
         (0..=seq).rev().find(|seq| !self.empty.contains(seq)).unwrap_or(0)
     }
 }
@@ -56,13 +57,16 @@ impl Apply for HeadApplier {
 
     fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>) {
         let Some(log) = self.epochs.lock().last().map(|epoch| epoch.log.clone()) else {
-            error!(seq, "a segment came before its epoch");
+            error!(
+                seq,
+                "internal error: a log segment was applied before its log was opened, so its rows are skipped; please report this"
+            );
             return;
         };
         // Group the frames by tenant, so that a query sees all of a tenant's rows in this segment or none of them.
         let mut by_tenant: Vec<(TenantId, Vec<Arc<Frame>>)> = Vec::new();
         for (entry, attachment) in entries {
-            // A distributor in the same process may have attached the decoded frames. Only the others need decoding.
+            // A distributor in the same process may have attached the decoded frames. Only frames without an attachment need decoding.
             let decoded = attachment.and_then(|attachment| attachment.downcast::<DecodedFrames>().ok());
             let mut decoded = decoded.into_iter().flat_map(|frames| *frames);
             let frames = entry.frames.iter().filter_map(|bytes| match decoded.next().flatten() {
@@ -91,9 +95,9 @@ impl HeadApplier {
         clock: SharedClock,
         metrics: Arc<Metrics>,
         flush_bytes: u64,
-        flush_wanted: Arc<Notify>,
+        flush_requested: Arc<Notify>,
     ) -> Self {
-        Self { head, clock, metrics, flush_bytes, flush_wanted, scratch: Mutex::default(), epochs: Mutex::default() }
+        Self { head, clock, metrics, flush_bytes, flush_requested, scratch: Mutex::default(), epochs: Mutex::default() }
     }
 
     /// The logs that this process opened and still tracks, oldest first. The last one is the open log.
@@ -108,17 +112,17 @@ impl HeadApplier {
 
     pub(crate) fn apply_tenant(&self, tenant: &TenantId, log: &str, seq: u64, frames: &[impl Borrow<Frame>]) {
         let Some(head) = self.head.tenant(tenant) else {
-            error!(%tenant, log, seq, "a segment holds rows of a tenant that was never opened");
+            error!(%tenant, log, seq, "internal error: a log segment has rows of a tenant that is not loaded, so they are skipped; please report this");
             return;
         };
         if !frames.is_empty() {
             let memory = &self.head.memory;
-            let held_before = self.head.memory.held();
+            let held_before = self.head.memory.used_bytes();
             let size = head.apply(&self.head, log, seq, frames, self.clock.monotonic(), &mut self.scratch.lock());
             // Notify only when a threshold is crossed, because a failed flush is retried with its own backoff.
             let became_large = size.start < self.flush_bytes && size.end >= self.flush_bytes;
-            if became_large || (held_before..memory.held()).contains(&memory.near_full_bytes()) {
-                self.flush_wanted.notify_one();
+            if became_large || (held_before..memory.used_bytes()).contains(&memory.near_full_bytes()) {
+                self.flush_requested.notify_one();
             }
             self.metrics.profiles_total.inc_by(frames.len() as u64);
         }
@@ -130,7 +134,7 @@ impl HeadApplier {
         Frame::decode(bytes)
             .inspect_err(|error| {
                 self.metrics.damaged_frames_total.inc();
-                error!(%tenant, error = error as &dyn std::error::Error, "a logged frame does not decode; left out");
+                error!(%tenant, error = error as &dyn std::error::Error, "cannot decode a profile in the write-ahead log; the profile is skipped");
             })
             .ok()
     }

@@ -1,4 +1,4 @@
-//! Turns logged frames into blocks without an ingester. A backup uses it for the rows that are only in logs.
+//! Builds blocks from the profile frames of a write-ahead log, without running an ingester. Backups use it for rows that are only in logs.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -14,11 +14,11 @@ use crate::config::IngesterConfig;
 use crate::dedup::DedupKey;
 use crate::encode::encode_blocks;
 use crate::error::IngesterError;
-use crate::head::generation::Scratch;
+use crate::head::generation::AppendBuffers;
 use crate::head::memory::MemoryAccount;
 use crate::head::{Head, TenantHead};
 
-/// A head of one tenant. All of its methods are CPU-bound.
+/// Collects one tenant's logged profile frames in memory and encodes them as blocks. All methods are CPU-bound.
 #[derive(Debug)]
 pub struct BlockBuilder {
     head: Head,
@@ -27,16 +27,17 @@ pub struct BlockBuilder {
 }
 
 impl BlockBuilder {
-    /// Begins at the watermarks of `state`.
+    /// Creates an empty builder whose blocks continue from the log watermarks in the catalog `state`.
     pub fn new(tenant: &TenantId, state: &CatalogState) -> Result<Self, IngesterError> {
         let head = Head::new(MemoryAccount::new(u64::MAX), 1, IngesterConfig::default().partition_stacks_max);
         Ok(Self { own: head.open_tenant(tenant, state.version, &state.covered)?, head, seen: HashSet::new() })
     }
 
-    /// Adds all of the tenant's frames in a segment. The segments of a log must ascend. A profile that is in two logs is added once.
+    /// Adds the tenant's frames from one log segment. The segments of a log must be added in ascending order. A profile that is in two logs
+    /// is added once.
     pub fn add(&mut self, log: &str, seq: u64, frames: &[Bytes]) -> Result<(), IngesterError> {
         let tenant = &self.own.tenant;
-        let mut scratch = Scratch::default();
+        let mut scratch = AppendBuffers::default();
         for bytes in frames {
             let frame =
                 Frame::decode(bytes).map_err(|source| IngesterError::Frame { tenant: tenant.clone(), source })?;
@@ -47,19 +48,20 @@ impl BlockBuilder {
         Ok(())
     }
 
-    /// The memory of the rows that were added since the last [`take_blocks`](Self::take_blocks).
+    /// Returns the memory used by the rows that were added since the last call of [`take_blocks`](Self::take_blocks).
     pub fn bytes(&self) -> u64 {
-        self.head.memory.held()
+        self.head.memory.used_bytes()
     }
 
-    /// Encodes these rows. `state` must cover the blocks that were taken before.
+    /// Encodes the rows that were added since the last call as blocks, and frees them. The watermarks in `state` must include the blocks
+    /// that earlier calls returned.
     pub fn take_blocks(
         &self,
         catalog: &CatalogStore,
         state: &CatalogState,
     ) -> Result<Vec<FinishedBlock>, IngesterError> {
         let tenant = &self.own.tenant;
-        let generations = self.own.cut();
+        let generations = self.own.close_generations();
         let blocks = encode_blocks(catalog, tenant, state, &generations);
         self.own.mark_committed(&generations, state.version, Duration::ZERO);
         drop(generations);

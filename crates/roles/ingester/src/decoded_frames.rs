@@ -1,12 +1,13 @@
-//! Decoded frames of pushes from this process. They are attached to their log entry, so that applying it need not decode them again.
+//! Keeps the decoded form of frames that a distributor in this process has pushed. The frames are attached to their log entry, so that they
+//! need not be decoded again when the entry is applied.
 
 use std::sync::Arc;
 
 use flamelake_pprof::frame::Frame;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-/// Maximum encoded size of all frames that wait in decoded form, which is two to three times as large. Further frames are decoded from the
-/// log entry, like those from other processes.
+/// Maximum total encoded size of the frames that are kept in decoded form. A decoded frame is two to three times as large. Above the limit,
+/// frames are decoded from the log entry, like frames from other processes.
 const BYTES_MAX: usize = 4 << 20;
 
 /// The attachment of a log entry, with one item per frame of the entry.
@@ -19,7 +20,7 @@ pub(crate) struct DecodedFrame {
     _permit: OwnedSemaphorePermit,
 }
 
-/// Limits the memory of decoded frames that wait for the log.
+/// Limits the memory of decoded frames whose log write is still pending.
 #[derive(Debug)]
 pub(crate) struct DecodedBudget(Arc<Semaphore>);
 
@@ -31,7 +32,7 @@ impl Default for DecodedBudget {
 
 impl DecodedBudget {
     /// Keeps the frame if the budget has room for it.
-    pub(crate) fn keep(&self, frame: Arc<Frame>, encoded_bytes: usize) -> Option<DecodedFrame> {
+    pub(crate) fn try_keep(&self, frame: Arc<Frame>, encoded_bytes: usize) -> Option<DecodedFrame> {
         let permit = Arc::clone(&self.0).try_acquire_many_owned(encoded_bytes.try_into().ok()?).ok()?;
         Some(DecodedFrame { frame, _permit: permit })
     }
@@ -50,7 +51,7 @@ mod tests {
     #[test]
     fn a_frame_gives_its_bytes_back_when_it_is_dropped() {
         let budget = DecodedBudget::default();
-        let kept = budget.keep(frame(), 100).unwrap();
+        let kept = budget.try_keep(frame(), 100).unwrap();
         assert_eq!((&kept.frame, budget.0.available_permits()), (&frame(), BYTES_MAX - 100));
         drop(kept);
         assert_eq!(budget.0.available_permits(), BYTES_MAX);
@@ -59,7 +60,7 @@ mod tests {
     #[test]
     fn what_has_no_room_is_not_kept() {
         let budget = DecodedBudget::default();
-        let kept = [BYTES_MAX - 1, 2].map(|bytes| budget.keep(frame(), bytes));
+        let kept = [BYTES_MAX - 1, 2].map(|bytes| budget.try_keep(frame(), bytes));
         assert_eq!(kept.each_ref().map(Option::is_some), [true, false]);
     }
 }

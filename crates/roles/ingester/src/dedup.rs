@@ -1,8 +1,8 @@
 //! Recognises a retried profile by its id, so that it is stored once (docs/design/pushes.md#retried-profiles).
 //!
 //! A key is either *in flight* or *stored*. While it is in flight, the first push has no outcome yet and retries wait for it. Stored keys
-//! are limited by age and by number. When the number is reached, the tenant with the most keys loses its oldest, so that one tenant's
-//! flood does not make another's retries count twice.
+//! are limited by age and by number. At the limit on their number, the tenant with the most keys loses its oldest key. So a flood from one
+//! tenant does not cause another tenant's retries to be counted twice.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -13,7 +13,8 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
-/// Identifies a stored profile: a hash of tenant, life, service and profile id.
+/// Identifies a stored profile. It is a hash of the tenant, the tenant's life (which changes when the tenant is removed), the service and
+/// the profile id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct DedupKey {
     /// A hash of the tenant alone.
@@ -35,7 +36,7 @@ impl DedupKey {
     }
 }
 
-/// `None` while the first push is in flight.
+/// The outcome of the first push of a profile, or `None` while that push is in flight.
 type Outcome = Option<Result<(), StatusError>>;
 
 #[derive(Debug)]
@@ -44,10 +45,10 @@ enum Entry {
     Stored,
 }
 
-/// What the window knows about a key when a push of it begins.
+/// The result of looking up a profile's key in the deduplication window at the start of a push.
 #[derive(Debug)]
 pub(crate) enum DedupStatus {
-    /// The key is new. The caller writes the frame and then settles the ticket.
+    /// The key is new. The caller writes the frame and then reports the outcome through the ticket.
     First(PushTicket),
     /// The profile is already stored.
     Stored,
@@ -55,7 +56,7 @@ pub(crate) enum DedupStatus {
     Wait(watch::Receiver<Outcome>),
 }
 
-/// The keys of the profiles that were stored recently or are being stored.
+/// The deduplication window: the keys of the profiles that were stored recently or are being stored.
 #[derive(Debug)]
 pub(crate) struct DedupWindow {
     inner: Mutex<Inner>,
@@ -69,7 +70,7 @@ struct Inner {
     stored: StoredKeys,
 }
 
-/// The order in which stored keys are forgotten.
+/// Indexes of the stored keys that determine which key is evicted next.
 #[derive(Debug, Default)]
 struct StoredKeys {
     /// Each tenant's keys with the monotonic time at which they were stored, oldest first. No queue is empty.
@@ -93,7 +94,8 @@ impl StoredKeys {
         self.count += 1;
     }
 
-    /// Takes out a key that is older than `window`, or one of those beyond `ids_max`.
+    /// Removes and returns a key that is older than `window`. Otherwise, if there are more than `ids_max` keys, removes the oldest
+    /// key of the largest tenant.
     fn pop_excess(&mut self, now: Duration, window: Duration, ids_max: usize) -> Option<DedupKey> {
         let (oldest, tenant) = *self.by_age.first()?;
         if now.saturating_sub(oldest) >= window {
@@ -170,7 +172,8 @@ impl Inner {
     }
 }
 
-/// Reports the outcome of the first push of a key to waiting retries. If it is dropped without an outcome, they get `unavailable`.
+/// Reports the outcome of the first push of a profile to the retries that wait for it. If the ticket is dropped without an outcome, the
+/// retries fail with `unavailable`.
 #[derive(Debug)]
 pub(crate) struct PushTicket {
     window: Arc<DedupWindow>,
@@ -202,7 +205,9 @@ impl PushTicket {
 impl Drop for PushTicket {
     fn drop(&mut self) {
         if !self.settled {
-            self.fail(StatusError::unavailable("the first push of this profile was given up: push it again"));
+            self.fail(StatusError::unavailable(
+                "a concurrent push of the same profile was cancelled before it was stored: retry the push",
+            ));
         }
     }
 }
@@ -210,10 +215,11 @@ impl Drop for PushTicket {
 /// Waits for the outcome of another push of the same profile.
 pub(crate) async fn wait_for_outcome(mut receiver: watch::Receiver<Outcome>) -> Result<(), StatusError> {
     let settled = receiver.wait_for(Option::is_some).await;
-    settled
-        .ok()
-        .and_then(|outcome| outcome.clone())
-        .unwrap_or_else(|| Err(StatusError::unavailable("the first push of this profile was given up: push it again")))
+    settled.ok().and_then(|outcome| outcome.clone()).unwrap_or_else(|| {
+        Err(StatusError::unavailable(
+            "a concurrent push of the same profile was cancelled before it was stored: retry the push",
+        ))
+    })
 }
 
 #[cfg(test)]
@@ -257,7 +263,7 @@ mod tests {
         }
         assert_eq!(window.len(), 2);
         first(&window, 9).mark_stored(Duration::from_secs(61));
-        assert!(matches!(window.begin(key(1)), DedupStatus::First(_)), "60 s after its storing it is forgotten");
+        assert!(matches!(window.begin(key(1)), DedupStatus::First(_)), "a key must expire 60 s after it was stored");
     }
 
     #[test]
@@ -270,7 +276,10 @@ mod tests {
         assert!(matches!(window.begin(quiet), DedupStatus::Stored));
 
         first(&window, 200).mark_stored(Duration::from_secs(60));
-        assert!(matches!(window.begin(quiet), DedupStatus::First(_)), "its age still ends it");
+        assert!(
+            matches!(window.begin(quiet), DedupStatus::First(_)),
+            "the quiet tenant's key must still expire by age"
+        );
     }
 
     #[test]

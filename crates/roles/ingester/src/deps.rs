@@ -17,7 +17,7 @@ pub trait Registrar: Send + Sync + std::fmt::Debug {
     /// ingester awaits this call before it accepts pushes into a new log.
     async fn register_again(&self);
 
-    /// Whether queriers ask this ingester only for the tenants in whose catalogs it has an open mark.
+    /// Whether queriers contact this ingester only for tenants in whose catalogs it has an open mark. If so, a push must open a mark first.
     fn needs_marks(&self) -> bool {
         false
     }

@@ -1,4 +1,4 @@
-//! Encodes generations of a head as blocks.
+//! Encodes rows of the head (the ingester's in-memory store) as blocks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -41,7 +41,8 @@ pub(crate) fn log_ranges(generations: &[Arc<Generation>], state: &CatalogState) 
     by_log.into_iter().map(|(log, (from, to))| LogRange::new(log, from.max(state.watermark(log)), to)).collect()
 }
 
-/// The rows of a partition above the watermark of their log. A peer or a repair can move the watermark into the middle of a generation.
+/// The rows of a partition that no block covers yet. A peer's recovery or a catalog repair can move the watermark into the middle of a
+/// generation, so these may be only some of its rows.
 #[derive(Clone, Copy)]
 struct UncoveredRows<'a> {
     head: &'a PartitionHead,
@@ -134,7 +135,7 @@ fn copy_profile(rows: &mut SeriesRows, chunk: &Chunk, at: usize, has_spans: bool
     chunk.unpack(at, &mut rows.stacks, &mut rows.values);
     if has_spans {
         rows.spans.extend_from_slice(chunk.spans.get(samples.clone()).unwrap_or_default());
-        // A chunk without span ids stores none, so pad with zeros to keep the columns aligned.
+        // A chunk without span ids has an empty column, so pad with zeros to keep the columns aligned.
         rows.spans.resize(rows.stacks.len(), 0);
     }
     if has_traces {

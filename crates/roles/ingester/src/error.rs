@@ -7,7 +7,7 @@ use flamelake_model::{Coded, ErrorCode, StatusError, TenantId};
 pub enum IngesterError {
     /// The head is full and flushing has not made room yet.
     #[error(
-        "the ingester holds {held} of at most {max} bytes of recent profiles: push again later, or raise ingester.head-bytes-max"
+        "the ingester's memory for recent profiles is full ({held} of at most {max} bytes): push again later, or raise ingester.head-bytes-max"
     )]
     HeadFull {
         /// Bytes in use or reserved.
@@ -21,13 +21,13 @@ pub enum IngesterError {
         /// The limit, `ingester.tenants-max`.
         max: usize,
     },
-    /// The first push of this profile failed with this error. A retry that waited for it gets the same one.
+    /// The first push of this profile failed with this error. A retry that waited for that push gets the same error.
     #[error("{0}")]
     FirstPush(StatusError),
-    /// The query must be planned again. Rows above its watermarks have left memory, or its catalog version is older than this ingester's
-    /// start.
+    /// The query must be planned again. Either rows above its watermarks have been dropped from memory, or its catalog version is older
+    /// than the version that this ingester first loaded.
     #[error(
-        "catalog version {version} of tenant {tenant} is too old for this ingester: read a newer one and ask again"
+        "catalog version {version} of tenant {tenant} is too old for this ingester: the query must be retried with a newer catalog version"
     )]
     StaleCatalog {
         /// The tenant of the query.
@@ -37,23 +37,25 @@ pub enum IngesterError {
     },
     /// The log of another ingester does not fit into the memory that is available for it.
     #[error(
-        "the log of ingester {ingester} is too large to answer from: its rows are there again once it is back or recovered"
+        "the log of ingester {ingester} is too large to be loaded by another ingester: its recent profiles can be queried again once it has restarted or its log has been recovered"
     )]
     LogTooLarge {
         /// The ingester that wrote the log.
         ingester: String,
     },
     /// This ingester writes its log to a disk, so it cannot read the logs of other ingesters.
-    #[error("this ingester cannot read the log of {ingester}: its own log is on a disk")]
-    LogOutOfReach {
+    #[error(
+        "this ingester cannot read the write-ahead log of ingester {ingester}, because it is configured to keep logs on a local disk"
+    )]
+    LogUnreachable {
         /// The ingester that wrote the log.
         ingester: String,
     },
     /// The process is stopping.
-    #[error("the ingester is shutting down: push to another, or again after its restart")]
+    #[error("the ingester is shutting down: push to another ingester, or retry after the restart")]
     ShuttingDown,
     /// A frame could not be decoded.
-    #[error("frame of tenant {tenant}")]
+    #[error("cannot decode a profile frame of tenant {tenant}")]
     Frame {
         /// The tenant that sent the frame.
         tenant: TenantId,
@@ -62,10 +64,10 @@ pub enum IngesterError {
         source: flamelake_pprof::frame::FrameError,
     },
     /// The write-ahead log could not be written or read.
-    #[error("write the log")]
+    #[error("cannot write or read the write-ahead log")]
     Journal(#[from] flamelake_journal::JournalError),
     /// A catalog could not be read or written.
-    #[error("catalog of tenant {tenant}")]
+    #[error("cannot read or update the catalog of tenant {tenant}")]
     Catalog {
         /// The tenant that owns the catalog.
         tenant: TenantId,
@@ -74,7 +76,7 @@ pub enum IngesterError {
         source: flamelake_catalog::CatalogError,
     },
     /// A block could not be encoded.
-    #[error("cut the head of tenant {tenant} into a block")]
+    #[error("cannot encode the recent profiles of tenant {tenant} as a block")]
     WriteBlock {
         /// The tenant whose rows were being flushed.
         tenant: TenantId,
@@ -83,7 +85,7 @@ pub enum IngesterError {
         source: flamelake_block::writer::WriteError,
     },
     /// A block could not be uploaded.
-    #[error("upload a block of tenant {tenant}")]
+    #[error("cannot upload a block of tenant {tenant}")]
     Upload {
         /// The tenant whose rows were being flushed.
         tenant: TenantId,
@@ -91,14 +93,14 @@ pub enum IngesterError {
         #[source]
         source: flamelake_object_storage::StorageError,
     },
-    /// A log still contains rows that were written before it was to be purged.
-    #[error("log {log} still holds rows from before: ask again in a while")]
-    LogStays {
+    /// A purge or a shutdown could not delete a log, because the log still contains rows that were written earlier.
+    #[error("write-ahead log {log} still holds older rows and cannot be deleted yet: try again later")]
+    LogNotDeleted {
         /// The name of the log, `<ingester>/<epoch>`.
         log: String,
     },
     /// A background task panicked, which is a bug.
-    #[error("{what} ended unexpectedly")]
+    #[error("internal error: {what} ended unexpectedly; please report this")]
     TaskFailed {
         /// The name of the task.
         what: &'static str,
@@ -111,7 +113,7 @@ impl Coded for IngesterError {
             Self::HeadFull { .. } | Self::TooManyTenants { .. } | Self::LogTooLarge { .. } => {
                 ErrorCode::ResourceExhausted
             }
-            Self::LogOutOfReach { .. } => ErrorCode::Unimplemented,
+            Self::LogUnreachable { .. } => ErrorCode::Unimplemented,
             Self::FirstPush(error) => error.code,
             // This code guarantees that the frames were not stored, so a distributor can try another ingester.
             Self::StaleCatalog { .. } | Self::ShuttingDown => ErrorCode::FailedPrecondition,
@@ -119,7 +121,7 @@ impl Coded for IngesterError {
             Self::Journal(error) => error.code(),
             Self::Catalog { source, .. } => source.code(),
             Self::Upload { source, .. } => source.code(),
-            Self::LogStays { .. } => ErrorCode::Unavailable,
+            Self::LogNotDeleted { .. } => ErrorCode::Unavailable,
             Self::WriteBlock { .. } | Self::TaskFailed { .. } => ErrorCode::Internal,
         }
     }

@@ -19,17 +19,17 @@ use crate::encode::{encode_blocks, log_ranges};
 use crate::error::IngesterError;
 use crate::head::generation::Generation;
 use crate::head::{FlushRetry, TenantHead};
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
 /// Maximum number of attempts when a commit conflicts with other commits. After that, the flush fails and is retried later.
 const COMMIT_ATTEMPTS_MAX: u32 = 5;
 
 /// Flushes one tenant. Returns once all rows that its head held at the time of the call are in a committed block.
-pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
+pub(crate) async fn flush_tenant(shared: &Arc<IngesterState>, tenant: &Arc<TenantHead>) -> Result<(), IngesterError> {
     let _one_at_a_time = tenant.flush.lock().await;
-    // Take the tracing spans before `cut` closes the open generations, so that the rows of all traced pushes are part of this flush.
+    // Take the tracing spans before the open generations are closed, so that the rows of all traced pushes are part of this flush.
     let traces = tenant.traces.take();
-    let generations = tenant.cut();
+    let generations = tenant.close_generations();
     if generations.is_empty() {
         return Ok(());
     }
@@ -59,7 +59,7 @@ pub(crate) async fn flush_tenant(shared: &Arc<Shared>, tenant: &Arc<TenantHead>)
 
 /// Writes and commits blocks for the generations. Returns a version of the catalog that covers all of them.
 async fn commit_blocks(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     tenant: &TenantId,
     generations: &[Arc<Generation>],
     traces: &[Span],
@@ -76,7 +76,8 @@ async fn commit_blocks(
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;
         }
-        // Some generations may be covered already: by an earlier commit whose response was lost, by a peer's recovery or by a repair.
+        // Some generations may be in blocks already: through an earlier commit whose response was lost, a peer's recovery or a catalog
+        // repair.
         generations.retain(|generation| generation.to > state.watermark(&generation.log));
         if generations.is_empty() {
             return Ok(state.version);
@@ -100,24 +101,29 @@ async fn commit_blocks(
                 return Ok(state.version);
             }
             CommitOutcome::AlreadyDone(state) => return Ok(state.version),
-            // A block id is older than the oldest that the catalog still accepts (its floor), or part of the logs has been covered
-            // meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
-            other => warn!(%tenant, blocks = ids, outcome = ?other, "the block has to be built again"),
+            // The commit was refused. Either a block id is older than the oldest that the catalog still accepts (its floor), or another
+            // process has committed some of these rows meanwhile. Reload the catalog and rebuild the blocks from the remaining rows.
+            other => {
+                warn!(%tenant, blocks = ids, outcome = ?other, "the catalog refused the commit of a flushed block; the block will be rebuilt")
+            }
         }
     }
     Err(catalog_error(CatalogError::Contention { tenant: tenant.clone(), attempts: COMMIT_ATTEMPTS_MAX }))
 }
 
-/// Returns a description of the gap if the catalog has lost commits. A generation begins where this ingester's last commit ended, so it
-/// begins above the watermark only if that commit is missing.
+/// Detects that the catalog has lost commits, and returns a description of the gap. A generation begins where this ingester's last commit
+/// ended, so it begins above the watermark only if that commit is missing.
 fn lost_watermark(generations: &[Arc<Generation>], state: &CatalogState) -> Option<String> {
     let is_ahead = |range: &LogRange| range.from > state.watermark(&range.log);
     let LogRange { log, from, .. } = log_ranges(generations, state).into_iter().find(is_ahead)?;
-    Some(format!("it covers log {log} up to {}, and the ingester has committed up to {from}", state.watermark(&log)))
+    Some(format!(
+        "the catalog covers log {log} up to {}, and the ingester has committed up to {from}",
+        state.watermark(&log)
+    ))
 }
 
 async fn encode(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     tenant: &TenantId,
     state: &Arc<CatalogState>,
     generations: &[Arc<Generation>],
@@ -134,7 +140,7 @@ async fn encode(
 }
 
 /// Uploads the blocks. `block.json` is written last, because it marks a block as complete.
-async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
+async fn upload_all(shared: &IngesterState, tenant: &TenantId, blocks: &[FinishedBlock]) -> Result<(), IngesterError> {
     let failed = |source| IngesterError::Upload { tenant: tenant.clone(), source };
     for (at, block) in blocks.iter().enumerate() {
         let folder = block_folder(tenant, block.meta.ulid);
@@ -150,8 +156,8 @@ async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]
             return Err(failed(error));
         }
         if let Err(error) = put(description).await {
-            // If the last put failed with an unclear outcome, the flush may be complete and a repair may adopt its blocks at any time. They
-            // must not be deleted then.
+            // If the last put failed with an unknown outcome, the blocks may be complete, and a catalog repair may make them live at any
+            // time. So delete them only if they are certainly incomplete.
             if at + 1 < blocks.len() || matches!(error, StorageError::OutOfSpace { .. }) {
                 discard(shared, tenant, blocks).await;
             }
@@ -163,13 +169,13 @@ async fn upload_all(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]
 
 /// Deletes the files of blocks that will never be committed. Otherwise, on a full disk, every attempt would leave its files behind for a
 /// day.
-async fn discard(shared: &Shared, tenant: &TenantId, blocks: &[FinishedBlock]) {
+async fn discard(shared: &IngesterState, tenant: &TenantId, blocks: &[FinishedBlock]) {
     for block in blocks {
         let folder = block_folder(tenant, block.meta.ulid);
         // Delete `block.json` first, so that a partly deleted block never looks complete.
         for (file, _) in block.files.iter().rev() {
             if let Err(error) = shared.bucket.delete(&format!("{folder}{file}")).await {
-                debug!(%tenant, block = %block.meta.ulid, file, error = &error as &dyn std::error::Error, "left to the sweeper");
+                debug!(%tenant, block = %block.meta.ulid, file, error = &error as &dyn std::error::Error, "cannot delete a file of an uncommitted block; the compactor will remove it later");
             }
         }
     }

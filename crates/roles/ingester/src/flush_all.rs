@@ -9,18 +9,19 @@ use tokio::sync::Semaphore;
 use crate::error::IngesterError;
 use crate::flush::flush_tenant;
 use crate::head::TenantHead;
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
 /// Maximum number of tenants that are flushed concurrently.
 const CONCURRENT_TENANTS: usize = 32;
-/// Bytes of head that one permit of the semaphore represents.
+/// How many bytes of head memory one permit of the flush semaphore represents.
 const BYTES_PER_PERMIT: u64 = 64 << 10;
-/// Limits the heads that are being flushed to 64 MiB in total. A larger head takes all permits and is flushed alone.
+/// The permits of the flush semaphore, which limit concurrent flushes to 64 MiB of rows in total. A larger head takes all permits and is
+/// flushed alone.
 const PERMITS: u32 = 1024;
 
 /// Flushes the tenants and returns the outcome of each. A failure does not stop the other flushes.
 pub(crate) async fn flush_many(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     tenants: Vec<Arc<TenantHead>>,
 ) -> Vec<(Arc<TenantHead>, Result<(), IngesterError>)> {
     flush_each(shared, tenants).collect().await
@@ -28,7 +29,7 @@ pub(crate) async fn flush_many(
 
 /// Like [`flush_many`], but yields each outcome as soon as it is known. Flushes start in the order of `tenants`.
 pub(crate) fn flush_each(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     tenants: Vec<Arc<TenantHead>>,
 ) -> BoxStream<'static, (Arc<TenantHead>, Result<(), IngesterError>)> {
     let shared = Arc::clone(shared);
@@ -37,8 +38,8 @@ pub(crate) fn flush_each(
         let shared = Arc::clone(&shared);
         let budget = Arc::clone(&budget);
         async move {
-            let units = tenant.uncommitted().0 / BYTES_PER_PERMIT;
-            // The semaphore is never closed.
+            let units = tenant.uncommitted_bytes_and_start().0 / BYTES_PER_PERMIT;
+            // Ignoring the result is safe: acquiring fails only on a closed semaphore, and this one is never closed.
             let _permits = budget.acquire_many_owned(u32::try_from(units).unwrap_or(PERMITS).clamp(1, PERMITS)).await;
             let outcome = flush_tenant(&shared, &tenant).await;
             (tenant, outcome)
@@ -48,6 +49,6 @@ pub(crate) fn flush_each(
 }
 
 /// Flushes every tenant and returns the first error.
-pub(crate) async fn flush_all(shared: &Arc<Shared>) -> Result<(), IngesterError> {
+pub(crate) async fn flush_all(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     flush_many(shared, shared.head.tenants()).await.into_iter().try_for_each(|(_, outcome)| outcome)
 }

@@ -1,6 +1,7 @@
 //! Decides which tenants are flushed now, and flushes them (docs/design/log.md#when-rows-are-flushed).
 //!
-//! This decides only when rows move into blocks. Until then they are in the log and in the head, so no promise depends on the choice.
+//! This module decides only when rows move into blocks. Until then the rows are in the log and in the head, so durability and query results
+//! do not depend on the choice.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -13,11 +14,11 @@ use tracing::warn;
 
 use crate::flush_all::flush_each;
 use crate::head::TenantHead;
-use crate::shared::Shared;
-use crate::small_heads::{WaitingRoom, may_hold_copies, within_the_day};
+use crate::shared::IngesterState;
+use crate::small_heads::{DeferralBudget, limit_to_current_day, may_hold_duplicates};
 
-/// Maximum number of tenants that one round flushes to free memory. The same limit applies again to all other reasons together. Short
-/// rounds keep thousands of tenants that are due at once from delaying the reaction to low memory.
+/// Maximum number of tenants that one round flushes to free memory, and also the maximum for all other reasons together. Rounds must be
+/// short, so that thousands of due tenants cannot delay the reaction to low memory.
 const ROUND_TENANTS_MAX: usize = 256;
 
 /// A tenant with rows that are not in a committed block.
@@ -27,19 +28,19 @@ struct Backlog {
     /// The memory that a flush can release: rows and symbols.
     memory_bytes: u64,
     age: Duration,
-    /// The rows are older than `ingester.flush-interval`, but few enough to wait.
+    /// Whether the flush is deliberately postponed: the rows are older than `ingester.flush-interval`, but small enough to wait.
     is_waiting: bool,
 }
 
 /// Runs one round of flushes, and requests the next one at once if more are needed. Returns whether any flush succeeded.
-pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
+pub(crate) async fn flush_due(shared: &Arc<IngesterState>) -> bool {
     let now = shared.clock.monotonic();
     let memory = &shared.head.memory;
     let mut excess = 0;
     if memory.is_near_full() {
         // Dropping committed rows costs no requests, so it comes first.
         shared.drop_retained();
-        excess = memory.excess();
+        excess = memory.excess_bytes();
     }
     let mut backlogs = backlogs(shared, now);
     mark_waiting(shared, &mut backlogs, now);
@@ -50,7 +51,7 @@ pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
     backlogs.retain(|backlog| now >= backlog.head.retry.lock().not_before);
     let mut due = take_largest(&mut backlogs, excess);
     let for_memory: BTreeSet<TenantId> = due.iter().map(|head| head.tenant.clone()).collect();
-    keep_due(shared, &mut backlogs);
+    retain_due(shared, &mut backlogs);
     let has_more = backlogs.len() > ROUND_TENANTS_MAX;
     due.extend(backlogs.into_iter().take(ROUND_TENANTS_MAX).map(|backlog| backlog.head));
 
@@ -65,21 +66,21 @@ pub(crate) async fn flush_due(shared: &Arc<Shared>) -> bool {
                 }
             }
             Err(error) => {
-                warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "flush failed; it will be tried again");
+                warn!(tenant = %head.tenant, error = &error as &dyn std::error::Error, "flush failed; it will be retried");
             }
         }
     }
-    // Only after a success, so that failing flushes do not cause a busy loop.
-    if flushed && (has_more || memory.held() > memory.near_full_bytes()) {
-        shared.flush_wanted.notify_one();
+    // Request another round only after a success, so that failing flushes do not cause a busy loop.
+    if flushed && (has_more || memory.used_bytes() > memory.near_full_bytes()) {
+        shared.flush_requested.notify_one();
     }
     flushed
 }
 
 /// The tenants with uncommitted rows, sorted by id. All later sorts are stable, so every choice is deterministic.
-fn backlogs(shared: &Shared, now: Duration) -> Vec<Backlog> {
+fn backlogs(shared: &IngesterState, now: Duration) -> Vec<Backlog> {
     let backlog = |head: Arc<TenantHead>| {
-        let (rows_bytes, opened_at) = head.uncommitted();
+        let (rows_bytes, opened_at) = head.uncommitted_bytes_and_start();
         let age = now.saturating_sub(opened_at?);
         Some(Backlog {
             rows_bytes,
@@ -92,19 +93,20 @@ fn backlogs(shared: &Shared, now: Duration) -> Vec<Backlog> {
     shared.head.tenants().into_iter().filter_map(backlog).collect()
 }
 
-/// Marks the small heads that may wait. If there is no room for all, the smallest wait, because they save the most requests per byte.
-fn mark_waiting(shared: &Shared, backlogs: &mut [Backlog], now: Duration) {
+/// Marks the small heads whose flush may be postponed. If the budget is too small for all, the smallest heads wait, because they save the
+/// most requests per byte.
+fn mark_waiting(shared: &IngesterState, backlogs: &mut [Backlog], now: Duration) {
     let Ok(journal) = shared.journal() else { return };
-    let interval = within_the_day(shared.small_flush_interval, shared.clock.unix_nanos());
-    let mut room = WaitingRoom::measure(&journal, interval, shared.log_bytes_max, shared.head.memory.max());
+    let interval = limit_to_current_day(shared.small_flush_interval, shared.clock.unix_nanos());
+    let mut room = DeferralBudget::measure(&journal, interval, shared.log_bytes_max, shared.head.memory.max());
     backlogs.sort_by_key(|backlog| backlog.rows_bytes);
     for backlog in backlogs.iter_mut().filter(|backlog| backlog.age >= shared.config.flush_interval) {
-        backlog.is_waiting = !may_hold_copies(&backlog.head, now - backlog.age)
+        backlog.is_waiting = !may_hold_duplicates(&backlog.head, now - backlog.age)
             && room.admit(&backlog.head, backlog.rows_bytes, backlog.age);
     }
 }
 
-/// Removes the fewest tenants that together hold `excess` bytes of memory.
+/// Removes from `backlogs` and returns the fewest tenants that together hold `excess` bytes of memory.
 fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantHead>> {
     if excess == 0 {
         return Vec::new();
@@ -118,9 +120,9 @@ fn take_largest(backlogs: &mut Vec<Backlog>, mut excess: u64) -> Vec<Arc<TenantH
     backlogs.drain(..count).map(|backlog| backlog.head).collect()
 }
 
-/// Keeps the tenants whose rows are large enough, are old enough, or are in the oldest segments of a long log. Large ones come first, and
-/// then the oldest.
-fn keep_due(shared: &Shared, backlogs: &mut Vec<Backlog>) {
+/// Keeps only the tenants that are due for a flush: their rows are large enough, old enough, or in the oldest segments of a half-full log.
+/// The result is sorted with large tenants first, and then by age.
+fn retain_due(shared: &IngesterState, backlogs: &mut Vec<Backlog>) {
     // Flushing begins when the log is half full, and continues down to a quarter, so that it runs less often and writes larger blocks.
     let journal = shared.half_full_log();
     let oldest_segments = journal.map(|journal| journal.oldest_segments(shared.log_bytes_max / 4)).unwrap_or_default();

@@ -28,14 +28,14 @@ use hashbrown::HashMap;
 use parking_lot::{Mutex, RwLock};
 use tracing::Span;
 
-use self::generation::{Generation, PARTITION_BYTES, PartitionHead, PartitionSymbols, Scratch};
+use self::generation::{AppendBuffers, Generation, PARTITION_BYTES, PartitionHead, PartitionSymbols};
 use self::mark::TenantMark;
 use self::memory::{MemoryAccount, SymbolAccount};
 use crate::error::IngesterError;
 
 /// Delay after a failed flush. It doubles with each further failure.
 const RETRY_PAUSE: Duration = Duration::from_millis(500);
-/// Maximum number of traced pushes per tenant that are followed until their rows are in a block.
+/// Maximum number of traced pushes per tenant whose spans stay open until their rows are in a block.
 const TRACES_MAX: usize = 8;
 /// Maximum delay between attempts to flush.
 const RETRY_PAUSE_MAX: Duration = Duration::from_secs(30);
@@ -107,7 +107,7 @@ impl Head {
     }
 }
 
-/// The part of the head that belongs to one tenant.
+/// One tenant's part of the head: its rows in memory, its symbol tables and its flush state.
 #[derive(Debug)]
 pub(crate) struct TenantHead {
     pub(crate) tenant: TenantId,
@@ -122,7 +122,7 @@ pub(crate) struct TenantHead {
     pub(crate) state: Mutex<TenantState>,
 }
 
-/// Spans of some traced pushes, each open until its rows are in a block.
+/// The tracing spans of a tenant's traced pushes. Each span stays open until its rows are in a block.
 #[derive(Debug, Default)]
 pub(crate) struct HeadTraces(Mutex<Vec<Span>>);
 
@@ -149,7 +149,7 @@ pub(crate) struct FlushRetry {
 }
 
 impl FlushRetry {
-    /// Backs off exponentially, because each attempt encodes a whole block.
+    /// Records a failed flush and schedules the next attempt. The backoff is exponential, because each attempt encodes a whole block.
     pub(crate) fn record_failure(&mut self, now: Duration) {
         let pause = Backoff::new(RETRY_PAUSE, RETRY_PAUSE_MAX).pause_after(self.failures);
         self.failures += 1;
@@ -169,9 +169,10 @@ pub(crate) struct TenantState {
     pub(crate) cut: BTreeMap<String, u64>,
     /// Per log, the highest segment whose rows have been dropped from memory.
     pub(crate) dropped: BTreeMap<String, u64>,
-    /// The oldest catalog version that can be queried. Older plans may need rows that this head never had or no longer tracks.
+    /// The oldest catalog version with which this head can be queried. A query planned with an older version may need rows that the head
+    /// never had or no longer tracks.
     pub(crate) first_version: u64,
-    /// The catalog version that the last flush ended with. It covers every retained and dropped row.
+    /// The catalog version after the last flush. Its blocks contain every row that is retained or has been dropped from memory.
     flushed_version: u64,
 }
 
@@ -182,7 +183,7 @@ struct LiveSymbols {
     /// How often the table has been replaced. Rows that use different tables go into different partitions.
     rollovers: u32,
     used_at: Duration,
-    /// The next row of the service starts a new table, so that this one is released with its rows.
+    /// If true, the next row of the service starts a new symbol table, so that this table is freed together with its rows.
     is_retired: bool,
 }
 
@@ -203,7 +204,7 @@ impl TenantHead {
         seq: u64,
         frames: &[impl Borrow<Frame>],
         now: Duration,
-        scratch: &mut Scratch,
+        scratch: &mut AppendBuffers,
     ) -> Range<u64> {
         let mut state = self.state.lock();
         let TenantState { symbols: live, open, cut, .. } = &mut *state;
@@ -217,7 +218,8 @@ impl TenantHead {
         let bytes_before = generation.bytes;
         for frame in frames.iter().map(Borrow::borrow) {
             let service: Arc<str> = Arc::from(frame.strings.get(frame.service_name));
-            let (symbols, rollovers) = symbols_of(live, &self.symbol_account, &service, now, head.partition_stacks_max);
+            let (symbols, rollovers) =
+                current_symbols(live, &self.symbol_account, &service, now, head.partition_stacks_max);
             let mut growth = 0;
             let partition = generation.partitions.entry((Arc::clone(&service), rollovers)).or_insert_with(|| {
                 growth = PARTITION_BYTES;
@@ -230,8 +232,8 @@ impl TenantHead {
         bytes_before..generation.bytes
     }
 
-    /// Closes the open generations and returns all generations to flush. Those of an earlier failed flush come first.
-    pub(crate) fn cut(&self) -> Vec<Arc<Generation>> {
+    /// Closes the open generations and returns all generations to flush. Generations left by an earlier failed flush come first.
+    pub(crate) fn close_generations(&self) -> Vec<Arc<Generation>> {
         let mut state = self.state.lock();
         for (log, generation) in std::mem::take(&mut state.open) {
             if !generation.is_empty() {
@@ -254,14 +256,14 @@ impl TenantHead {
         );
     }
 
-    /// Forgets a log whose last object has been deleted, because the catalog may now drop its watermark.
+    /// Removes all state for a log that has been deleted completely, because the catalog may now drop its watermark.
     pub(crate) fn forget_log(&self, memory: &MemoryAccount, log: &str) {
         let mut state = self.state.lock();
         let removed: Vec<RetainedGeneration> =
             state.retained.extract_if(.., |retained| retained.generation.log == log).collect();
         removed.iter().for_each(|retained| memory.shrink(retained.generation.bytes));
         if state.dropped.remove(log).is_some() || !removed.is_empty() {
-            // The head no longer knows which rows of this log it has dropped, so it must refuse queries planned before the last flush.
+            // The head no longer tracks which rows of this log it has dropped, so it must refuse queries planned before the last flush.
             state.first_version = state.flushed_version.max(state.first_version);
         }
     }
@@ -297,32 +299,32 @@ impl TenantHead {
         state.symbols.shrink_to(room);
     }
 
-    /// Drops all committed rows and unused symbol tables. Tables that newer rows use are retired, because a service that pushes all the
-    /// time would otherwise never release its symbols.
+    /// Drops all committed rows and unused symbol tables. Tables that newer rows still use are marked for replacement, because a service
+    /// that pushes continuously would otherwise never release its symbols.
     pub(crate) fn release_memory(&self, memory: &MemoryAccount) {
         self.drop_retained(memory, Duration::MAX, 0, Duration::MAX);
         self.state.lock().symbols.values_mut().for_each(|live| live.is_retired = true);
     }
 
-    /// Whether any uncommitted row is in these segments. The map has the last of them for each log.
+    /// Whether any uncommitted row is in the given log segments. `segments` maps each log to the last segment that counts.
     pub(crate) fn has_rows_in(&self, segments: &BTreeMap<String, u64>) -> bool {
-        segments.iter().any(|(log, last)| self.first_uncovered(log).is_some_and(|first| first <= *last))
+        segments.iter().any(|(log, last)| self.first_uncovered_segment(log).is_some_and(|first| first <= *last))
     }
 
     /// The first segment of `log` with rows that are not in a committed block, or `None` if all are covered.
-    pub(crate) fn first_uncovered(&self, log: &str) -> Option<u64> {
+    pub(crate) fn first_uncovered_segment(&self, log: &str) -> Option<u64> {
         let state = self.state.lock();
         let open = state.open.get(log).into_iter();
         let flushing = state.flushing.iter().map(Arc::as_ref).filter(|generation| generation.log == log);
         open.chain(flushing).filter_map(|generation| generation.first_seq).min()
     }
 
-    /// Like [`first_uncovered`](Self::first_uncovered), but `None` if the flush must not be put off:
+    /// Returns the first segment of `log` with uncommitted rows, if the tenant's flush may be postponed. Returns `None` in these cases:
     ///
     /// - The tenant has no catalog yet. Other roles discover a tenant by its first block.
     /// - A flush has begun or failed.
     /// - Some rows are in another log. Their age is unknown after a replay, and the length of that log is not tracked.
-    pub(crate) fn first_deferrable(&self, log: &str) -> Option<u64> {
+    pub(crate) fn first_deferrable_segment(&self, log: &str) -> Option<u64> {
         let state = self.state.lock();
         let has_catalog = state.first_version.max(state.flushed_version) > 0;
         let is_deferrable = has_catalog && state.flushing.is_empty() && state.open.len() == 1;
@@ -330,7 +332,7 @@ impl TenantHead {
     }
 
     /// The last segment of `log` that is committed or handed to a flush. A replay skips everything up to it.
-    pub(crate) fn covered(&self, log: &str) -> u64 {
+    pub(crate) fn covered_segment(&self, log: &str) -> u64 {
         self.state.lock().cut.get(log).copied().unwrap_or_default()
     }
 
@@ -342,7 +344,7 @@ impl TenantHead {
     }
 
     /// The size of the rows that are not in a committed block, and the time at which the oldest of them arrived.
-    pub(crate) fn uncommitted(&self) -> (u64, Option<Duration>) {
+    pub(crate) fn uncommitted_bytes_and_start(&self) -> (u64, Option<Duration>) {
         let state = self.state.lock();
         let generations = || state.open.values().chain(state.flushing.iter().map(Arc::as_ref));
         let bytes = generations().map(|generation| generation.bytes).sum();
@@ -353,7 +355,7 @@ impl TenantHead {
 
 /// Returns the symbol table for new rows of a service, and how often it has been replaced. A table that is retired or has `stacks_max`
 /// stacks is replaced by an empty one.
-fn symbols_of(
+fn current_symbols(
     live: &mut HashMap<Arc<str>, LiveSymbols>,
     account: &Arc<SymbolAccount>,
     service: &Arc<str>,

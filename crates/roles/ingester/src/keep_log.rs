@@ -20,7 +20,7 @@ use crate::deps::Registrar;
 use crate::error::IngesterError;
 use crate::open_log::LogState;
 use crate::recovery::{load_catalog, replay};
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
 /// Delay after the first failure to open a log. It doubles with each further failure.
 const PAUSE: Duration = Duration::from_millis(200);
@@ -28,8 +28,8 @@ const PAUSE: Duration = Duration::from_millis(200);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 
 /// Opens the log, or continues without one if the disk is full. Returns the task that keeps a log open from then on.
-pub(crate) async fn keep_open(
-    shared: &Arc<Shared>,
+pub(crate) async fn open_and_maintain(
+    shared: &Arc<IngesterState>,
     logs: Arc<dyn LogStore>,
     ingester: &str,
     config: JournalConfig,
@@ -44,7 +44,7 @@ pub(crate) async fn keep_open(
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
             error!(
                 error = &error as &dyn std::error::Error,
-                "no log can be opened: pushes are refused until there is room"
+                "no log can be opened, because the storage of the write-ahead log is full: pushes are refused until space is freed"
             );
             shared.log.set(LogState::Opening(error));
         }
@@ -54,7 +54,7 @@ pub(crate) async fn keep_open(
 }
 
 struct LogKeeper {
-    shared: Arc<Shared>,
+    shared: Arc<IngesterState>,
     logs: Arc<dyn LogStore>,
     ingester: String,
     config: JournalConfig,
@@ -65,7 +65,7 @@ impl LogKeeper {
     async fn open(&self) -> Result<Arc<Journal>, JournalError> {
         let apply = Arc::clone(&self.shared.apply);
         let journal = Journal::start(Arc::clone(&self.logs), &self.ingester, self.config.clone(), apply).await?;
-        self.shared.hold_log(&journal.log_name());
+        self.shared.claim_log(&journal.log_name());
         info!(log = %journal.log_name(), "log opened");
         Ok(Arc::new(journal))
     }
@@ -78,7 +78,11 @@ impl LogKeeper {
         later.retain(|epoch| replayed.iter().all(|old| old.id() != epoch.id()));
         for epoch in &later {
             let rows = replay(&self.shared, epoch, 0).await?;
-            info!(log = epoch.log_name(), profiles = rows, "a log that was begun during the replay is taken up");
+            info!(
+                log = epoch.log_name(),
+                profiles = rows,
+                "replayed a write-ahead log that another process with this ingester's name opened during the startup"
+            );
         }
         self.shared.add_old_logs(later);
         Ok(())
@@ -108,15 +112,17 @@ impl LogKeeper {
                         return std::future::pending().await;
                     }
                 };
-                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the log ended: a new one is begun");
+                error!(log = %journal.log_name(), error = &error as &dyn std::error::Error, "the write-ahead log was sealed or has failed; opening a new log");
                 self.shared.log.set(LogState::Opening(error));
                 // When this returns, every segment that is known to be durable has been applied to the head.
                 journal.close().await;
-                self.retry_until_ok("the end of a sealed log is not read yet", || self.replay_sealed_tail(&journal))
-                    .await;
+                self.retry_until_ok("cannot replay the end of the sealed write-ahead log; retrying", || {
+                    self.replay_sealed_tail(&journal)
+                })
+                .await;
                 self.shared.metrics.logs_reopened_total.inc();
             }
-            self.retry_until_ok("no log can be opened yet", || self.reopen()).await;
+            self.retry_until_ok("cannot open a new write-ahead log; retrying", || self.reopen()).await;
         }
     }
 
@@ -130,13 +136,13 @@ impl LogKeeper {
         if let Some(late) = journal.late_segment() {
             self.restore_late_ids(&epoch, &late).await?;
         }
-        info!(log, applied, profiles = rows, "the sealed log is taken up");
+        info!(log, applied, profiles = rows, "replayed the rest of the sealed write-ahead log");
         self.shared.add_old_logs(vec![epoch]);
         Ok(())
     }
 
-    /// Adds the profiles of an unconfirmed segment to the dedup window if blocks cover them. The peer that sealed the log may have deleted
-    /// the segment since, so the replay does not find it.
+    /// Adds the profile ids of an unconfirmed segment to the dedup window if its rows are in blocks. The replay cannot be relied on for
+    /// this, because the peer that sealed the log may already have deleted the segment.
     async fn restore_late_ids(&self, epoch: &OldEpoch, late: &LateSegment) -> Result<(), IngesterError> {
         let log = epoch.log_name();
         let now = self.shared.clock.monotonic();

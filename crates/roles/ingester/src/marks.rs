@@ -3,8 +3,8 @@
 //! A *mark* is an entry in the catalog that names a write-ahead log. A log's *watermark* is its last segment that the tenant's blocks
 //! cover.
 //!
-//! The rule: a log with acknowledged rows above its watermark has an open mark. Queries rely on it, because they ask only the ingesters
-//! whose logs have a mark. A mark without rows only costs a needless call.
+//! The invariant is that a log with acknowledged rows above its watermark has an open mark. Queries rely on it, because they are sent only
+//! to the ingesters whose logs have a mark. A mark without rows only costs an unnecessary call.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,27 +15,32 @@ use tracing::debug;
 
 use crate::error::IngesterError;
 use crate::head::TenantHead;
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
-/// Keeps a tenant's mark open while a push is under way. Drop it only when the rows are in the head, or have failed.
+/// Keeps a tenant's mark open while a push is in progress. Drop this guard only when the rows are in the head, or the write has failed.
 #[derive(Debug)]
-pub(crate) struct MarkHold(Arc<TenantHead>);
+pub(crate) struct MarkGuard(Arc<TenantHead>);
 
-impl Drop for MarkHold {
+impl Drop for MarkGuard {
     fn drop(&mut self) {
         self.0.mark.state.lock().pushes -= 1;
     }
 }
 
-/// Returns once the tenant's catalog has a mark for `log`. That takes a commit only for the first push after a pause.
-pub(crate) async fn hold(shared: &Shared, head: &Arc<TenantHead>, log: &str) -> Result<MarkHold, IngesterError> {
+/// Makes sure that the tenant's catalog has a mark for `log`, and returns a guard that keeps the mark open. Only the first push after an
+/// idle period needs a catalog commit.
+pub(crate) async fn acquire(
+    shared: &IngesterState,
+    head: &Arc<TenantHead>,
+    log: &str,
+) -> Result<MarkGuard, IngesterError> {
     let now = shared.clock.monotonic();
-    // Count the push before looking at the mark, so that a concurrent `review` does not close the mark under it.
+    // Count the push before checking the mark, so that a concurrent `review` does not close the mark during the push.
     let hold = {
         let mut state = head.mark.state.lock();
         state.pushes += 1;
         state.pushed_at = Some(now);
-        MarkHold(Arc::clone(head))
+        MarkGuard(Arc::clone(head))
     };
     let is_open = || head.mark.state.lock().current.as_ref().is_some_and(|mark| mark.log() == Some(log));
     if !is_open() {
@@ -58,16 +63,16 @@ pub(crate) async fn hold(shared: &Shared, head: &Arc<TenantHead>, log: &str) -> 
 }
 
 /// Opens the marks that the catalog lacks, and closes those that are no longer needed. `open_log` returns the log to which pushes are
-/// written, or `None` once they have ended for good.
+/// written, or `None` if the ingester accepts no more pushes.
 pub(crate) async fn review(
-    shared: &Shared,
+    shared: &IngesterState,
     head: &TenantHead,
     open_log: impl FnOnce() -> Result<Option<String>, IngesterError>,
 ) -> Result<(), IngesterError> {
     let _turn = head.mark.turn.lock().await;
     let state = shared.catalog.load_checked(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
-    // Ask for the open log only now. While this task holds the lock `turn`, no push can open a mark for a newer log.
+    // Read the name of the open log only now. While this task holds the lock `turn`, no push can open a mark for a newer log.
     let open_log = open_log()?;
     open_log.iter().for_each(|log| note_move(shared, head, &state, log, false));
     let needed = needed_logs(shared, head, &state, open_log);
@@ -79,8 +84,8 @@ pub(crate) async fn review(
     Ok(())
 }
 
-/// Opens marks for replayed rows that have none, because an earlier release wrote them or the catalog was lost.
-pub(crate) async fn open_for_replayed(shared: &Shared, head: &TenantHead) -> Result<(), IngesterError> {
+/// Opens marks for replayed rows whose log has no mark. That happens if an earlier release wrote the rows, or if the catalog was lost.
+pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead) -> Result<(), IngesterError> {
     let logs = head.uncovered_logs();
     if logs.is_empty() {
         return Ok(());
@@ -94,19 +99,19 @@ pub(crate) async fn open_for_replayed(shared: &Shared, head: &TenantHead) -> Res
 
 /// Records the time if the tenant's pushes may have moved between ingesters: `has_moved` is true, or another ingester has opened a new
 /// mark. Both ingesters may then hold a copy of a retried push.
-fn note_move(shared: &Shared, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
-    let of_others = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
-    let of_others: BTreeSet<OpenMark> = of_others.cloned().collect();
+fn note_move(shared: &IngesterState, head: &TenantHead, state: &CatalogState, own_log: &str, has_moved: bool) {
+    let other_marks = state.marks.iter().filter(|mark| mark.log().is_some_and(|log| is_of_another(log, own_log)));
+    let other_marks: BTreeSet<OpenMark> = other_marks.cloned().collect();
     let mut own = head.mark.state.lock();
-    if has_moved || !of_others.is_subset(&own.of_others) {
+    if has_moved || !other_marks.is_subset(&own.other_marks) {
         own.moved_at = Some(shared.clock.monotonic());
     }
-    own.of_others = of_others;
+    own.other_marks = other_marks;
 }
 
 /// Whether another ingester wrote a block within `ingester.dedup-window`. This reveals an ingester that has just left and closed its
 /// marks.
-fn has_recent_rows_of_others(shared: &Shared, state: &CatalogState, own_log: &str) -> bool {
+fn has_recent_rows_of_others(shared: &IngesterState, state: &CatalogState, own_log: &str) -> bool {
     let since =
         Duration::from_nanos(shared.clock.unix_nanos().unsigned_abs()).saturating_sub(shared.config.dedup_window);
     let recent =
@@ -119,8 +124,14 @@ fn is_of_another(log: &str, own_log: &str) -> bool {
     log.split('/').next() != own_log.split('/').next()
 }
 
-/// Returns the logs that have uncovered rows or may get some. If the current mark is lost or will be closed, the next push opens another.
-fn needed_logs(shared: &Shared, head: &TenantHead, state: &CatalogState, open_log: Option<String>) -> BTreeSet<String> {
+/// Returns the logs that need a mark, because they have rows that are not in blocks or may soon get some. Also clears the current mark if
+/// it is lost or will be closed, so that the next push opens a new one.
+fn needed_logs(
+    shared: &IngesterState,
+    head: &TenantHead,
+    state: &CatalogState,
+    open_log: Option<String>,
+) -> BTreeSet<String> {
     let now = shared.clock.monotonic();
     // While this lock is held, each push is in one of three states: its rows are in the head, it is counted in `pushes`, or it has not yet
     // checked the current mark. So no push is overlooked.
@@ -133,13 +144,13 @@ fn needed_logs(shared: &Shared, head: &TenantHead, state: &CatalogState, open_lo
 }
 
 /// Creates a mark for each of the `logs` that has no mark in the catalog.
-fn missing_marks(shared: &Shared, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenMark> {
+fn missing_marks(shared: &IngesterState, state: &CatalogState, logs: &BTreeSet<String>) -> Vec<OpenMark> {
     let is_marked = |log: &str| state.marks.iter().any(|mark| mark.log() == Some(log));
     logs.iter().filter(|log| !is_marked(log)).map(|log| shared.catalog.new_mark(log)).collect()
 }
 
 async fn commit(
-    shared: &Shared,
+    shared: &IngesterState,
     head: &TenantHead,
     open: &[OpenMark],
     close: &[OpenMark],

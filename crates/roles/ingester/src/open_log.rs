@@ -7,7 +7,7 @@ use tokio::sync::watch;
 
 use crate::error::IngesterError;
 
-/// The current log, which pushes can read and wait for.
+/// The currently open write-ahead log. Pushes can get the log, or wait until a new one is open.
 #[derive(Debug, Default)]
 pub(crate) struct OpenLog {
     slot: watch::Sender<LogState>,
@@ -34,7 +34,7 @@ impl OpenLog {
     }
 
     /// Waits until a log other than `sealed` is open. Returns `false` if the ingester stops first.
-    pub(crate) async fn next_after(&self, sealed: &str) -> bool {
+    pub(crate) async fn wait_for_next_log(&self, sealed: &str) -> bool {
         let mut slot = self.slot.subscribe();
         let is_settled = |slot: &LogState| match slot {
             LogState::Closed => true,

@@ -1,5 +1,5 @@
-//! Answers a query from the rows that are not yet in the blocks that the querier reads. The request has a *watermark* for each log, up to
-//! which those blocks cover it. Only rows above it count, so each row is read once (docs/design/catalog.md#each-row-once).
+//! Answers a query from the rows that are not yet in the blocks that the querier reads. The request has a *watermark* for each log: the
+//! last segment whose rows are in those blocks. Only later rows count, so each row is read once (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
 use flamelake_debuginfo::{QueryNames, SymbolisedSource};
@@ -11,14 +11,18 @@ use flamelake_runtime::query_memory::within_budget;
 use crate::error::IngesterError;
 use crate::head::Head;
 use crate::head::snapshot::{HeadSnapshot, watermark_lookup};
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
-pub(crate) async fn query(shared: &Shared, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+pub(crate) async fn query(shared: &IngesterState, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
     answer(shared, &shared.head, request).await
 }
 
 /// Runs the query on `head`, which may hold another ingester's rows, with this ingester's cores and symboliser.
-pub(crate) async fn answer(shared: &Shared, head: &Head, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
+pub(crate) async fn answer(
+    shared: &IngesterState,
+    head: &Head,
+    request: IngesterQuery,
+) -> Result<PartialAnswer, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
     let names = QueryNames::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());

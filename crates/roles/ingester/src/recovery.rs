@@ -19,33 +19,37 @@ use tracing::{info, warn};
 use crate::error::IngesterError;
 use crate::flush_all::flush_all;
 use crate::head::TenantHead;
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
 /// Maximum number of tenants whose catalogs and blocks are read concurrently.
 const CONCURRENT_TENANTS: usize = 64;
 
 /// Deletes the old logs whose rows are all in blocks. Returns the names of the logs that still contain rows. Calls must not overlap.
-pub(crate) async fn delete_covered_logs(shared: &Shared, tenants: &[Arc<TenantHead>]) -> Vec<String> {
+pub(crate) async fn delete_covered_logs(shared: &IngesterState, tenants: &[Arc<TenantHead>]) -> Vec<String> {
     let mut with_rows = Vec::new();
     // Remove a log from the list only after it has been deleted, because this future may be cancelled.
     for epoch in shared.old_logs() {
         let log = epoch.log_name();
-        if tenants.iter().any(|tenant| tenant.first_uncovered(&log).is_some()) {
+        if tenants.iter().any(|tenant| tenant.first_uncovered_segment(&log).is_some()) {
             with_rows.push(log);
             continue;
         }
         match epoch.delete().await {
             Ok(true) => {
-                info!(log, "covered log deleted");
+                info!(log, "deleted an old write-ahead log whose rows are all in blocks");
                 shared.forget_old_log(&log);
                 for tenant in tenants {
                     tenant.forget_log(&shared.head.memory, &log);
                 }
             }
-            // The tombstone of a log in a bucket is kept for `log.tombstone-keep`.
+            // The log is not fully deleted yet: in a bucket, its tombstone is kept for `log.tombstone-keep`.
             Ok(false) => {}
             Err(error) => {
-                warn!(log, error = &error as &dyn std::error::Error, "a covered log stays for now");
+                warn!(
+                    log,
+                    error = &error as &dyn std::error::Error,
+                    "cannot delete an old write-ahead log whose rows are all in blocks; this will be retried"
+                );
                 with_rows.push(log);
             }
         }
@@ -66,7 +70,7 @@ pub(crate) enum LogOwner {
 /// two logs, because its first push was never acknowledged, is applied once. The returned logs can be deleted once their rows are in
 /// blocks.
 pub(crate) async fn recover(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     logs: &Arc<dyn LogStore>,
     ingester: &str,
     owner: LogOwner,
@@ -96,10 +100,10 @@ pub(crate) async fn recover(
 
 /// Seals a log and applies its segments after `after`. Returns the number of profiles applied. Damaged parts are reported and skipped, and
 /// the rest is still replayed.
-pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -> Result<u64, IngesterError> {
+pub(crate) async fn replay(shared: &Arc<IngesterState>, epoch: &OldEpoch, after: u64) -> Result<u64, IngesterError> {
     let log = epoch.log_name();
     epoch.seal().await?;
-    shared.hold_log(&log);
+    shared.claim_log(&log);
     let mut applied = 0;
     let mut first = after == 0;
     // A log can hold more rows than the head, so the replay may have to flush on the way.
@@ -114,23 +118,36 @@ pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -
                 applied += replay_segment(shared, &log, &segment).await?;
             }
             Err(error @ JournalError::Damaged { .. }) => {
-                warn!(log, error = &error as &dyn std::error::Error, "a damaged log record is excluded");
+                warn!(
+                    log,
+                    error = &error as &dyn std::error::Error,
+                    "a damaged log record is excluded from the replay; its profiles are lost"
+                );
                 shared.record_damage(&log);
             }
             // Segments are deleted in ascending order, so if blocks cover a gap, they also cover everything below it.
             Err(JournalError::Missing { from, to, .. }) if applied == 0 && is_covered(shared, &log, to).await? => {
-                info!(log, from, to, "a segment below was put into a deleted name: those behind it are covered");
+                info!(
+                    log,
+                    from,
+                    to,
+                    "the write-ahead log has a gap, because a delayed write recreated a deleted segment; no data is lost, as the missing segments are in blocks"
+                );
             }
             Err(error @ JournalError::Missing { .. }) => {
                 warn!(
                     log,
                     error = &error as &dyn std::error::Error,
-                    "the log is damaged: no block covers what is missing"
+                    "the log is damaged: segments are missing and their rows are not in any block"
                 );
                 shared.record_damage(&log);
             }
             Err(JournalError::Vanished { seq, .. }) if is_covered(shared, &log, seq).await? => {
-                info!(log, seq, "a segment was covered by a peer");
+                info!(
+                    log,
+                    seq,
+                    "a log segment was deleted during the replay, because another ingester has written its rows into a block"
+                );
             }
             // Other errors may be transient. Continuing would treat the unread segments as replayed.
             Err(error) => return Err(error.into()),
@@ -142,7 +159,7 @@ pub(crate) async fn replay(shared: &Arc<Shared>, epoch: &OldEpoch, after: u64) -
 }
 
 /// Reports damage if segments before the first remaining one are not covered by blocks. Only covered segments are ever deleted.
-async fn check_first_segment(shared: &Arc<Shared>, log: &str, first: u64) -> Result<(), IngesterError> {
+async fn check_first_segment(shared: &Arc<IngesterState>, log: &str, first: u64) -> Result<(), IngesterError> {
     // Segment 1 never contains rows.
     if first > 2 && !is_covered(shared, log, first - 1).await? && !restore_commits(shared, log, first - 1).await? {
         warn!(log, first, "the log is damaged: segments before its first one are missing and no block covers them");
@@ -151,26 +168,27 @@ async fn check_first_segment(shared: &Arc<Shared>, log: &str, first: u64) -> Res
     Ok(())
 }
 
-/// Repairs the catalogs that do not list a block of a deleted segment. Returns whether the segment is covered then.
+/// Repairs the catalogs that fail to list a stored block whose log segments have been deleted. Returns whether segment `seq` is covered by
+/// blocks afterwards.
 ///
 /// The regular audit of the catalog does not repair this case. While the log still has later rows of such a block, the audit assumes that
 /// its flush was interrupted and will be repeated.
-async fn restore_commits(shared: &Arc<Shared>, log: &str, seq: u64) -> Result<bool, IngesterError> {
+async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
         let state = load_catalog(shared, &tenant).await?;
         let found = shared.catalog.uncommitted(&tenant, &state).await.map_err(catalog_error)?;
         if found.iter().flat_map(|block| &block.log_ranges).any(|range| range.log == log && range.from < seq) {
-            let evidence = format!("it does not cover segment {seq} of log {log}, which is deleted");
+            let evidence = format!("the catalog does not cover segment {seq} of log {log}, which is deleted");
             shared.catalog.repair(&tenant, evidence).await.map_err(catalog_error)?;
         }
     }
     is_covered(shared, log, seq).await
 }
 
-/// Whether the watermark of any tenant for this log has reached `seq`.
-pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Result<bool, IngesterError> {
-    if shared.known_covered(log) >= seq {
+/// Whether the rows of segment `seq` are in blocks, which is the case if any tenant's watermark for this log has reached it.
+pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Result<bool, IngesterError> {
+    if shared.known_covered_segment(log) >= seq {
         return Ok(true);
     }
     let mut states = futures::stream::iter(tenants(shared).await?)
@@ -197,27 +215,34 @@ pub(crate) async fn is_covered(shared: &Arc<Shared>, log: &str, seq: u64) -> Res
 }
 
 /// Loads a tenant's catalog, and remembers its watermarks, so that [`is_covered`] can often answer without a request.
-pub(crate) async fn load_catalog(shared: &Shared, tenant: &TenantId) -> Result<Arc<CatalogState>, IngesterError> {
+pub(crate) async fn load_catalog(
+    shared: &IngesterState,
+    tenant: &TenantId,
+) -> Result<Arc<CatalogState>, IngesterError> {
     let state = shared.catalog.load(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     shared.record_watermarks(&state.covered);
     Ok(state)
 }
 
-async fn tenants(shared: &Arc<Shared>) -> Result<Vec<TenantId>, IngesterError> {
+async fn tenants(shared: &Arc<IngesterState>) -> Result<Vec<TenantId>, IngesterError> {
     let any = TenantId::anonymous();
     shared.catalog.tenants().await.map_err(|source| IngesterError::Catalog { tenant: any, source })
 }
 
 /// Applies the frames of a segment that are neither in a block nor duplicates. Returns their number.
-pub(crate) async fn replay_segment(shared: &Arc<Shared>, log: &str, segment: &Segment) -> Result<u64, IngesterError> {
+pub(crate) async fn replay_segment(
+    shared: &Arc<IngesterState>,
+    log: &str,
+    segment: &Segment,
+) -> Result<u64, IngesterError> {
     let now = shared.clock.monotonic();
     open_tenants(shared, segment).await?;
     let mut by_tenant: BTreeMap<&TenantId, Vec<Frame>> = BTreeMap::new();
     for entry in &segment.entries {
         let tenant = &entry.tenant;
         let head = shared.open_tenant(tenant).await?;
-        if segment.seq <= head.covered(log) {
+        if segment.seq <= head.covered_segment(log) {
             continue;
         }
         let is_new = |frame: &Frame| {
@@ -235,7 +260,7 @@ pub(crate) async fn replay_segment(shared: &Arc<Shared>, log: &str, segment: &Se
 }
 
 /// Opens the tenants that appear for the first time in this segment, and loads their catalogs concurrently.
-async fn open_tenants(shared: &Arc<Shared>, segment: &Segment) -> Result<(), IngesterError> {
+async fn open_tenants(shared: &Arc<IngesterState>, segment: &Segment) -> Result<(), IngesterError> {
     let in_segment: BTreeSet<&TenantId> = segment.entries.iter().map(|entry| &entry.tenant).collect();
     let first: Vec<TenantId> =
         in_segment.into_iter().filter(|tenant| shared.head.tenant(tenant).is_none()).cloned().collect();
@@ -251,19 +276,22 @@ struct ReplayFlusher {
 }
 
 impl ReplayFlusher {
-    async fn flush_if_full(&mut self, shared: &Arc<Shared>) -> Result<(), IngesterError> {
+    async fn flush_if_full(&mut self, shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
         let memory = &shared.head.memory;
-        if !memory.is_near_full() || memory.held() < self.retry_at_bytes {
+        if !memory.is_near_full() || memory.used_bytes() < self.retry_at_bytes {
             return Ok(());
         }
         let flushed = flush_all(shared).await;
         shared.drop_retained();
         match flushed {
-            // These rows were all in memory before the crash, so they roughly fit. Tolerate a quarter above the limit, because a full disk
-            // must not prevent the replay.
-            Err(error) if memory.held() <= memory.max() / 4 * 5 => {
-                warn!(error = &error as &dyn std::error::Error, "no room can be made during the replay; it goes on");
-                self.retry_at_bytes = memory.held() + memory.max() / 16;
+            // The flush failed. These rows were all in memory before the crash, so they roughly fit. Continue up to a quarter above the
+            // limit, because a full disk must not prevent the replay.
+            Err(error) if memory.used_bytes() <= memory.max() / 4 * 5 => {
+                warn!(
+                    error = &error as &dyn std::error::Error,
+                    "cannot flush to free memory during the replay of the write-ahead log; the replay continues"
+                );
+                self.retry_at_bytes = memory.used_bytes() + memory.max() / 16;
                 Ok(())
             }
             flushed => flushed,
@@ -273,7 +301,7 @@ impl ReplayFlusher {
 
 /// Lists this ingester's logs in the bucket, even if it now writes to a disk. Their watermarks must be kept, because the operator may
 /// switch `log.url` back, and their rows would then be replayed a second time.
-async fn logs_in_bucket(shared: &Arc<Shared>, ingester: &str) -> Result<Vec<String>, IngesterError> {
+async fn logs_in_bucket(shared: &Arc<IngesterState>, ingester: &str) -> Result<Vec<String>, IngesterError> {
     let epochs = shared.bucket.list_folders(&format!("log/{ingester}/")).await.map_err(JournalError::from)?;
     Ok(epochs.into_iter().map(|epoch| format!("{ingester}/{epoch}")).collect())
 }
@@ -282,7 +310,7 @@ async fn logs_in_bucket(shared: &Arc<Shared>, ingester: &str) -> Result<Vec<Stri
 ///
 /// `existing_logs` has the names of the logs that still exist.
 async fn restore_tenants(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     ingester: &str,
     epochs: &[OldEpoch],
     existing_logs: &BTreeSet<String>,
@@ -301,7 +329,7 @@ async fn restore_tenants(
 
 /// Removes the watermarks of deleted logs from the catalogs. `candidates` has, per tenant, the logs that the first listing did not show.
 async fn drop_watermarks(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     ingester: &str,
     mut candidates: Vec<(TenantId, Vec<String>)>,
 ) -> Result<(), IngesterError> {
@@ -317,7 +345,7 @@ async fn drop_watermarks(
         if !logs.is_empty()
             && let Err(error) = shared.catalog.commit(&tenant, Commit { drop_logs: logs, ..Commit::default() }).await
         {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "watermarks of logs that are gone stay for now");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot remove the watermarks of deleted write-ahead logs from the catalog; they will be removed later");
         }
     };
     futures::stream::iter(candidates).for_each_concurrent(CONCURRENT_TENANTS, drop_gone).await;
@@ -326,7 +354,7 @@ async fn drop_watermarks(
 
 /// Restores one tenant. Returns the logs of this ingester that have a watermark in its catalog and are not in `existing_logs`.
 async fn restore_tenant(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     ingester: &str,
     epochs: &[OldEpoch],
     existing_logs: &BTreeSet<String>,
@@ -339,7 +367,7 @@ async fn restore_tenant(
         Ok(None) => {}
         // A server must be able to start on a full disk. The compactor's sweeper adds the blocks to the catalog when there is room.
         Err(error) if error.code() == ErrorCode::ResourceExhausted => {
-            warn!(%tenant, error = &error as &dyn std::error::Error, "blocks without a commit could not be made live");
+            warn!(%tenant, error = &error as &dyn std::error::Error, "cannot add uncommitted blocks to the catalog because the storage is full; the compactor will add them when space is freed");
         }
         Err(error) => return Err(error),
     }
@@ -352,9 +380,10 @@ async fn restore_tenant(
     Ok(state.covered.keys().filter(|log| is_gone(log)).cloned().collect())
 }
 
-/// Schedules a review of the tenant if its catalog has marks of this ingester, which may be left over from rows that are in blocks by now.
+/// Schedules a review of the tenant's marks if its catalog has marks of `ingester`. They may be left over from rows that are in blocks by
+/// now.
 fn note_marks(
-    shared: &Shared,
+    shared: &IngesterState,
     ingester: &str,
     owner: LogOwner,
     tenant: &TenantId,
@@ -362,9 +391,9 @@ fn note_marks(
 ) -> Result<(), IngesterError> {
     let theirs = state.marks.iter().filter(|mark| mark.ingester() == Some(ingester));
     for log in theirs.filter_map(OpenMark::log) {
-        // A starting ingester lists its logs once more after this, so each of them is either gone or replayed.
+        // A starting ingester lists its logs again after this step, so each of its logs is either deleted or replayed before the review.
         if owner == LogOwner::Own && shared.needs_marks {
-            shared.hold_log(log);
+            shared.claim_log(log);
         }
         let head = shared.head.open_tenant(tenant, state.version, &state.covered)?;
         head.mark.state.lock().review_at = Some(shared.clock.monotonic());
@@ -372,12 +401,12 @@ fn note_marks(
     Ok(())
 }
 
-/// Repairs the catalog if blocks that it does not list hold rows of this ingester's logs. Returns the new state in that case.
+/// Repairs the catalog if it does not list some stored blocks that hold rows of this ingester's logs. Returns the new state in that case.
 ///
 /// A replay begins at the watermark. If a commit is lost, the log lacks some of the rows above the watermark, and the next block would
 /// claim to cover them.
 async fn adopt_unlisted_blocks(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     ingester: &str,
     epochs: &[OldEpoch],
     tenant: &TenantId,
@@ -394,7 +423,7 @@ async fn adopt_unlisted_blocks(
     let is_lost = are_segments_deleted(ingester, epochs, block).await? && load_catalog(shared, tenant).await? == *state;
     let repaired = match is_lost {
         true => {
-            let evidence = format!("it does not list block {}, whose rows are gone from the log", block.ulid);
+            let evidence = format!("the catalog does not list block {}, whose rows are gone from the log", block.ulid);
             shared.catalog.repair(tenant, evidence).await
         }
         false => shared.catalog.rebuild(tenant).await,
@@ -448,7 +477,7 @@ async fn first_segment_with_rows(epoch: &OldEpoch) -> Result<Option<u64>, Ingest
 
 /// Restores the profile ids from the blocks that this ingester wrote within the dedup window. An unreadable block only weakens the
 /// detection of retries, so it is logged and skipped.
-async fn restore_ids(shared: &Arc<Shared>, ingester: &str, tenant: &TenantId, state: &CatalogState) {
+async fn restore_ids(shared: &Arc<IngesterState>, ingester: &str, tenant: &TenantId, state: &CatalogState) {
     let own = format!("{ingester}/");
     let window_ms = shared.config.dedup_window.as_millis() as i64;
     let cutoff_ms = shared.clock.unix_nanos() / 1_000_000 - window_ms;
@@ -458,13 +487,13 @@ async fn restore_ids(shared: &Arc<Shared>, ingester: &str, tenant: &TenantId, st
             && block.log_ranges.iter().any(|range| range.log.starts_with(&own))
             && let Err(error) = restore_block(shared, tenant, block.ulid).await
         {
-            warn!(%tenant, block = %block.ulid, error = &error as &dyn std::error::Error, "profile ids of a block not read");
+            warn!(%tenant, block = %block.ulid, error = &error as &dyn std::error::Error, "cannot read the profile ids of a recent block; retried pushes of its profiles may be stored twice until the next merge");
         }
     }
 }
 
 async fn restore_block(
-    shared: &Arc<Shared>,
+    shared: &Arc<IngesterState>,
     tenant: &TenantId,
     ulid: flamelake_block::meta::Ulid,
 ) -> Result<(), flamelake_block::reader::ReadError> {

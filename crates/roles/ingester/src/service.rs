@@ -19,24 +19,24 @@ use crate::error::IngesterError;
 use crate::flush_all::{flush_all, flush_many};
 use crate::flush_due::flush_due;
 use crate::head::TenantHead;
-use crate::head::memory::default_max;
-use crate::keep_log::keep_open;
+use crate::head::memory::default_bytes_max;
+use crate::keep_log::open_and_maintain;
 use crate::keep_marks;
 use crate::metrics::Metrics;
 use crate::query;
 use crate::recovery::{self, LogOwner};
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 use crate::side_heads::SideHeads;
 
 /// How often the age and size of each tenant's head are checked.
 const TICK: Duration = Duration::from_secs(1);
-/// How often an ingester that does not flush checks its old logs.
+/// How often an idle ingester checks whether its old logs can be deleted. A busy ingester checks after each flush.
 const IDLE_CLEAN_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// A running ingester.
 #[derive(Debug)]
 pub struct Ingester {
-    shared: Arc<Shared>,
+    shared: Arc<IngesterState>,
     /// The rows of unreachable ingesters, read from their logs.
     side_heads: Arc<SideHeads>,
     deps: IngesterDeps,
@@ -54,15 +54,15 @@ impl Ingester {
         deps: IngesterDeps,
     ) -> Result<Self, IngesterError> {
         let metrics = Arc::new(Metrics::register(&deps.registry));
-        let max = if config.head_bytes_max.0 == 0 { default_max() } else { config.head_bytes_max.0 };
+        let max = if config.head_bytes_max.0 == 0 { default_bytes_max() } else { config.head_bytes_max.0 };
         metrics.head_bytes_max.set(max as i64);
-        let shared = Arc::new(Shared::new(config, max, journal_config.bytes_max.0, &deps, metrics));
+        let shared = Arc::new(IngesterState::new(config, max, journal_config.bytes_max.0, &deps, metrics));
         shared.add_old_logs(recovery::recover(&shared, &deps.logs, id, LogOwner::Own).await?);
         let keeper =
-            keep_open(&shared, Arc::clone(&deps.logs), id, journal_config, Arc::clone(&deps.registrar)).await?;
+            open_and_maintain(&shared, Arc::clone(&deps.logs), id, journal_config, Arc::clone(&deps.registrar)).await?;
         if shared.needs_marks {
-            keep_marks::open_replayed(&shared).await?;
-            shared.tasks.spawn("marks", &shared.stopping, keep_marks::keep(Arc::clone(&shared)));
+            keep_marks::open_marks_for_replayed_rows(&shared).await?;
+            shared.tasks.spawn("marks", &shared.stopping, keep_marks::review_periodically(Arc::clone(&shared)));
         }
         let side_heads = Arc::new(SideHeads::default());
         let maintenance = maintain(Arc::clone(&shared), Arc::clone(&side_heads));
@@ -91,38 +91,42 @@ impl Ingester {
     pub async fn finish_without_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());
         self.finish().await?;
-        // Do not delete all logs under this name, because a server that has taken over may use the same name.
+        // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
         let written = self.shared.apply.epochs().into_iter().map(|epoch| epoch.log).chain(open);
         for id in written.filter_map(|log| LogId::parse(&log)) {
             self.shared.add_old_logs(vec![OldEpoch::open(&self.deps.logs, id).await?]);
         }
         if let Some(log) = delete_covered(&self.shared).await.into_iter().next() {
-            return Err(IngesterError::LogStays { log });
+            return Err(IngesterError::LogNotDeleted { log });
         }
         self.has_deleted_logs.store(true, Ordering::Relaxed);
         Ok(())
     }
 
-    /// Forgets a tenant that is being erased, and whose pushes are refused. Returns `false` if it has rows that are not in blocks.
+    /// Drops all state of a tenant that is being erased. Its pushes must already be refused. Returns `false`, and keeps the head, if the
+    /// tenant has rows that are not in blocks.
     pub fn forget_tenant(&self, tenant: &TenantId) -> bool {
         self.shared.results.forget(tenant);
         self.shared.metrics.result_cache_bytes.set(self.shared.results.memory_bytes() as i64);
         self.shared.head.forget(tenant)
     }
 
-    /// Whether [`finish_without_logs`](Self::finish_without_logs) has succeeded.
+    /// Whether this ingester has written all its rows into blocks and deleted its logs.
     pub fn has_deleted_logs(&self) -> bool {
         self.has_deleted_logs.load(Ordering::Relaxed)
     }
 
-    /// Recovers the logs under every name other than `own`. Only for a single server, which wrote them itself before `ring.instance-id`
-    /// changed.
+    /// Recovers the logs of every ingester name other than `own`. Use it only on a single server, which wrote those logs itself before its
+    /// `ring.instance-id` changed.
     #[boxed]
     pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
         for name in self.logged_ingesters().await?.iter().filter(|name| *name != own) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_peer(name).await?;
-                info!(ingester = name, "the log of an earlier ring.instance-id is taken over");
+                info!(
+                    ingester = name,
+                    "recovered the write-ahead log that this server wrote under an earlier ring.instance-id"
+                );
             }
         }
         Ok(())
@@ -140,21 +144,22 @@ impl Ingester {
         flush_all(&peer_state).await?;
         keep_marks::close_all(&peer_state).await;
         own.add_old_logs(logs);
-        own.take_over_damage(&peer_state);
+        own.adopt_damaged_logs(&peer_state);
         own.metrics.peers_recovered_total.inc();
         Ok(())
     }
 
     /// Creates an empty head for the rows of another ingester, with a quarter of this ingester's memory limit.
-    fn peer_state(&self) -> Arc<Shared> {
+    fn peer_state(&self) -> Arc<IngesterState> {
         let own = &self.shared;
         let bytes_max = own.head.memory.max() / 4;
         let metrics = Arc::clone(&own.metrics);
         let config = IngesterConfig { dedup_ids_max: own.config.dedup_ids_max / 4, ..own.config.clone() };
-        Arc::new(Shared::new(config, bytes_max, own.log_bytes_max, &self.deps, metrics))
+        Arc::new(IngesterState::new(config, bytes_max, own.log_bytes_max, &self.deps, metrics))
     }
 
-    /// Whether the log is on a local disk. If so, other ingesters cannot read it, and this one does not read the logs in the bucket.
+    /// Whether the log is on a local disk. If so, other ingesters cannot read this ingester's log, and it does not read their logs in the
+    /// bucket.
     pub fn has_local_log(&self) -> bool {
         self.deps.logs.can_restart_epoch()
     }
@@ -195,7 +200,7 @@ impl IngesterQueryApi for Ingester {
 
     async fn query_for(&self, missing: &str, request: IngesterQuery) -> Result<PartialAnswer, StatusError> {
         if self.has_local_log() {
-            let error = IngesterError::LogOutOfReach { ingester: missing.to_owned() };
+            let error = IngesterError::LogUnreachable { ingester: missing.to_owned() };
             return Err(StatusError::from_coded(&error));
         }
         self.side_heads.query(&self.shared, &self.deps.logs, missing, request, || self.peer_state()).await
@@ -208,7 +213,7 @@ impl IngesterAdminApi for Ingester {
         let mut heads = self.shared.head.tenants();
         heads.retain(|head| tenant.as_ref().is_none_or(|wanted| *wanted == head.tenant));
         for (head, mut outcome) in flush_many(&self.shared, heads).await {
-            // An ingester that stops acknowledges no more pushes, so it needs no marks after this flush.
+            // Review the marks after the flush of a single tenant. A stopping ingester skips this, because it acknowledges no more pushes.
             if outcome.is_ok() && tenant.is_some() && self.shared.needs_marks && !self.shared.stopping.is_cancelled() {
                 outcome = keep_marks::review_now(&self.shared, &head).await;
             }
@@ -224,32 +229,32 @@ impl IngesterAdminApi for Ingester {
 }
 
 /// Flushes due tenants, drops retained rows and updates the gauges. Runs once per tick, and whenever a flush is requested.
-async fn maintain(shared: Arc<Shared>, side_heads: Arc<SideHeads>) {
+async fn maintain(shared: Arc<IngesterState>, side_heads: Arc<SideHeads>) {
     loop {
         tokio::select! {
             biased;
             () = shared.stopping.cancelled() => return,
             () = shared.clock.sleep(TICK) => {}
-            () = shared.flush_wanted.notified() => {}
+            () = shared.flush_requested.notified() => {}
         }
         if flush_due(&shared).await {
-            shared.clean_wanted.notify_one();
+            shared.cleanup_requested.notify_one();
         }
         shared.drop_retained();
         side_heads.drop_idle(shared.clock.monotonic());
-        shared.metrics.head_bytes.set(shared.head.memory.held() as i64);
+        shared.metrics.head_bytes.set(shared.head.memory.used_bytes() as i64);
         shared.metrics.dedup_ids.set(shared.dedup.len() as i64);
     }
 }
 
 /// Deletes covered logs. This is a separate task, because deleting may take a long time and must not delay flushes.
-async fn clean(shared: Arc<Shared>) {
+async fn clean(shared: Arc<IngesterState>) {
     loop {
         tokio::select! {
             biased;
             () = shared.stopping.cancelled() => return,
-            () = shared.clean_wanted.notified() => {}
-            // An ingester without pushes never flushes, but the tombstones of old logs become due all the same.
+            () = shared.cleanup_requested.notified() => {}
+            // An ingester without pushes never flushes, but it must still delete the expired tombstones of old logs.
             () = shared.clock.sleep(IDLE_CLEAN_INTERVAL) => {
                 if shared.old_logs().is_empty() {
                     continue;
@@ -263,37 +268,38 @@ async fn clean(shared: Arc<Shared>) {
 }
 
 /// Writes all rows that were logged before the call into blocks, and deletes their log segments.
-async fn purge_log(shared: &Arc<Shared>) -> Result<(), IngesterError> {
+async fn purge_log(shared: &Arc<IngesterState>) -> Result<(), IngesterError> {
     let _one_at_a_time = shared.purging.lock().await;
     let journal = shared.journal()?;
     let (log, cut_at) = journal.cut().await?;
     flush_all(shared).await?;
     let old_logs = delete_covered(shared).await;
-    let is_uncovered = |tenant: &Arc<TenantHead>| tenant.first_uncovered(&log).is_some_and(|first| first < cut_at);
+    let is_uncovered =
+        |tenant: &Arc<TenantHead>| tenant.first_uncovered_segment(&log).is_some_and(|first| first < cut_at);
     if shared.head.tenants().iter().any(is_uncovered) {
-        return Err(IngesterError::LogStays { log });
+        return Err(IngesterError::LogNotDeleted { log });
     }
     let open = shared.apply.epochs().into_iter().find(|epoch| epoch.log == log);
-    journal.delete_covered_of(&log, open.map_or(0, |epoch| epoch.last_with_rows(cut_at - 1))).await?;
+    journal.delete_covered_of(&log, open.map_or(0, |epoch| epoch.last_segment_with_rows(cut_at - 1))).await?;
     let ended = shared.apply.epochs().into_iter().map(|epoch| epoch.log).find(|other| *other != log);
     match ended.or_else(|| old_logs.into_iter().next()) {
-        Some(log) => Err(IngesterError::LogStays { log }),
+        Some(log) => Err(IngesterError::LogNotDeleted { log }),
         None => Ok(()),
     }
 }
 
 /// Deletes the log segments and old logs whose rows are all in committed blocks. Returns the names of old logs that still contain rows.
-async fn delete_covered(shared: &Arc<Shared>) -> Vec<String> {
+async fn delete_covered(shared: &Arc<IngesterState>) -> Vec<String> {
     let _one_at_a_time = shared.cleaning.lock().await;
     // Read the applied positions before checking the tenants. Segments that are applied in between are then above the deletion limit.
     let epochs = shared.apply.epochs();
     let tenants = shared.head.tenants();
     if let Ok(journal) = shared.journal() {
         for (position, epoch) in epochs.iter().enumerate() {
-            let first = tenants.iter().filter_map(|tenant| tenant.first_uncovered(&epoch.log)).min();
+            let first = tenants.iter().filter_map(|tenant| tenant.first_uncovered_segment(&epoch.log)).min();
             let through = first.map_or(epoch.seq, |first| first.saturating_sub(1).min(epoch.seq));
             let has_ended = first.is_none() && position + 1 < epochs.len();
-            let through = if has_ended { through } else { epoch.last_with_rows(through) };
+            let through = if has_ended { through } else { epoch.last_segment_with_rows(through) };
             match journal.delete_covered_of(&epoch.log, through).await {
                 Ok(()) if has_ended => shared.apply.forget_epoch(&epoch.log),
                 Ok(()) => {}
@@ -302,7 +308,7 @@ async fn delete_covered(shared: &Arc<Shared>) -> Vec<String> {
                         log = epoch.log,
                         through,
                         error = &error as &dyn std::error::Error,
-                        "covered log stays for now"
+                        "cannot delete write-ahead log segments whose rows are in blocks; this will be retried"
                     );
                 }
             }

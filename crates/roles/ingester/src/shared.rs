@@ -1,4 +1,4 @@
-//! The state that the tasks and requests of one ingester share: its head, its log, and what it knows about older logs.
+//! The state that the tasks and requests of one ingester share: its head, its open log, and its records of older logs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,12 +31,13 @@ use crate::small_heads::small_flush_interval;
 
 /// Maximum number of damaged logs that are named in query results. Further ones are only counted.
 const DAMAGED_LOGS_MAX: usize = 100;
-/// The cache of results is this many times smaller than the head. Its call tries take about a fifth of the symbols that they come from.
+/// The result cache gets `1 / RESULTS_SHARE` of the head's memory limit. Its call tries need about a fifth of the memory of the symbols
+/// that they are built from.
 const RESULTS_SHARE: u64 = 4;
 
-/// The state of one ingester. A second instance holds the rows of a peer that is recovered or answered for.
+/// The shared state of one ingester. A separate instance holds the rows of a peer while its log is recovered or queried.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct IngesterState {
     pub(crate) config: IngesterConfig,
     pub(crate) head: Arc<Head>,
     pub(crate) dedup: Arc<DedupWindow>,
@@ -48,7 +49,7 @@ pub(crate) struct Shared {
     /// Limits running queries to one per core. Tenants take turns.
     pub(crate) cores: FairTurns<TenantId>,
     pub(crate) metrics: Arc<Metrics>,
-    pub(crate) flush_wanted: Arc<Notify>,
+    pub(crate) flush_requested: Arc<Notify>,
     pub(crate) stopping: CancellationToken,
     pub(crate) log: OpenLog,
     /// The background tasks that flush, delete covered logs, and keep a log open.
@@ -56,7 +57,7 @@ pub(crate) struct Shared {
     /// Sealed logs of this ingester and of recovered peers. Their rows are in blocks or in the head.
     old_logs: Mutex<Vec<Arc<OldEpoch>>>,
     /// Notified when there may be covered logs to delete.
-    pub(crate) clean_wanted: Notify,
+    pub(crate) cleanup_requested: Notify,
     /// Held while logs are being deleted.
     pub(crate) cleaning: tokio::sync::Mutex<()>,
     /// Per log, the highest watermark that this process has read in any tenant's catalog. It never decreases.
@@ -65,10 +66,10 @@ pub(crate) struct Shared {
     pub(crate) purging: tokio::sync::Mutex<()>,
     /// The logs in which this process found damage. Their lost rows may be missing from any query result.
     damaged_logs: Mutex<BTreeSet<String>>,
-    /// Whether pushes need an open mark.
+    /// Whether a push must open a mark in the tenant's catalog before it is written.
     pub(crate) needs_marks: bool,
-    /// The logs whose uncovered rows are all in this head: those that it has written or replayed, and those that no longer exist.
-    held_logs: Mutex<BTreeSet<String>>,
+    /// The logs for which this head has every row that is not in blocks: logs that this process has written or replayed, and deleted logs.
+    claimed_logs: Mutex<BTreeSet<String>>,
     pub(crate) apply: Arc<HeadApplier>,
     pub(crate) decoded_budget: DecodedBudget,
     pub(crate) log_bytes_max: u64,
@@ -76,7 +77,7 @@ pub(crate) struct Shared {
     pub(crate) small_flush_interval: Duration,
 }
 
-impl Shared {
+impl IngesterState {
     pub(crate) fn new(
         config: IngesterConfig,
         head_bytes_max: u64,
@@ -86,13 +87,13 @@ impl Shared {
     ) -> Self {
         let memory = MemoryAccount::new(head_bytes_max);
         let head = Arc::new(Head::new(memory, config.tenants_max, config.partition_stacks_max));
-        let flush_wanted = Arc::new(Notify::new());
+        let flush_requested = Arc::new(Notify::new());
         let apply = Arc::new(HeadApplier::new(
             Arc::clone(&head),
             Arc::clone(&deps.clock),
             Arc::clone(&metrics),
             config.flush_bytes.0,
-            Arc::clone(&flush_wanted),
+            Arc::clone(&flush_requested),
         ));
         Self {
             dedup: DedupWindow::new(config.dedup_window, config.dedup_ids_max),
@@ -106,18 +107,18 @@ impl Shared {
             clock: Arc::clone(&deps.clock),
             cores: FairTurns::one_per_core(),
             metrics,
-            flush_wanted,
+            flush_requested,
             stopping: CancellationToken::new(),
             log: OpenLog::default(),
             tasks: Tasks::default(),
             old_logs: Mutex::default(),
-            clean_wanted: Notify::new(),
+            cleanup_requested: Notify::new(),
             cleaning: tokio::sync::Mutex::default(),
             covered: Mutex::default(),
             purging: tokio::sync::Mutex::default(),
             damaged_logs: Mutex::default(),
             needs_marks: deps.registrar.needs_marks(),
-            held_logs: Mutex::default(),
+            claimed_logs: Mutex::default(),
             log_bytes_max,
             apply,
             decoded_budget: DecodedBudget::default(),
@@ -126,8 +127,8 @@ impl Shared {
 
     /// The key by which a retry of a profile is recognised.
     ///
-    /// It changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. It uses the number of
-    /// removals that this process has seen, because logs are replayed before the number of the tenant's life is known.
+    /// The key changes when the tenant is removed, so that a new tenant of the same name can push the same profile again. It uses the
+    /// number of removals that this process has seen, because logs are replayed before the number of the tenant's life is known.
     pub(crate) fn dedup_key(&self, tenant: &TenantId, service_name: &str, id: ProfileId) -> DedupKey {
         DedupKey::new(tenant, self.catalog.count_endings(tenant), service_name, id)
     }
@@ -137,7 +138,7 @@ impl Shared {
         self.log.journal()
     }
 
-    /// Returns the log if it must be flushed. Pushes are refused at `log.bytes-max`, so that starts at half of it.
+    /// Returns the open log if it is more than half full, which is when flushing starts. At `log.bytes-max`, pushes are refused.
     pub(crate) fn half_full_log(&self) -> Option<Arc<Journal>> {
         self.journal().ok().filter(|journal| journal.uncovered_bytes() > self.log_bytes_max / 2)
     }
@@ -150,7 +151,7 @@ impl Shared {
                 known.push(Arc::new(epoch));
             }
         }
-        self.clean_wanted.notify_one();
+        self.cleanup_requested.notify_one();
     }
 
     pub(crate) fn old_logs(&self) -> Vec<Arc<OldEpoch>> {
@@ -162,15 +163,16 @@ impl Shared {
         self.old_logs.lock().retain(|epoch| epoch.log_name() != log);
     }
 
-    /// Records that no other process adds rows to this log, and that the head has all its uncovered rows before marks are reviewed.
-    pub(crate) fn hold_log(&self, log: &str) {
-        self.held_logs.lock().insert(log.to_owned());
+    /// Records that this process is responsible for a log: no other process adds rows to it, and its uncommitted rows are in this head
+    /// before marks are reviewed.
+    pub(crate) fn claim_log(&self, log: &str) {
+        self.claimed_logs.lock().insert(log.to_owned());
     }
 
-    /// Whether this process can tell that the log has no uncovered rows of a tenant. The marks of a damaged log stay open, so that the
-    /// queries of its tenants get the warning.
+    /// Whether this process may close the marks of a log, because it can verify that the log has no uncommitted rows of a tenant. The marks
+    /// of a damaged log stay open, so that the queries of its tenants keep getting the warning.
     pub(crate) fn may_close_marks_of(&self, log: &str) -> bool {
-        self.held_logs.lock().contains(log) && !self.damaged_logs.lock().contains(log)
+        self.claimed_logs.lock().contains(log) && !self.damaged_logs.lock().contains(log)
     }
 
     /// Records the watermarks of a tenant's catalog.
@@ -183,7 +185,7 @@ impl Shared {
     }
 
     /// The highest segment of this log that blocks are known to cover.
-    pub(crate) fn known_covered(&self, log: &str) -> u64 {
+    pub(crate) fn known_covered_segment(&self, log: &str) -> u64 {
         self.covered.lock().get(log).copied().unwrap_or_default()
     }
 
@@ -201,7 +203,8 @@ impl Shared {
         self.damaged_logs.lock().iter().map(|log| format!("log {log}: damaged")).collect()
     }
 
-    /// Returns the tenant's head. On first use it loads the tenant's catalog, so that queries with older plans can be detected.
+    /// Returns the tenant's head. On first use it loads the tenant's catalog, so that queries planned with an older catalog version can be
+    /// refused.
     pub(crate) async fn open_tenant(&self, tenant: &TenantId) -> Result<Arc<TenantHead>, IngesterError> {
         if let Some(known) = self.head.tenant(tenant) {
             return Ok(known);
@@ -212,7 +215,7 @@ impl Shared {
     }
 
     /// Adopts the damaged logs found while recovering a peer, so that query results keep reporting them.
-    pub(crate) fn take_over_damage(&self, of: &Self) {
+    pub(crate) fn adopt_damaged_logs(&self, of: &Self) {
         let damaged = std::mem::take(&mut *of.damaged_logs.lock());
         self.damaged_logs.lock().extend(damaged.into_iter().take(DAMAGED_LOGS_MAX));
     }

@@ -1,8 +1,8 @@
 //! Answers queries for an unreachable ingester by reading its log in the bucket.
 //!
-//! Every acknowledged push is in a finished object. A listing made after the query arrived therefore shows all rows that the result must
-//! contain, whether the owner is dead, slow or suspended. The log is not sealed, and no blocks are committed. The rows stay in a
-//! separate *side head*, and the next query continues reading where the last one stopped.
+//! Every acknowledged push is in a complete object in the bucket. A listing made after the query arrived therefore shows all rows that the
+//! result must contain, whether the log's owner is dead, slow or suspended. The log is not sealed, and no blocks are committed. The rows
+//! are loaded into a separate *side head*, and the next query continues reading where the last one stopped.
 //!
 //! Meanwhile the owner may commit blocks and delete the segments that they cover, so rows above the query's watermarks may be missing from
 //! the log. To detect this, the catalog is read after the log. If its watermarks for this ingester differ from those of the query, the
@@ -24,28 +24,28 @@ use tracing::{info, warn};
 use crate::error::IngesterError;
 use crate::query;
 use crate::recovery::{is_covered, replay_segment};
-use crate::shared::Shared;
+use crate::shared::IngesterState;
 
 /// A side head is dropped when it has not been queried for this duration. A log that was too large is tried again after the same time.
 const IDLE: Duration = Duration::from_secs(60);
 
-/// The side heads, by the name of the unreachable ingester.
+/// The in-memory copies of the rows of unreachable ingesters (side heads), by ingester name.
 #[derive(Debug, Default)]
 pub(crate) struct SideHeads(Mutex<BTreeMap<String, SideHeadState>>);
 
 #[derive(Debug)]
 enum SideHeadState {
     Head(Arc<SideHead>),
-    /// The log did not fit into memory at this time.
+    /// The log did not fit into memory. The value is the monotonic time of that attempt.
     TooLarge(Duration),
 }
 
 #[derive(Debug)]
 struct SideHead {
-    shared: Arc<Shared>,
+    shared: Arc<IngesterState>,
     /// The number of passes over the log that have started.
     passes_started: AtomicU64,
-    /// Only one query reads the log at a time. The others wait and use its result.
+    /// How far the log has been read. The lock lets only one query read the log at a time; other queries wait and use its result.
     progress: tokio::sync::Mutex<ReadProgress>,
     queried_at: Mutex<Duration>,
 }
@@ -58,15 +58,15 @@ struct ReadProgress {
     read: BTreeMap<String, u64>,
     /// Logs that already had a successor when they were read to the end. They cannot grow any more.
     finished_logs: BTreeSet<String>,
-    /// The log does not fit into memory.
+    /// Whether reading stopped because the log does not fit into memory.
     is_too_large: bool,
 }
 
 impl SideHeads {
     /// The memory of all side heads, in bytes.
-    fn held(&self) -> u64 {
+    fn used_bytes(&self) -> u64 {
         let held = |side: &SideHeadState| match side {
-            SideHeadState::Head(side) => side.shared.head.memory.held(),
+            SideHeadState::Head(side) => side.shared.head.memory.used_bytes(),
             SideHeadState::TooLarge(_) => 0,
         };
         self.0.lock().values().map(held).sum()
@@ -87,11 +87,11 @@ impl SideHeads {
         &self,
         missing: &str,
         now: Duration,
-        open: impl FnOnce() -> Arc<Shared>,
+        open: impl FnOnce() -> Arc<IngesterState>,
     ) -> Result<Arc<SideHead>, IngesterError> {
         let mut heads = self.0.lock();
         let side = heads.entry(missing.to_owned()).or_insert_with(|| {
-            info!(ingester = missing, "answers for another ingester from its log");
+            info!(ingester = missing, "answering queries for an unreachable ingester from its write-ahead log");
             let shared = open();
             let passes_started = AtomicU64::new(0);
             let progress = tokio::sync::Mutex::default();
@@ -109,11 +109,11 @@ impl SideHeads {
     /// Answers a query for the ingester `missing`. `open` creates an empty head, whose memory limit applies to all side heads together.
     pub(crate) async fn query(
         &self,
-        own: &Shared,
+        own: &IngesterState,
         logs: &Arc<dyn LogStore>,
         missing: &str,
         request: IngesterQuery,
-        open: impl FnOnce() -> Arc<Shared>,
+        open: impl FnOnce() -> Arc<IngesterState>,
     ) -> Result<PartialAnswer, StatusError> {
         let to_status = |error: IngesterError| StatusError::from_coded(&error);
         let side = self.get_or_create(missing, own.clock.monotonic(), open).map_err(to_status)?;
@@ -130,8 +130,8 @@ impl SideHeads {
         query::answer(own, &side.shared.head, request).await
     }
 
-    /// Reads the log until the head has all rows that it held at the time of the call. Returns `false` if the head has rows of a deleted
-    /// log. The catalog may have dropped that log's watermark, so those rows would count twice.
+    /// Reads the log until the side head has all rows that the log held at the time of the call. Returns `false` if the side head has rows
+    /// of a deleted log. The catalog may have dropped that log's watermark, so those rows would be counted twice.
     async fn catch_up(&self, side: &SideHead, logs: &Arc<dyn LogStore>, missing: &str) -> Result<bool, IngesterError> {
         // Read the counter before waiting for the lock, to recognise a pass that begins while this call waits.
         let passes_started = side.passes_started.load(Ordering::Acquire);
@@ -183,11 +183,11 @@ impl SideHeads {
                     if is_covered(&side.shared, &log, seq).await? => {}
                 Err(error) => return Err(error.into()),
             }
-            if self.held() > side.shared.head.memory.max() {
+            if self.used_bytes() > side.shared.head.memory.max() {
                 progress.is_too_large = true;
                 warn!(
                     ingester = missing,
-                    "the log of another ingester is too large to answer from: queries wait for its recovery"
+                    "the write-ahead log of an unreachable ingester is too large to load: its recent profiles cannot be queried until it restarts or its log is recovered"
                 );
                 self.0.lock().insert(missing.to_owned(), SideHeadState::TooLarge(side.shared.clock.monotonic()));
                 return Err(IngesterError::LogTooLarge { ingester: missing.to_owned() });
@@ -198,9 +198,10 @@ impl SideHeads {
 }
 
 /// Fails unless the query's watermarks for the logs of `missing` are still current.
-async fn check_watermarks(own: &Shared, missing: &str, request: &IngesterQuery) -> Result<(), IngesterError> {
+async fn check_watermarks(own: &IngesterState, missing: &str, request: &IngesterQuery) -> Result<(), IngesterError> {
     let tenant: &TenantId = &request.tenant;
-    // Load with a listing, because a chain of commits with a lost version looks current. It would hide blocks whose segments are deleted.
+    // Load the catalog with a listing. If a commit was lost, a normal load would stop before it and miss blocks whose log segments are
+    // already deleted.
     let state = own.catalog.load_listed(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {

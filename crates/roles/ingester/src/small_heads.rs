@@ -1,7 +1,8 @@
-//! Lets small heads wait beyond `ingester.flush-interval`, because a block costs nine requests however few rows it has.
+//! Postpones the flush of small heads beyond `ingester.flush-interval`, because writing a block costs nine requests however few rows it
+//! has.
 //!
-//! A waiting head keeps every later segment of the log from being deleted. A restart replays these segments, and so does an ingester that
-//! answers for this one. The wait therefore ends when the log is too long, in bytes or in segments.
+//! A waiting head prevents the deletion of every later segment of the log. Those segments must be replayed after a restart, and by any
+//! ingester that answers queries for this one. The wait therefore ends when the log is too long, in bytes or in segments.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,16 +12,16 @@ use flamelake_journal::Journal;
 use crate::config::IngesterConfig;
 use crate::head::TenantHead;
 
-/// A head with fewer bytes of rows is small.
+/// A tenant's head counts as small if its rows take fewer bytes than this.
 const SMALL_BYTES: u64 = 4 << 20;
-/// The wait if `ingester.small-flush-interval` is 0.
+/// How long a small head may wait for its flush if `ingester.small-flush-interval` is 0.
 const DEFAULT_INTERVAL: Duration = Duration::from_secs(4 * 3600);
-/// Maximum number of segments that a waiting head may keep. With four segments a second, they take about two hours.
+/// Maximum number of log segments whose deletion a waiting head may prevent. At four segments a second, this is about two hours.
 const SEGMENTS_MAX: u64 = 30_000;
-/// A waiting head may keep `1 / LOG_SHARE` of `log.bytes-max`.
+/// A waiting head may prevent the deletion of at most `1 / LOG_SHARE` of `log.bytes-max`.
 const LOG_SHARE: u64 = 8;
-/// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head's memory. That is half of what another ingester can hold when it
-/// answers for this one (`side_heads.rs`).
+/// The rows of all waiting heads may use `1 / MEMORY_SHARE` of the head's memory. That is half of what another ingester can load when it
+/// answers queries for this ingester (`side_heads.rs`).
 const MEMORY_SHARE: u64 = 8;
 
 const DAY: Duration = Duration::from_secs(24 * 3600);
@@ -29,14 +30,16 @@ const DAY_ENDS_AFTER: Duration = Duration::from_secs(5 * 60);
 /// For this time after a tenant's pushes have moved between ingesters, a push may be a retry of one that the other ingester has stored.
 const REPEATED_WITHIN: Duration = Duration::from_secs(10 * 60);
 
-/// Shortens the wait so that it ends with the day. Otherwise the compactor would merge that day twice.
-pub(crate) fn within_the_day(interval: Duration, now_ns: i64) -> Duration {
+/// Shortens the wait of small heads, so that they are flushed shortly after midnight UTC. Otherwise their late blocks would make the
+/// compactor merge the previous day twice.
+pub(crate) fn limit_to_current_day(interval: Duration, now_ns: i64) -> Duration {
     let now = Duration::from_nanos(now_ns.unsigned_abs()).saturating_sub(DAY_ENDS_AFTER);
     interval.min(Duration::from_secs(now.as_secs() % DAY.as_secs()))
 }
 
-/// Whether rows that have arrived since the monotonic time `opened_at` may be on another ingester too. Only a merge removes such copies.
-pub(crate) fn may_hold_copies(head: &TenantHead, opened_at: Duration) -> bool {
+/// Whether rows that have arrived since the monotonic time `opened_at` may also be stored on another ingester. Only a merge of blocks
+/// removes such duplicates, so these rows should be flushed soon.
+pub(crate) fn may_hold_duplicates(head: &TenantHead, opened_at: Duration) -> bool {
     head.mark.state.lock().moved_at.is_some_and(|at| at + REPEATED_WITHIN >= opened_at)
 }
 
@@ -53,16 +56,16 @@ pub(crate) fn small_flush_interval(config: &IngesterConfig, has_local_log: bool)
 
 /// The budget of log length and memory that decides which small heads may keep waiting, during one round of flushes.
 #[derive(Debug)]
-pub(crate) struct WaitingRoom {
+pub(crate) struct DeferralBudget {
     interval: Duration,
     /// The name of the open log.
     log: String,
-    /// Rows in earlier segments of the open log may not wait.
+    /// A head may wait only if all its rows are in this segment of the open log or in later ones.
     first_seq: u64,
     free_bytes: u64,
 }
 
-impl WaitingRoom {
+impl DeferralBudget {
     pub(crate) fn measure(journal: &Journal, interval: Duration, log_bytes_max: u64, head_bytes_max: u64) -> Self {
         let log = journal.log_name();
         let too_old = journal.oldest_segments(log_bytes_max / LOG_SHARE);
@@ -74,7 +77,7 @@ impl WaitingRoom {
     pub(crate) fn admit(&mut self, head: &TenantHead, rows_bytes: u64, age: Duration) -> bool {
         let may_wait = age < self.interval
             && rows_bytes < SMALL_BYTES.min(self.free_bytes)
-            && head.first_deferrable(&self.log).is_some_and(|first| first >= self.first_seq);
+            && head.first_deferrable_segment(&self.log).is_some_and(|first| first >= self.first_seq);
         if may_wait {
             self.free_bytes -= rows_bytes;
         }
@@ -111,7 +114,8 @@ mod tests {
 
     #[test]
     fn no_head_waits_across_the_end_of_a_day() {
-        let minutes = |of_day: i64| within_the_day(DEFAULT_INTERVAL, (1440 + of_day) * 60_000_000_000).as_secs() / 60;
+        let minutes =
+            |of_day: i64| limit_to_current_day(DEFAULT_INTERVAL, (1440 + of_day) * 60_000_000_000).as_secs() / 60;
         assert_eq!([4, 5, 65, 600].map(minutes), [240, 0, 60, 240]);
     }
 

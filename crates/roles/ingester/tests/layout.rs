@@ -1,5 +1,5 @@
-//! Tests promises P2 and P8. Random flushes, restarts and retries spread the same profiles over head and blocks in different ways. Every
-//! result must equal a plain sum of what was pushed.
+//! Tests that each profile is counted once, wherever it is stored (promises P2 and P8). Random flushes, restarts and retries spread the
+//! same profiles over head and blocks in different ways. Every result must equal a plain sum of what was pushed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -83,7 +83,7 @@ impl World {
                 Err(error) => panic!("{error}"),
             }
         }
-        panic!("the stopped ingester never let go of its log");
+        panic!("the stopped ingester never released the lock on its log");
     }
 
     async fn restart(&mut self) {
@@ -177,7 +177,7 @@ fn selection() -> Selection {
 async fn check(world: &World, pushed: &[Frame]) {
     let mut tree = Tree::default();
     for part in world.query_all(&PartialQuery::Tree { selection: selection(), filter: SampleFilter::default() }).await {
-        let PartialResult::Tree(part) = part else { panic!("a tree") };
+        let PartialResult::Tree(part) = part else { panic!("expected a tree") };
         tree.merge(&part);
     }
     let mut want = Tree::default();
@@ -197,7 +197,7 @@ async fn check(world: &World, pushed: &[Frame]) {
     });
     let mut sum = 0;
     for part in world.query_all(&query).await {
-        let PartialResult::TimeSeries(series) = part else { panic!("a time series") };
+        let PartialResult::TimeSeries(series) = part else { panic!("expected a time series") };
         sum += series.iter().flat_map(|series| &series.points).map(|point| point.sum).sum::<i64>();
     }
     assert_eq!(sum, want.total());
@@ -215,7 +215,7 @@ async fn check_functions(world: &World, want: &Tree) {
     });
     let mut all = FunctionSeries::default();
     for part in world.query_all(&query).await {
-        let PartialResult::FunctionSeries(part) = part else { panic!("functions") };
+        let PartialResult::FunctionSeries(part) = part else { panic!("expected function series") };
         all.merge(part);
     }
     let mut functions: BTreeMap<String, (i64, i64)> = BTreeMap::new();

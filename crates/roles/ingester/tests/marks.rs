@@ -1,4 +1,5 @@
-//! Tests the rule of open marks: a log with acknowledged rows above its watermark has a mark, and other marks are closed in time.
+//! Tests the invariant of catalog marks: a log with acknowledged rows above its watermark has an open mark, and unneeded marks are closed
+//! in time.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
@@ -49,18 +50,18 @@ impl Cluster {
         let faults = Faults::default();
         let store = FaultyStore::new(Arc::new(InMemory::new()), faults.clone());
         let bucket = Bucket::from_store(Arc::new(store), RetryPolicy::once(), BucketDeps::default());
-        // Small heads are flushed early when a day ends, so the clock starts in the next morning.
+        // Small heads are flushed early when a day ends, so the clock starts at 01:00 UTC of the next day.
         let hour_ns = 3_600_000_000_000;
         let morning_ns = (SystemClock::shared().unix_nanos() / (24 * hour_ns) * 24 + 25) * hour_ns;
         Self { bucket, faults, clock: FakeClock::at_unix_nanos(morning_ns) }
     }
 
-    /// A process that reads catalogs, without anything in its cache.
+    /// Creates a catalog store with an empty cache, as a new process would have.
     fn catalog(&self, clock: SharedClock) -> CatalogStore {
         CatalogStore::new(self.bucket.clone(), clock, CatalogConfig::default(), &Registry::new())
     }
 
-    /// The log runs on the system's clock, so that pushes finish while the time of flushes and marks stands still.
+    /// Starts an ingester. Its log uses the system clock, so that pushes complete while the fake clock for flushes and marks is stopped.
     async fn start(&self, name: &str, needs_marks: bool) -> Ingester {
         let registry = Registry::new();
         let journal = JournalConfig {
@@ -85,7 +86,7 @@ impl Cluster {
         self.catalog(SystemClock::shared()).load(&tenant()).await.unwrap()
     }
 
-    /// The ingester of each mark, or `*` for lost marks.
+    /// Returns the ingester name of each open mark, or `*` for the mark that a catalog repair creates.
     async fn marks(&self) -> Vec<String> {
         self.state().await.marks.iter().map(|mark| mark.ingester().unwrap_or("*").to_owned()).collect()
     }

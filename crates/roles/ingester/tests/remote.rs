@@ -102,7 +102,7 @@ async fn a_remote_ingester_is_as_good_as_a_local_one() {
 }
 
 #[tokio::test]
-async fn whoever_is_not_there_is_unavailable() {
+async fn an_unreachable_ingester_is_unavailable() {
     let address = std::net::SocketAddr::from(([127, 0, 0, 1], free_port()));
     let error = remote(address, PeerConfig::default()).query(query_request()).await.unwrap_err();
     assert_eq!(error.code, ErrorCode::Unavailable, "{error}");
@@ -167,7 +167,9 @@ async fn until(count: &AtomicUsize, wanted: usize) {
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
     };
-    tokio::time::timeout(Duration::from_secs(20), reached).await.expect("it never came so far");
+    tokio::time::timeout(Duration::from_secs(20), reached)
+        .await
+        .expect("the counter did not reach the expected value in time");
 }
 
 #[tokio::test]

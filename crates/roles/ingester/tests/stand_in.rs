@@ -1,5 +1,5 @@
-//! Tests that one ingester can answer for another from its log, while the other is dead, alive, flushing or restarted. Every row above the
-//! watermarks must count once.
+//! Tests that one ingester can answer queries from the log of another, whether that ingester is dead, alive, flushing or restarted. Every
+//! row above the watermarks must be counted once.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
@@ -77,7 +77,7 @@ impl Process {
 
     async fn query_for_peer(&self, missing: &str, request: IngesterQuery) -> Result<String, StatusError> {
         let answer = self.ingester.query_for(missing, request).await?;
-        let PartialResult::Strings(found) = answer.result else { panic!("strings") };
+        let PartialResult::Strings(found) = answer.result else { panic!("expected strings") };
         Ok(found.into_iter().collect::<Vec<_>>().join(" "))
     }
 }
@@ -111,14 +111,14 @@ async fn answers_for_the_living_and_the_dead() {
         assert_eq!(stand_in.query_for_peer("one", stand_in.plan().await).await.unwrap(), "c d");
     }
     drop(one);
-    // One ingester recovers the log while the other still has its rows in a side head.
+    // A third ingester recovers the log while the second still has its rows in a side head.
     three.ingester.recover_peer("one").await.unwrap();
     assert_eq!(two.query_for_peer("one", two.plan().await).await.unwrap(), "");
     assert_eq!(two.catalog.load(&tenant()).await.unwrap().blocks.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_questions_at_once_read_the_log_together() {
+async fn concurrent_queries_read_the_log_together() {
     let bucket = Bucket::in_memory();
     let one = Process::in_bucket("one", &bucket).await;
     let two = Process::in_bucket("two", &bucket).await;
@@ -136,7 +136,7 @@ async fn many_questions_at_once_read_the_log_together() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn who_cannot_answer_says_so() {
+async fn an_ingester_that_cannot_answer_returns_an_error() {
     let bucket = Bucket::in_memory();
     let one = Process::in_bucket("one", &bucket).await;
     for number in 0..50 {
@@ -194,7 +194,7 @@ async fn a_lost_commit_neither_hides_rows_nor_looks_like_a_damaged_log() {
             // A put that timed out arrives after all. The deleted segments are now a gap in the middle of the log.
             bucket.put(&segment, bytes).await.unwrap();
         }
-        // The stand-in has read version 1 of 3. Without version 2, only a listing finds the newer blocks.
+        // The answering ingester has read catalog version 1 of 3. Without version 2, only a listing finds the newer blocks.
         bucket.delete(&bucket.list("tenants/t/catalog/").await.unwrap()[1].key).await.unwrap();
 
         let error = two.query_for_peer("one", before).await.unwrap_err();

@@ -12,14 +12,14 @@ use prometheus::Registry;
 
 use super::*;
 use crate::append::append;
-use crate::keep_log::keep_open;
+use crate::keep_log::open_and_maintain;
 use crate::metrics::Metrics;
 use crate::{IngesterConfig, IngesterDeps, NoRing};
 
 const GIB: u64 = 1 << 30;
 
 struct World {
-    shared: Arc<Shared>,
+    shared: Arc<IngesterState>,
     clock: FakeClock,
     pushes: u128,
 }
@@ -28,7 +28,7 @@ impl World {
     async fn new(head_bytes_max: u64, log_bytes_max: u64) -> Self {
         let bucket = Bucket::in_memory();
         let registry = Registry::new();
-        // This is 00:06 in UTC, just after the day of small heads has begun.
+        // The clock starts at 00:06 UTC, just after the daily cut-off at which all small heads are flushed.
         let clock = FakeClock::at_unix_nanos(1_700_006_760_000_000_000);
         let journal = JournalConfig {
             url: "bucket".to_owned(),
@@ -47,8 +47,9 @@ impl World {
             clock: clock.shared(),
             registry,
         };
-        let shared = Arc::new(Shared::new(IngesterConfig::default(), head_bytes_max, log_bytes_max, &deps, metrics));
-        drop(keep_open(&shared, deps.logs, "one", journal, deps.registrar).await.unwrap());
+        let shared =
+            Arc::new(IngesterState::new(IngesterConfig::default(), head_bytes_max, log_bytes_max, &deps, metrics));
+        drop(open_and_maintain(&shared, deps.logs, "one", journal, deps.registrar).await.unwrap());
         Self { shared, clock, pushes: 0 }
     }
 
@@ -73,7 +74,7 @@ impl World {
     }
 
     fn is_round_wanted(&self) -> bool {
-        self.shared.flush_wanted.notified().now_or_never().is_some()
+        self.shared.flush_requested.notified().now_or_never().is_some()
     }
 }
 
@@ -88,9 +89,9 @@ async fn one_round_flushes_as_many_tenants_as_memory_requires() {
         world.push(&format!("t{tenants}"), 1).await;
         tenants += 1;
     }
-    assert!(world.is_round_wanted(), "a shortage does not wait for the next tick");
+    assert!(world.is_round_wanted(), "low memory must trigger a flush round at once");
     let left = world.round().await;
-    assert!(memory.held() <= memory.max() / 8 * 5, "{} bytes are held", memory.held());
+    assert!(memory.used_bytes() <= memory.max() / 8 * 5, "{} bytes are held", memory.used_bytes());
     assert!(!left.contains(&"wide".to_owned()), "the largest tenant goes first");
     assert!((tenants * 3 / 4..tenants - 5).contains(&left.len()), "{} of {tenants} are left", left.len());
     assert_eq!(world.round().await, left);
@@ -129,7 +130,7 @@ async fn many_due_tenants_take_several_rounds_without_a_pause() {
     assert!(!world.is_round_wanted());
 }
 
-/// Gives the tenants their first block, which never waits.
+/// Pushes and flushes once for each tenant, because the first flush of a tenant is never postponed.
 async fn flush_first_blocks(world: &mut World, tenants: &[&str]) {
     for tenant in tenants {
         world.push(tenant, 1).await;

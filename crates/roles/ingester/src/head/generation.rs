@@ -14,12 +14,13 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 
 use super::memory::SymbolAccount;
-use super::rows::{Chunk, NewProfile, SeriesHead};
+use super::rows::{Chunk, ProfileSamples, SeriesHead};
 
-/// Memory of a partition without its series and symbols. Half of it is the first allocation of each collection, and half is the
+/// Estimated memory of a partition without its series and symbols. Half is for the first allocation of each collection, and half for the
 /// metadata that a flush writes for the partition.
 pub(crate) const PARTITION_BYTES: u64 = 2048;
-/// Memory of a symbol table that the table does not report: the headers of its shared chunks, and its entry in the tenant's map.
+/// Estimated overhead of a symbol table beyond the size that it reports: the headers of its shared chunks, and its entry in the tenant's
+/// map.
 const TABLE_BYTES: u64 = 512;
 
 /// The symbol table of one service. It outlives generations, so that a recurring stack is interned only once. Its memory is counted until
@@ -63,7 +64,7 @@ impl PartitionSymbols {
     }
 }
 
-/// Returns a number that no other state of any partition in this process has.
+/// Returns a new revision number, which is unique among all partitions of this process.
 fn new_revision() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(0);
     NEXT.fetch_add(1, Ordering::Relaxed)
@@ -75,10 +76,10 @@ pub(crate) struct PartitionHead {
     pub(crate) service_name: Arc<str>,
     pub(crate) symbols: Arc<PartitionSymbols>,
     pub(crate) series: Vec<SeriesHead>,
-    /// Changes with each frame, so that cached sums of earlier rows are no longer found.
+    /// Changes with each appended frame. It is part of the cache key of sums, so outdated sums are never reused.
     pub(crate) revision: u64,
     by_labels: HashMap<Labels, u32, foldhash::fast::RandomState>,
-    /// Finds a known series without building its labels.
+    /// Maps fingerprints to series, so that a known series is found without building its labels.
     by_fingerprint: HashMap<u128, u32, foldhash::fast::RandomState>,
     /// Distinct values of `__profile_type__`.
     pub(crate) profile_types: BTreeSet<Arc<str>>,
@@ -88,15 +89,15 @@ pub(crate) struct PartitionHead {
 
 /// Buffers of [`PartitionHead::append`], reused from frame to frame.
 #[derive(Debug, Default)]
-pub(crate) struct Scratch {
+pub(crate) struct AppendBuffers {
     stacks: Vec<u32>,
     /// The stack id in the upper 32 bits and the sample index in the lower 32 bits, because one integer sorts faster than a pair.
     order: Vec<u64>,
     /// The entries of `order` whose value in the current column is not zero.
     kept: Vec<u64>,
-    /// For each sample type, whether no group has had a value so far.
+    /// For each sample type, whether all its values were zero in the groups processed so far.
     is_empty: Vec<bool>,
-    new: NewProfile,
+    new: ProfileSamples,
 }
 
 impl PartitionHead {
@@ -121,7 +122,7 @@ impl PartitionHead {
     }
 
     /// Appends all series of a frame. Returns the number of bytes by which rows and series grew.
-    pub(crate) fn append(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch) -> u64 {
+    pub(crate) fn append(&mut self, seq: u64, frame: &Frame, scratch: &mut AppendBuffers) -> u64 {
         self.revision = new_revision();
         scratch.stacks.clear();
         self.symbols.intern(frame, &mut scratch.stacks);
@@ -136,7 +137,7 @@ impl PartitionHead {
                 if scratch.gather(frame, column) {
                     scratch.is_empty[column] = false;
                     let fingerprint = series_fingerprint(frame, group, column);
-                    let at = self.series_of(fingerprint, || series_labels(frame, group, column), &mut growth);
+                    let at = self.find_or_add_series(fingerprint, || series_labels(frame, group, column), &mut growth);
                     growth += self.series[at as usize].append(seq, &scratch.new) as u64;
                 }
             }
@@ -147,26 +148,29 @@ impl PartitionHead {
         growth
     }
 
-    /// Appends a profile without samples for each sample type that has no value in any group (see [`empty_profile`]). It belongs to the
-    /// process, so it gets the labels that all groups share.
+    /// Appends a profile without samples for each sample type that has no value in any group (see [`empty_profile`]). Such a profile
+    /// describes the whole process, so it gets the labels that all groups share.
     #[cold]
-    fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut Scratch, growth: &mut u64) {
+    fn append_empty(&mut self, seq: u64, frame: &Frame, scratch: &mut AppendBuffers, growth: &mut u64) {
         let Some((first, others)) = frame.groups.split_first() else { return };
         let mut shared = first.clone();
         shared.labels.retain(|label| others.iter().all(|group| group.labels.contains(label)));
         scratch.new.clear();
         scratch.new.row = Some(profile_row(frame, 0));
         for column in (0..frame.sample_types.len()).filter(|column| scratch.is_empty[*column]) {
-            // The complement distinguishes the series from the one that has the same labels and samples.
+            // Invert the fingerprint, so that the series of empty profiles differs from the normal series with the same labels.
             let fingerprint = !series_fingerprint(frame, &shared, column);
-            let at =
-                self.series_of(fingerprint, || empty_profile::mark(&series_labels(frame, &shared, column)), growth);
+            let at = self.find_or_add_series(
+                fingerprint,
+                || empty_profile::mark(&series_labels(frame, &shared, column)),
+                growth,
+            );
             *growth += self.series[at as usize].append(seq, &scratch.new) as u64;
         }
     }
 
     /// Finds or adds a series. Its labels are built only if the fingerprint is new.
-    fn series_of(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut u64) -> u32 {
+    fn find_or_add_series(&mut self, fingerprint: u128, labels: impl FnOnce() -> Labels, growth: &mut u64) -> u32 {
         if let Some(at) = self.by_fingerprint.get(&fingerprint) {
             return *at;
         }
@@ -185,7 +189,7 @@ impl PartitionHead {
     }
 }
 
-impl Scratch {
+impl AppendBuffers {
     /// Sorts the samples of a group by their stack id in the partition.
     fn order_samples(&mut self, frame: &Frame, group: &Group) {
         self.order.clear();
@@ -226,7 +230,7 @@ impl Scratch {
     }
 }
 
-/// The row of one sample type of a frame. The chunk fills in its range of samples.
+/// Builds the profile row for one sample type of a frame. The range of samples is filled in later, by the chunk that stores the row.
 fn profile_row(frame: &Frame, total: i64) -> ProfileRow {
     let Frame { time_ns, id, duration_ns, period, .. } = *frame;
     ProfileRow { time_ns, id, duration_ns, period, total, samples_start: 0, samples_end: 0 }

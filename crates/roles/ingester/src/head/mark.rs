@@ -1,4 +1,5 @@
-//! What an ingester remembers about its open marks in one tenant's catalog. `marks` reads and writes them.
+//! An ingester's in-memory state for its marks in one tenant's catalog. A mark directs the tenant's queries to this ingester. The module
+//! `marks` opens and closes them.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,10 +7,10 @@ use std::time::Duration;
 use flamelake_catalog::OpenMark;
 use parking_lot::Mutex;
 
-/// The marks of one tenant.
+/// This ingester's mark state for one tenant, with its locks.
 #[derive(Debug, Default)]
 pub(crate) struct TenantMark {
-    /// Held while marks are opened or closed, so that their commits follow each other.
+    /// Held while marks are opened or closed, so that their commits do not overlap.
     pub(crate) turn: tokio::sync::Mutex<()>,
     pub(crate) state: Mutex<MarkState>,
 }
@@ -17,15 +18,15 @@ pub(crate) struct TenantMark {
 /// The state behind the lock of a [`TenantMark`]. Times are on the monotonic clock.
 #[derive(Debug, Default)]
 pub(crate) struct MarkState {
-    /// A committed mark that this process has not begun to close. Pushes to its log need no other.
+    /// A committed mark that this process has not begun to close. Pushes to this mark's log do not have to open a new mark.
     pub(crate) current: Option<OpenMark>,
-    /// The number of pushes that are under way.
+    /// The number of pushes in progress.
     pub(crate) pushes: usize,
     pub(crate) pushed_at: Option<Duration>,
-    /// When to compare the marks with the head. `None` if the catalog has no marks that this process may close.
+    /// When to check next which marks must be opened or closed. `None` if the catalog has no marks that this process may close.
     pub(crate) review_at: Option<Duration>,
     /// The marks of other ingesters, as the catalog last showed them.
-    pub(crate) of_others: BTreeSet<OpenMark>,
+    pub(crate) other_marks: BTreeSet<OpenMark>,
     /// When this process last found that the tenant's pushes had moved to or from another ingester.
     pub(crate) moved_at: Option<Duration>,
 }

@@ -25,7 +25,7 @@ impl MemoryAccount {
     pub(crate) fn reserve(self: &Arc<Self>, bytes: u64) -> Result<Reservation, IngesterError> {
         let reserved = self.reserved.fetch_add(bytes, Ordering::Relaxed) + bytes;
         let reservation = Reservation { account: Arc::clone(self), bytes };
-        let held = self.held() + reserved;
+        let held = self.used_bytes() + reserved;
         if held > self.max { Err(IngesterError::HeadFull { held, max: self.max }) } else { Ok(reservation) }
     }
 
@@ -38,7 +38,7 @@ impl MemoryAccount {
     }
 
     /// Bytes of rows and symbols, retained ones included.
-    pub(crate) fn held(&self) -> u64 {
+    pub(crate) fn used_bytes(&self) -> u64 {
         self.held.load(Ordering::Relaxed)
     }
 
@@ -49,22 +49,22 @@ impl MemoryAccount {
 
     /// Whether more than three quarters of the limit are in use. The ingester then drops retained rows and flushes early.
     pub(crate) fn is_near_full(&self) -> bool {
-        self.held() + self.reserved.load(Ordering::Relaxed) > self.near_full_bytes()
+        self.used_bytes() + self.reserved.load(Ordering::Relaxed) > self.near_full_bytes()
     }
 
-    /// The use above which the head is [nearly full](Self::is_near_full).
+    /// Returns the memory usage in bytes above which the head is [nearly full](Self::is_near_full).
     pub(crate) fn near_full_bytes(&self) -> u64 {
         self.max / 4 * 3
     }
 
-    /// The bytes that flushes should release when memory is short. They aim at five eighths of the limit, so that the next push does not
-    /// cause another shortage. If reservations cause the shortage, the result is at least 1.
-    pub(crate) fn excess(&self) -> u64 {
-        self.held().saturating_sub(self.max / 8 * 5).max(u64::from(self.is_near_full()))
+    /// Returns how many bytes flushes should release when memory is low. The target is five eighths of the limit, so that the next push
+    /// does not cause another shortage. If reservations cause the shortage, the result is at least 1.
+    pub(crate) fn excess_bytes(&self) -> u64 {
+        self.used_bytes().saturating_sub(self.max / 8 * 5).max(u64::from(self.is_near_full()))
     }
 }
 
-/// The memory of one tenant's symbol tables. It also counts as held by the whole head.
+/// Tracks the memory of one tenant's symbol tables. Changes are also applied to the memory account of the whole head.
 #[derive(Debug)]
 pub(crate) struct SymbolAccount {
     bytes: AtomicU64,
@@ -105,8 +105,8 @@ impl Drop for Reservation {
     }
 }
 
-/// The limit if none has been configured: a quarter of the memory available to this process, and at least 64 MiB.
-pub(crate) fn default_max() -> u64 {
+/// Returns the default memory limit of the head: a quarter of the memory available to this process, and at least 64 MiB.
+pub(crate) fn default_bytes_max() -> u64 {
     const UNKNOWN_BYTES: u64 = 4 << 30;
     (flamelake_runtime::memory::available_bytes().unwrap_or(UNKNOWN_BYTES) / 4).max(64 << 20)
 }
@@ -124,6 +124,6 @@ mod tests {
         drop(first);
         assert!(account.reserve(50).is_ok());
         account.shrink(80);
-        assert_eq!(account.held(), 0);
+        assert_eq!(account.used_bytes(), 0);
     }
 }

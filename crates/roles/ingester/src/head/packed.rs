@@ -1,16 +1,16 @@
 //! Packs the stacks and values of a profile into about a third of their size, so that the head holds more profiles.
 //!
-//! The bytes are varints: the greatest common divisor of the values, and then for each sample the distance to the stack before it and the
-//! value in that unit. The values of a CPU profile are small multiples of its period.
+//! The bytes are varints. The first is the greatest common divisor of the values. Then each sample has the difference from the previous
+//! stack id, and its value divided by that divisor. This works well because the values of a CPU profile are small multiples of its period.
 
 use flamelake_model::common_divisor;
 use flamelake_pprof::VarintWriter;
 use flamelake_pprof::reader::Reader;
 
-/// Appends the samples. They take least room if the stacks are sorted.
+/// Encodes the samples and appends them to `out`. The encoding is smallest if the stack ids are sorted.
 pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     let unit = common_divisor(values.iter().copied());
-    // Most samples need no division.
+    // Avoid the slow division in the two most common cases.
     let in_units = |value: i64| match value {
         _ if unit == 1 => value,
         _ if value == unit => 1,
@@ -27,7 +27,7 @@ pub(super) fn pack(stacks: &[u32], values: &[i64], out: &mut Vec<u8>) {
     });
 }
 
-/// Appends the samples that one call of [`pack`] has written.
+/// Decodes the bytes that one call of [`pack`] has written, and appends the samples to `stacks` and `values`.
 pub(super) fn unpack(bytes: &[u8], stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
     let mut bytes = Reader::new(bytes);
     let unit = bytes.varint().unwrap_or(1) as i64;

@@ -9,34 +9,35 @@ use flamelake_model::rows::ProfileRow;
 
 use super::packed::{pack, unpack};
 
-/// A full chunk is never modified, so the first write after a snapshot copies at most this many samples.
+/// Maximum number of samples per chunk. A full chunk is never modified, so the first write after a snapshot copies at most this many
+/// samples.
 const CHUNK_SAMPLES: usize = 4096;
 const CHUNK_PROFILES: usize = 256;
-/// Few samples take more than this when they are packed.
+/// The bytes to reserve per sample before packing. Few samples need more.
 const PACKED_SAMPLE_BYTES: usize = 6;
-/// Memory of an empty chunk, with its reference counts and its place in the list of its series.
+/// Memory of an empty chunk, including its reference counts and its entry in the series' list of chunks.
 const CHUNK_BYTES: usize = size_of::<Chunk>() + 48;
 
 /// Consecutive profiles of a series, in order of arrival.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Chunk {
-    /// Their sample ranges index `spans` and `traces`.
+    /// The profile rows. Their sample ranges are indexes into `spans` and `traces`.
     pub(crate) profiles: Vec<ProfileRow>,
     /// The log segment of each profile.
     pub(crate) seqs: Vec<u64>,
-    /// The stacks and values of all profiles, and where those of each one end.
+    /// The packed stacks and values of all profiles. `packed_ends` has the end offset of each profile's bytes.
     packed: Vec<u8>,
     packed_ends: Vec<usize>,
-    /// Empty, or one for each sample.
+    /// The span id of each sample. Empty if no profile of the chunk has span ids.
     pub(crate) spans: Vec<u64>,
-    /// Empty, or one for each sample.
+    /// The trace id of each sample. Empty if no profile of the chunk has trace ids.
     pub(crate) traces: Vec<[u8; 16]>,
 }
 
 /// The samples that one profile adds to one series, sorted by stack id.
 #[derive(Debug, Default)]
-pub(crate) struct NewProfile {
-    /// The chunk fills in the sample range.
+pub(crate) struct ProfileSamples {
+    /// The profile's row. Its sample range is filled in when it is appended to a chunk.
     pub(crate) row: Option<ProfileRow>,
     pub(crate) stacks: Vec<u32>,
     pub(crate) values: Vec<i64>,
@@ -44,7 +45,7 @@ pub(crate) struct NewProfile {
     pub(crate) traces: Vec<[u8; 16]>,
 }
 
-impl NewProfile {
+impl ProfileSamples {
     pub(crate) fn clear(&mut self) {
         self.row = None;
         self.stacks.clear();
@@ -55,7 +56,7 @@ impl NewProfile {
 }
 
 impl Chunk {
-    /// Appends the samples of one profile to both columns.
+    /// Decodes the samples of one profile, and appends them to `stacks` and `values`.
     pub(crate) fn unpack(&self, profile: usize, stacks: &mut Vec<u32>, values: &mut Vec<i64>) {
         let start = profile.checked_sub(1).map_or(0, |before| self.packed_ends[before]);
         unpack(&self.packed[start..self.packed_ends[profile]], stacks, values);
@@ -70,13 +71,13 @@ impl Chunk {
         self.profiles.len() < CHUNK_PROFILES && (held == 0 || held + samples <= CHUNK_SAMPLES)
     }
 
-    fn append(&mut self, seq: u64, mut row: ProfileRow, new: &NewProfile) {
+    fn append(&mut self, seq: u64, mut row: ProfileRow, new: &ProfileSamples) {
         let held = self.sample_count();
         row.samples_start = held as u32;
         row.samples_end = row.samples_start + new.stacks.len() as u32;
         pad(&mut self.spans, held, &new.spans, new.stacks.len());
         pad(&mut self.traces, held, &new.traces, new.stacks.len());
-        // A chunk is small, so copying it for each profile costs less than the room that doubling would leave unused.
+        // Grow the buffer exactly. A chunk is small, so reallocating for each profile is cheaper than the memory that doubling would waste.
         self.packed.reserve_exact(PACKED_SAMPLE_BYTES * (new.stacks.len() + 1));
         pack(&new.stacks, &new.values, &mut self.packed);
         self.packed.shrink_to_fit();
@@ -118,7 +119,7 @@ impl SeriesHead {
     }
 
     /// Appends a profile. Returns the number of bytes by which the series grew.
-    pub(crate) fn append(&mut self, seq: u64, new: &NewProfile) -> usize {
+    pub(crate) fn append(&mut self, seq: u64, new: &ProfileSamples) -> usize {
         let Some(row) = new.row else { return 0 };
         self.min_time_ns = self.min_time_ns.min(row.time_ns);
         self.max_time_ns = self.max_time_ns.max(row.time_ns);
@@ -126,7 +127,7 @@ impl SeriesHead {
         if is_full {
             self.chunks.push(Arc::default());
         }
-        let chunk = Arc::make_mut(self.chunks.last_mut().expect("pushed above if there was none"));
+        let chunk = Arc::make_mut(self.chunks.last_mut().expect("a chunk was pushed above if the list was empty"));
         let before = chunk.bytes();
         chunk.append(seq, row, new);
         chunk.bytes() - before + if is_full { CHUNK_BYTES } else { 0 }

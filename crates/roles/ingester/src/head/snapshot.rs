@@ -30,8 +30,8 @@ struct SnapshotPartition {
 }
 
 impl TenantHead {
-    /// Takes a snapshot of the rows above `through(log)`, from the partitions that overlap the time range `rows`. Returns `None` if some of
-    /// them are no longer in memory.
+    /// Takes a snapshot of the rows above the watermark `through(log)` of each log, from the partitions that overlap the time range `rows`.
+    /// Returns `None` if some of those rows are no longer in memory.
     pub(crate) fn snapshot(
         &self,
         catalog_version: u64,
@@ -89,13 +89,13 @@ fn info(partition: &PartitionHead, part: u32, above: u64) -> PartitionInfo {
 }
 
 impl HeadSnapshot {
-    /// The snapshot for a tenant that this ingester has never seen.
+    /// Returns a snapshot without rows, for a tenant that this ingester has never seen.
     pub(crate) fn empty() -> Self {
         Self { partitions: Vec::new() }
     }
 
     fn partition(&self, part: u32) -> Result<&SnapshotPartition, SourceError> {
-        self.partitions.get(part as usize).ok_or_else(|| StatusError::internal("no such partition in the head").into())
+        self.partitions.get(part as usize).ok_or_else(|| StatusError::internal("internal error: the query refers to a partition that is not in the ingester's memory; please report this").into())
     }
 }
 
@@ -136,7 +136,7 @@ impl ProfileSource for HeadSnapshot {
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError> {
         let partition = self.partition(part)?;
-        let mut unpacked = Unpacked::default();
+        let mut unpacked = UnpackBuffers::default();
         let mut since_pause = 0;
         for one in series.chunks(1) {
             partition.runs(one, from, to, |series, chunk, run| {
@@ -197,21 +197,21 @@ impl SnapshotPartition {
     }
 }
 
-/// The buffers of a batch.
+/// Reusable buffers for the decoded samples of a batch.
 #[derive(Default)]
-struct Unpacked {
+struct UnpackBuffers {
     rows: Vec<ProfileRow>,
     stacks: Vec<u32>,
     values: Vec<i64>,
 }
 
-/// Turns a run into a batch whose sample ranges are relative to the first sample of the run.
+/// Decodes a run of adjacent profiles into a batch. The batch's sample ranges are relative to the first sample of the run.
 fn batch<'a>(
     series: u32,
     chunk: &'a Chunk,
     run: std::ops::Range<usize>,
     columns: SampleColumns,
-    Unpacked { rows, stacks, values }: &'a mut Unpacked,
+    UnpackBuffers { rows, stacks, values }: &'a mut UnpackBuffers,
 ) -> SampleBatch<'a> {
     stacks.clear();
     values.clear();

@@ -9,7 +9,7 @@ use flamelake_pprof::frame::Frame;
 use flamelake_query_engine::ProfileSource;
 use flamelake_testkit::FrameBuilder;
 
-use super::generation::Scratch;
+use super::generation::AppendBuffers;
 use super::memory::MemoryAccount;
 use super::{Arc, Head, TenantHead};
 
@@ -27,7 +27,7 @@ fn frame(service: &str, number: u128) -> Frame {
 }
 
 fn apply(head: &Head, tenant: &TenantHead, seq: u64, frames: &[Frame]) {
-    tenant.apply(head, LOG, seq, frames, Duration::ZERO, &mut Scratch::default());
+    tenant.apply(head, LOG, seq, frames, Duration::ZERO, &mut AppendBuffers::default());
 }
 
 /// A panic while rows are applied must neither lose rows that were acknowledged earlier nor allow their log to be deleted (promise P1).
@@ -39,8 +39,8 @@ fn a_panic_amid_a_segment_leaves_earlier_rows_and_keeps_the_log() {
     poisoned.stack_locations[0] = 1_000;
     catch_unwind(AssertUnwindSafe(|| apply(&head, &tenant, 3, &[poisoned]))).unwrap_err();
 
-    assert_eq!(tenant.first_uncovered(LOG), Some(2));
-    let cut = tenant.cut();
+    assert_eq!(tenant.first_uncovered_segment(LOG), Some(2));
+    let cut = tenant.close_generations();
     assert_eq!(cut.iter().map(|generation| (generation.from, generation.to)).collect::<Vec<_>>(), [(0, 3)]);
     assert_eq!(cut[0].partitions.values().map(|partition| partition.series.len()).sum::<usize>(), 1);
 }
@@ -51,7 +51,7 @@ fn a_first_segment_that_panics_keeps_its_log() {
     let mut poisoned = frame("api", 1);
     poisoned.stack_locations[0] = 1_000;
     catch_unwind(AssertUnwindSafe(|| apply(&head, &tenant, 2, &[poisoned]))).unwrap_err();
-    assert_eq!(tenant.first_uncovered(LOG), Some(2));
+    assert_eq!(tenant.first_uncovered_segment(LOG), Some(2));
 }
 
 /// Blocks number their partitions with 16 bits. A head may have more partitions, and each index must still find the right one.
@@ -72,21 +72,21 @@ async fn more_partitions_than_a_block_can_number() {
 
 /// Commits all rows, and drops them and their symbols.
 fn flush_and_drop(head: &Head, tenant: &TenantHead) {
-    tenant.mark_committed(&tenant.cut(), 1, Duration::ZERO);
+    tenant.mark_committed(&tenant.close_generations(), 1, Duration::ZERO);
     tenant.drop_retained(&head.memory, Duration::ZERO, 0, Duration::ZERO);
 }
 
 #[test]
 fn a_service_counts_with_its_fixed_costs_and_gives_back_the_same() {
     let (head, tenant) = head();
-    // Without other memory, releasing too much would go unnoticed.
+    // Add a base amount. The account stops at zero, so without it the test would not notice if too much were released.
     head.memory.grow(1 << 20);
     let frames: Vec<Frame> = (1..=100).map(|number| frame(&format!("s{number}"), number)).collect();
     apply(&head, &tenant, 2, &frames);
-    let per_service = (head.memory.held() - (1 << 20)) / 100;
+    let per_service = (head.memory.used_bytes() - (1 << 20)) / 100;
     assert!((4_000..10_000).contains(&per_service), "{per_service} bytes");
     flush_and_drop(&head, &tenant);
-    assert_eq!(head.memory.held(), 1 << 20);
+    assert_eq!(head.memory.used_bytes(), 1 << 20);
 }
 
 #[test]
@@ -94,9 +94,9 @@ fn a_replaced_symbol_table_is_released_with_its_rows() {
     let head = Head::new(MemoryAccount::new(1 << 30), 10, 2);
     let tenant = head.open_tenant(&TenantId::anonymous(), 0, &BTreeMap::new()).unwrap();
     apply(&head, &tenant, 2, &[frame("api", 1), frame("api", 2), frame("api", 3)]);
-    assert_eq!(tenant.cut()[0].partitions.len(), 3);
+    assert_eq!(tenant.close_generations()[0].partitions.len(), 3);
     flush_and_drop(&head, &tenant);
-    assert_eq!(head.memory.held(), 0);
+    assert_eq!(head.memory.used_bytes(), 0);
 }
 
 #[test]
@@ -106,12 +106,12 @@ fn a_service_that_never_pauses_releases_its_old_symbols_when_memory_is_short() {
     apply(&head, &tenant, 2, &[FrameBuilder::cpu("api").folded(&stacks.join("\n")).id_from(1).time_ns(1).build()]);
     let before = tenant.symbol_account.bytes();
     for seq in [3, 4] {
-        let flushed = tenant.cut();
+        let flushed = tenant.close_generations();
         apply(&head, &tenant, seq, &[frame("api", u128::from(seq))]);
         tenant.mark_committed(&flushed, seq, Duration::ZERO);
         drop(flushed);
         tenant.release_memory(&head.memory);
     }
     assert!((1..before / 10).contains(&tenant.symbol_account.bytes()));
-    assert_eq!(tenant.first_uncovered(LOG), Some(4));
+    assert_eq!(tenant.first_uncovered_segment(LOG), Some(4));
 }

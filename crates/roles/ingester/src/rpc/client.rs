@@ -35,7 +35,7 @@ impl RemoteIngester {
         Ok(IngesterServiceClient::new(channel).max_decoding_message_size(bytes_max))
     }
 
-    /// Whole trees must fit into an answer.
+    /// Limits the size of the unpruned trees that the query may return, so that the answer fits into the maximum gRPC message size.
     fn limit(&self, mut request: IngesterQuery) -> IngesterQuery {
         request.query.limit_whole_trees(|_| self.peers.config().message_bytes_max.as_usize() / 8 * 7);
         request
@@ -84,7 +84,7 @@ impl IngesterAppendApi for RemoteIngester {
         let answer = answer?.into_inner();
         if answer.outcomes.len() != frames {
             return Err(StatusError::internal(format!(
-                "ingester {} told {} outcomes of {frames} frames",
+                "internal error: ingester {} returned {} results for {frames} profile frames; please report this",
                 self.address,
                 answer.outcomes.len()
             )));

@@ -1,4 +1,4 @@
-//! Tests lost commits. Their blocks hold rows that the log no longer has, and must be visible again after a restart.
+//! Tests lost catalog commits. Their blocks hold rows that the log no longer has, and those rows must be visible again after a restart.
 
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_object_storage::Bucket;

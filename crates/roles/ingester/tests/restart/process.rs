@@ -1,4 +1,4 @@
-//! A test ingester on a shared bucket, with a check of what a querier would read from it.
+//! A test ingester on a shared bucket, with a helper that checks what a querier would read.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -91,7 +91,7 @@ impl Process {
         let mut merged = flamelake_model::tree::Tree::default();
         for answer in answers {
             assert!(answer.stats.excluded.is_empty());
-            let PartialResult::Tree(tree) = answer.result else { panic!("a tree") };
+            let PartialResult::Tree(tree) = answer.result else { panic!("expected a tree") };
             merged.merge(&tree);
         }
         let mut want = flamelake_model::tree::Tree::default();

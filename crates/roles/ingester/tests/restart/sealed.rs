@@ -46,7 +46,7 @@ async fn a_sealed_ingester_begins_a_new_log_by_itself() {
             process.check(0..number).await;
         }
     }
-    assert_eq!(process.logs.epochs("one").await.unwrap().len(), 4, "one log a sealing, each with its end mark");
+    assert_eq!(process.logs.epochs("one").await.unwrap().len(), 4, "each sealing must start one new log");
     process.ingester.flush(None).await.unwrap();
     process.check(0..number).await;
     drop(process);
@@ -125,7 +125,7 @@ async fn a_push_whose_segment_is_only_in_blocks_counts_once() {
         peer.check(0..2).await;
         peer.ingester.flush(None).await.unwrap();
         peer.ingester.stop().await;
-        assert!(bucket.head(&segment).await.unwrap().is_none(), "what blocks cover is deleted");
+        assert!(bucket.head(&segment).await.unwrap().is_none(), "a segment whose rows are in blocks must be deleted");
         faults.clear();
     };
     let (pushed, ()) = tokio::join!(process.push(1), peer);

@@ -1,4 +1,5 @@
-//! Races between logs and their watermarks that the simulation found. Time is paused, so a delayed request fixes the order of events.
+//! Tests races between logs and their watermarks that the simulation found. Time is paused, so delaying one request determines the order of
+//! events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use prometheus::Registry;
 
 use crate::process::{Process, logs_by, tenant};
 
-/// Two handles of one bucket. Through the second, the first such request on a key that contains `key_part` takes 10 seconds.
+/// Returns two handles of one bucket. On the second handle, the first `operation` on a key that contains `key_part` takes 10 seconds.
 fn plain_and_slow(operation: Operation, key_part: &str) -> (Bucket, Bucket) {
     let store = Arc::new(InMemory::new());
     let faults = Faults::default();
@@ -77,7 +78,7 @@ async fn rows_of_a_deleted_log_count_once_after_its_watermark_is_dropped() {
     second.check(0..1).await;
 }
 
-/// The process has read version 1. Version 2 is lost, so only a listing finds version 3.
+/// The ingester has read catalog version 1. Version 2 is lost, so only a listing of the bucket finds version 3.
 #[tokio::test(start_paused = true)]
 async fn a_flush_of_several_logs_notices_a_lost_commit() {
     let bucket = Bucket::in_memory();
