@@ -1,6 +1,6 @@
 //! Caches the part of an answer that comes from blocks that are entirely within the query's range. When a dashboard refreshes, its range
-//! moves but still contains most of these blocks, so only the ends are read again. It also caches the sum of a service over several merged
-//! days, from which other queries can be answered.
+//! moves but still contains most of these blocks, so only the blocks at both ends are read again. It also caches the summed samples of a
+//! service over several compacted days, from which other queries can be answered.
 //!
 //! No entry can become outdated. A block never changes, a delete replaces it with a new block, and each key includes the version of the
 //! uploaded symbols.
@@ -20,12 +20,12 @@ use parking_lot::Mutex;
 
 use crate::error::StoreGatewayError;
 
-/// One answer may take 1/8 of the result cache, and one sum of a service 1/2.
+/// One cached answer may take `1 / ANSWER_SHARE` of the result cache, and one sum of a service `1 / SUM_SHARE`.
 const ANSWER_SHARE: u64 = 8;
 const SUM_SHARE: u64 = 2;
-/// While a sum is built, its indexes take as much memory again.
+/// A service sum may use this many times its size limit while it is built, because its indexes take as much memory as the sum itself.
 const BUILDING_FACTOR: usize = 2;
-/// Blocks share most of their call paths, so merging their trees pays off from this many blocks on.
+/// Minimum number of blocks for which merging and caching their trees pays off. Blocks share most of their call paths.
 const TREES_MIN: usize = 4;
 /// A block of at least this compaction level is *lasting*. Blocks of lower levels are soon merged, which makes their cached answers
 /// useless.
@@ -72,11 +72,12 @@ impl Cached for BlockOutline {
     }
 }
 
-struct KeptAnswer(PartialAnswer);
+struct CachedAnswer(PartialAnswer);
 
-impl KeptAnswer {
+impl CachedAnswer {
     fn new(mut answer: PartialAnswer) -> Self {
-        // Drop the demand of the query. It can refer to all call tries of a querier in this process, and would keep them in memory.
+        // Copy the trees without the query's `Demand`. It can refer to all call tries of a querier in this process, and would keep them in
+        // memory.
         if let PartialResult::TreeSet(trees) = &mut answer.result {
             let own = std::mem::take(&mut **trees);
             trees.append(own, usize::MAX);
@@ -85,7 +86,7 @@ impl KeptAnswer {
     }
 }
 
-impl Cached for KeptAnswer {
+impl Cached for CachedAnswer {
     fn own_bytes(&self) -> usize {
         match &self.0.result {
             PartialResult::TreeSet(trees) => trees.value_bytes(),
@@ -99,32 +100,33 @@ impl Cached for KeptAnswer {
     }
 }
 
-/// Records that the merged tree of a subquery is too large to be kept, so that no later query merges it again.
-struct LargeTree;
+/// A cache entry that marks a subquery's merged tree as too large to cache, so that later queries do not merge it again.
+struct OversizedTreeMarker;
 
-impl Cached for LargeTree {
+impl Cached for OversizedTreeMarker {
     fn own_bytes(&self) -> usize {
         0
     }
 }
 
-/// The part of a query that reads some of its blocks, and whose answer can be kept.
+/// The cacheable part of a query: the query restricted to a subset of its blocks.
 pub(crate) struct Subquery {
-    /// Ascending.
+    /// The ids of the blocks, in ascending order.
     blocks: Vec<Ulid>,
     is_lasting: bool,
-    /// Identifies the blocks, and the names of their addresses.
+    /// Identifies the blocks, together with the version of the symbols that give their addresses function names.
     sources: CacheKey,
-    /// Identifies the answer.
+    /// The cache key of the subquery's answer.
     key: CacheKey,
     /// The part of the query's range in which the blocks have profiles.
     range: TimeRange,
-    /// The timestamp of a table of functions that has a single step.
+    /// For a function series with a single step, the timestamp of that step.
     timestamp: Option<TimestampMs>,
 }
 
 impl Subquery {
-    /// `outlines` must all be lasting, or none of them.
+    /// Builds the subquery for some blocks, or returns `None` if its answer is not worth caching. The blocks must be either all lasting or
+    /// all newer.
     async fn new(
         outlines: &[Arc<BlockOutline>],
         query: &PartialQuery,
@@ -134,7 +136,8 @@ impl Subquery {
         let is_lasting = outlines[0].is_lasting;
         let is_worth = match query {
             PartialQuery::Tree { .. } => is_lasting,
-            // A flame graph of a few blocks is as quick from their own call tries. All nodes are demanded for the slices of a comparison.
+            // With few blocks, a flame graph is just as fast from each block's own call trie. The exception is a query for all nodes, which
+            // comparisons send for their time slices.
             PartialQuery::TreeSet { demand, .. } => is_lasting && (outlines.len() >= TREES_MIN || demand.is_all()),
             _ => true,
         };
@@ -146,7 +149,7 @@ impl Subquery {
         Ok(Some(Self { blocks, is_lasting, sources, key: make_key(sources, &kept_query), range, timestamp }))
     }
 
-    /// Ascending.
+    /// Returns the ids of the subquery's blocks, in ascending order.
     pub(crate) fn blocks(&self) -> &[Ulid] {
         &self.blocks
     }
@@ -164,7 +167,7 @@ fn find_only_point(series: &FunctionSeriesQuery) -> Option<TimestampMs> {
     Some(series.last_point()).filter(|last| *last == series.selection.range.start())
 }
 
-/// Lists the binaries whose symbols can change the answer. Those of services that the query does not select cannot.
+/// Lists the build ids of the binaries whose symbols can change the answer. Services that the query does not select are ignored.
 fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<Arc<str>> {
     if !reads_symbols(query) {
         return Vec::new();
@@ -178,25 +181,30 @@ fn list_build_ids(outlines: &[Arc<BlockOutline>], query: &PartialQuery) -> Vec<A
     ids.into_iter().cloned().collect()
 }
 
-/// Normalises a query to the profiles in `range`, so that queries with the same answer for them get the same cache key. Returns `None` if
-/// its answer is not cached.
+/// Normalises a query to the profiles in `range`, so that queries with the same answer for those profiles get the same cache key. Returns
+/// `None` for queries whose answers are not cached.
 fn restrict(mut query: PartialQuery, range: TimeRange) -> Option<PartialQuery> {
     match &mut query {
-        PartialQuery::TreeSet { selection, demand, .. } => (selection.range, *demand) = (range, Demand::default()),
+        PartialQuery::TreeSet { selection, demand, .. } => {
+            selection.range = range;
+            *demand = Demand::default();
+        }
         PartialQuery::Tree { selection, .. } | PartialQuery::FunctionSums { selection, .. } => selection.range = range,
         PartialQuery::Coverage(query) => query.selection.range = range,
         PartialQuery::FunctionSeries(query) => {
-            // The grid matters only by its step and its phase.
+            // The time grid affects the answer only through its step and its offset (phase), so the key leaves out the rest.
             if find_only_point(query).is_some() {
                 query.step_ms = 0;
             }
             let FunctionSeriesQuery { selection, filter, step_ms, .. } = query;
             let phase_ms = selection.range.start().0.rem_euclid(1.max(*step_ms));
-            // The first step also has the instant before it, which a later step would not have.
+            // Do not cache if the blocks begin exactly on a step boundary. The first step of a query includes the instant at its start, but
+            // later steps do not.
             if *step_ms > 0 && range.start().0.rem_euclid(*step_ms) == phase_ms {
                 return None;
             }
-            (selection.range, filter.within) = (TimeRange::since(TimestampMs(phase_ms)), Some(range));
+            selection.range = TimeRange::since(TimestampMs(phase_ms));
+            filter.within = Some(range);
         }
         _ => return None,
     }
@@ -207,16 +215,16 @@ fn make_key(sources: CacheKey, query: &PartialQuery) -> CacheKey {
     CacheKey::of(&(sources, format!("{:?}", v1::PartialQuery::from(query))))
 }
 
-/// Records a block that a query has opened.
-pub(crate) fn note_block(cache: &QueryCache, block: &BlockMeta) {
+/// Caches the outline of a block that a query has opened, so that later queries can look up cached answers without opening the block.
+pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
     let key = CacheKey::of(&block.ulid);
     if cache.get::<BlockOutline>(key).is_none() {
         cache.insert(key, &Arc::new(BlockOutline::new(block)));
     }
 }
 
-/// Returns one subquery for the lasting blocks and one for the newer blocks. They are separate, so that a flush does not invalidate the
-/// answer for the merged days. `blocks` must be ascending.
+/// Returns one subquery for the lasting (fully compacted) blocks and one for the newer blocks. They are separate, so that a flush does not
+/// invalidate the answer for the compacted days. `blocks` must be in ascending order.
 pub(crate) async fn choose_subqueries(
     cache: &QueryCache,
     names: &QueryNames,
@@ -230,7 +238,8 @@ pub(crate) async fn choose_subqueries(
     let (mut lasting, mut newer): (Vec<_>, Vec<_>) = outlines.partition(|outline| outline.is_lasting);
     drop_outermost(&mut lasting);
     let is_whole = |outline: &Arc<BlockOutline>| from <= outline.first && outline.last <= to;
-    // The slices of a comparison cut a day at round times, and the next comparison cuts it there again.
+    // Comparisons slice a day at whole minutes, and the next comparison uses the same slices. So such a range is worth caching even if it
+    // covers no block entirely.
     let is_round = (from.0 % MINUTE_MS, to.0 % MINUTE_MS) == (0, MINUTE_MS - 1);
     if !is_round || lasting.iter().any(is_whole) {
         lasting.retain(is_whole);
@@ -243,8 +252,8 @@ pub(crate) async fn choose_subqueries(
     Ok(subqueries)
 }
 
-/// Removes the oldest and the newest blocks, if enough others remain. A moving range covers those only some of the time, and would
-/// otherwise change the cache key of all other blocks.
+/// Removes the oldest and the newest blocks, if enough others remain. A moving time range covers these blocks only some of the time, and
+/// each change would alter the cache key for all the other blocks.
 fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
     let Some(newest) = outlines.iter().map(|outline| outline.first).max() else { return };
     let Some(oldest) = outlines.iter().map(|outline| outline.last).min() else { return };
@@ -259,12 +268,12 @@ fn drop_outermost(outlines: &mut Vec<Arc<BlockOutline>>) {
 pub(crate) struct AnswerCache {
     answer_bytes_max: usize,
     sum_bytes_max: usize,
-    /// A lock for each service sum that a query is looking for.
+    /// A lock for each service sum that is being looked up or built, so that only one query builds it.
     building: Mutex<HashMap<CacheKey, Weak<tokio::sync::Mutex<()>>>>,
 }
 
 impl AnswerCache {
-    /// `bytes_max` is the size of the cache of results.
+    /// Creates the cache. `bytes_max` is the size of the result cache in which the answers are stored.
     pub(crate) fn new(bytes_max: u64) -> Self {
         Self {
             answer_bytes_max: (bytes_max / ANSWER_SHARE) as usize,
@@ -274,15 +283,15 @@ impl AnswerCache {
     }
 
     pub(crate) fn get(cache: &QueryCache, subquery: &Subquery, query: &PartialQuery) -> Option<PartialAnswer> {
-        let kept = cache.get::<KeptAnswer>(subquery.key)?;
+        let kept = cache.get::<CachedAnswer>(subquery.key)?;
         let mut result = match (&kept.0.result, query) {
             (PartialResult::TreeSet(trees), PartialQuery::TreeSet { demand, .. }) => {
-                let keeper: Arc<dyn Any + Send + Sync> = Arc::<KeptAnswer>::clone(&kept);
+                let keeper: Arc<dyn Any + Send + Sync> = Arc::<CachedAnswer>::clone(&kept);
                 PartialResult::TreeSet(Box::new(trees.share(demand.clone(), &keeper)))
             }
             (other, _) => other.clone(),
         };
-        // The cached point has the timestamp of the query that computed it.
+        // The cached point has the timestamp of the query that computed it, so replace it with this query's timestamp.
         if let (PartialResult::FunctionSeries(series), Some(timestamp)) = (&mut result, subquery.timestamp) {
             series.functions.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
             series.totals.iter_mut().flat_map(|line| &mut line.points).for_each(|point| point.timestamp = timestamp);
@@ -290,15 +299,15 @@ impl AnswerCache {
         Some(PartialAnswer { result, stats: kept.0.stats.clone() })
     }
 
-    /// Prepares the sum from which a subquery is best answered, if there is one.
+    /// Returns a builder for the service sum that can answer the subquery, or `None` if such a sum is not possible or not worthwhile.
     pub(crate) fn plan_sum(&self, subquery: &Subquery, query: &PartialQuery) -> Option<ServiceSumBuilder> {
         let is_worth = subquery.is_lasting && subquery.blocks.len() >= TREES_MIN;
         ServiceSumBuilder::new(query, subquery.range, BUILDING_FACTOR * self.sum_bytes_max).filter(|_| is_worth)
     }
 
-    /// Returns the cached sum, or else runs `build`, which also reports whether its sum has all rows. The queries of a web page arrive
-    /// together, so one builds the sum while the others wait for it.
-    pub(crate) async fn sum(
+    /// Returns the cached service sum, or else runs `build`, which also reports whether its sum has all rows. The queries of a web page
+    /// arrive together, so one query builds the sum while the others wait for it.
+    pub(crate) async fn get_or_build_sum(
         &self,
         cache: &QueryCache,
         subquery: &Subquery,
@@ -327,14 +336,14 @@ impl AnswerCache {
         lock
     }
 
-    /// Keeps an answer if it is complete and small enough. Returns it in the form in which it is kept.
+    /// Caches an answer if it is complete and small enough. Returns the answer, with its trees compacted.
     pub(crate) async fn insert(
         &self,
         cache: &QueryCache,
         subquery: &Subquery,
         mut answer: PartialAnswer,
     ) -> Result<PartialAnswer, StatusError> {
-        if !answer.stats.excluded.is_empty() || cache.get::<LargeTree>(subquery.key).is_some() {
+        if !answer.stats.excluded.is_empty() || cache.get::<OversizedTreeMarker>(subquery.key).is_some() {
             return Ok(answer);
         }
         let bytes_max = self.answer_bytes_max;
@@ -344,7 +353,7 @@ impl AnswerCache {
                 let done = flamelake_runtime::spawn_blocking(compact).await;
                 let (fits, trees) = done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?;
                 if !fits {
-                    cache.renew().insert(subquery.key, &Arc::new(LargeTree));
+                    cache.renew().insert(subquery.key, &Arc::new(OversizedTreeMarker));
                 }
                 answer.result = PartialResult::TreeSet(trees);
                 fits
@@ -352,7 +361,7 @@ impl AnswerCache {
             ref other => other.memory_bytes() <= bytes_max,
         };
         if fits {
-            cache.renew().insert(subquery.key, &Arc::new(KeptAnswer::new(answer.clone())));
+            cache.renew().insert(subquery.key, &Arc::new(CachedAnswer::new(answer.clone())));
         }
         Ok(answer)
     }

@@ -64,7 +64,7 @@ impl BlockCache {
     }
 
     /// Evicts all blocks of a tenant.
-    pub(crate) async fn forget_tenant(&self, tenant: &TenantId) {
+    pub(crate) async fn evict_tenant(&self, tenant: &TenantId) {
         for key in Vec::from_iter(self.open.iter().map(|(key, _)| key).filter(|key| key.0 == *tenant)) {
             self.open.invalidate(&*key).await;
         }
@@ -83,7 +83,7 @@ impl BlockCache {
     }
 
     /// Evicts an unreadable block, so that the next query sees it if it has been repaired.
-    pub(crate) async fn forget(&self, tenant: &TenantId, ulid: Ulid) {
+    pub(crate) async fn evict(&self, tenant: &TenantId, ulid: Ulid) {
         self.open.invalidate(&(tenant.clone(), ulid)).await;
     }
 }

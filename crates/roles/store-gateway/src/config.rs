@@ -13,7 +13,7 @@ flamelake_config::section! {
         /// Folder on a local disk in which pages of blocks are cached between queries and restarts. Each process needs its own. Useful if
         /// the bucket is slow or far away. Empty: no cache on disk.
         "store-gateway.local-cache-dir" => pub local_cache_dir: String = String::new(),
-        /// Maximum size of that folder.
+        /// Maximum size of the page cache in `store-gateway.local-cache-dir`.
         "store-gateway.local-cache-bytes-max" => pub local_cache_bytes_max: ByteSize = ByteSize(10 << 30),
         /// Maximum age of a cached page, counted from when it was fetched. This is also the longest time that deleted data can remain in
         /// the cache.

@@ -6,7 +6,7 @@ use flamelake_model::{Coded, ErrorCode};
 #[derive(Debug, thiserror::Error)]
 pub enum StoreGatewayError {
     /// A block name is not a valid ULID.
-    #[error("{block:?} is not the name of a block")]
+    #[error("invalid block id {block:?}: expected a ULID")]
     BadName {
         /// The name as given.
         block: String,
@@ -22,7 +22,7 @@ pub enum StoreGatewayError {
         max: usize,
     },
     /// A file of the block does not exist: compaction or retention may have removed it.
-    #[error("block {block}: {reason}: plan the query again")]
+    #[error("block {block}: {reason}: the block may have been merged or deleted, so the query must be planned again")]
     Missing {
         /// The block's ULID.
         block: String,
@@ -30,7 +30,7 @@ pub enum StoreGatewayError {
         reason: String,
     },
     /// A worker task ended without a result, which indicates a bug.
-    #[error("a block reader of the query ended early")]
+    #[error("internal error: a task that reads blocks for the query panicked or was cancelled")]
     Worker(#[source] tokio::task::JoinError),
 }
 

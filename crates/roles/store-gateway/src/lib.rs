@@ -3,7 +3,7 @@
 //! Each block is either counted once, or excluded as damaged and listed in the statistics, or it fails the query. The cache of open blocks
 //! is bounded in bytes, and the number of concurrent block reads is limited.
 //!
-//! A restart loses nothing but caches. This crate knows nothing about catalogs, heads, the ring or the public API.
+//! A restart loses only caches. This crate does not depend on catalogs, heads, the ring or the public API.
 
 mod config;
 mod service;

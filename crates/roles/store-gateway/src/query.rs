@@ -19,26 +19,29 @@ use futures::future::try_join_all;
 use tokio::task::JoinSet;
 use tracing::{Instrument, warn};
 
-use crate::answer_cache::{AnswerCache, Subquery, choose_subqueries, note_block};
+use crate::answer_cache::{AnswerCache, Subquery, cache_block_outline, choose_subqueries};
 use crate::error::StoreGatewayError;
-use crate::read_budget::Reservation;
-use crate::shared::Shared;
-use crate::shares::split_into_shares;
-use crate::total::{Parts, Total};
+use crate::read_budget::ReadReservation;
+use crate::shared::GatewayState;
+use crate::shares::split_by_work;
+use crate::total::{MergedAnswer, PartialAnswers};
 
-/// In frugal mode, a query trades speed for memory. It then sums about this many stacks of a block at a time, unless a single service has
-/// more.
+/// In frugal mode, in which a query trades speed for memory, about this many stacks of a block are summed at a time. A single service with
+/// more stacks is still read as a whole.
 const FRUGAL_STACKS_MAX: u64 = 200_000;
 
 /// The result of reading one block.
 enum BlockAnswer {
     /// Partial answers that add up to the block's answer.
-    Answer(Parts),
+    Answer(PartialAnswers),
     /// The block is damaged. The text gives its name and the reason.
     Excluded(String),
 }
 
-pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> Result<PartialAnswer, StatusError> {
+pub(crate) async fn query(
+    shared: &Arc<GatewayState>,
+    request: StoreGatewayQuery,
+) -> Result<PartialAnswer, StatusError> {
     let blocks = parse(shared, &request).map_err(|error| StatusError::from_coded(&error))?;
     let StoreGatewayQuery { tenant, query, exclude_missing, .. } = request;
     let read = BlockRead {
@@ -64,10 +67,10 @@ pub(crate) async fn query(shared: &Arc<Shared>, request: StoreGatewayQuery) -> R
     Ok(answer)
 }
 
-/// What the reads of all blocks of a query share.
+/// The context that all block reads of one query share.
 #[derive(Clone)]
 struct BlockRead {
-    shared: Arc<Shared>,
+    shared: Arc<GatewayState>,
     results: QueryCache,
     names: Arc<QueryNames>,
     tenant: TenantId,
@@ -79,7 +82,7 @@ struct BlockRead {
 }
 
 /// Answers the cacheable parts of the query, its *subqueries*, through the answer cache. Reads the remaining blocks directly.
-async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
     let subqueries = choose_subqueries(&read.results, &read.names, blocks, &read.query).await?;
     let is_in_subquery =
         |block: &Ulid| subqueries.iter().any(|subquery| subquery.blocks().binary_search(block).is_ok());
@@ -93,7 +96,7 @@ async fn read_with_cache(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, Sta
 }
 
 /// Returns the cached answer of a subquery, or else computes and caches it.
-async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Parts, StatusError> {
+async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<PartialAnswers, StatusError> {
     let answer = match AnswerCache::get(&read.results, subquery, &read.query) {
         Some(answer) => answer,
         None => {
@@ -101,27 +104,27 @@ async fn answer_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Parts,
             read.shared.answers.insert(&read.results, subquery, answer).await?
         }
     };
-    let mut parts = Parts::default();
+    let mut parts = PartialAnswers::default();
     parts.push(answer).await;
     Ok(parts)
 }
 
 /// Answers a subquery from the sum of its service if there is one, and otherwise from each block.
-async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Total, StatusError> {
+async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
     let Some(builder) = shared.answers.plan_sum(subquery, query).map(Arc::new) else {
         return read_concurrently(read, subquery.blocks()).await;
     };
-    let mut total = Total::new(query);
+    let mut total = MergedAnswer::new(query);
     let build = async {
         total = read_concurrently(&BlockRead { sum: Some(Arc::clone(&builder)), ..read.clone() }, subquery.blocks())
             .await?;
         let (sum, is_whole) = builder.finish();
         Ok((sum, is_whole && total.is_complete()))
     };
-    let sum = shared.answers.sum(&read.results, subquery, &builder, Box::pin(build)).await?;
+    let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
     let _charge = Charge::of(sum.memory_bytes()).await;
-    let mut parts = Parts::default();
+    let mut parts = PartialAnswers::default();
     match shared.cores.share(tenant.clone(), sum.answer(query, &read.results)).await {
         Ok(answer) => parts.push(answer).await,
         Err(SourceError::Status(status)) => return Err(status),
@@ -131,8 +134,8 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<Total, S
 }
 
 /// Reads several blocks at a time. This is fast, but each block in progress holds its own answer in memory.
-async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
-    let mut total = Total::new(&read.query);
+async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
+    let mut total = MergedAnswer::new(&read.query);
     // Dropping the set aborts its tasks, so a cancelled query stops reading.
     let mut tasks = JoinSet::new();
     let mut sum_charge = Charge::empty();
@@ -159,9 +162,9 @@ async fn read_concurrently(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, S
 
 /// Reads one block at a time and adds a few services at a time to the total, so it needs little more memory than the total. If a block is
 /// damaged, the services that were read before the damage are still counted.
-async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, StatusError> {
+async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<MergedAnswer, StatusError> {
     let BlockRead { shared, tenant, query, .. } = read;
-    let mut total = Total::new(query);
+    let mut total = MergedAnswer::new(query);
     let _reservation = shared.budget.reserve();
     for &block in blocks {
         let _turn = shared.turns.acquire(tenant).await;
@@ -169,7 +172,10 @@ async fn read_sequentially(read: &BlockRead, blocks: &[Ulid]) -> Result<Total, S
         while let Some(first) = next.take() {
             let few = execute_block(read, block, |meta| next_partition_batch(meta, first)).await;
             match few {
-                Ok((parts, rest)) => (total, next) = (total.add(parts).await?, rest),
+                Ok((parts, rest)) => {
+                    total = total.add(parts).await?;
+                    next = rest;
+                }
                 Err(error) => total.exclude(read.exclude(block, error).await?),
             }
         }
@@ -190,7 +196,7 @@ fn next_partition_batch(meta: &BlockMeta, first: usize) -> Range<usize> {
 }
 
 /// Reserves memory for another block of a query that already has `reading` blocks in progress.
-fn reserve(shared: &Shared, reading: usize) -> Option<Reservation> {
+fn reserve(shared: &GatewayState, reading: usize) -> Option<ReadReservation> {
     match reading {
         // The first block is always allowed, even above the budget, so that every query makes progress.
         0 => Some(shared.budget.reserve()),
@@ -199,7 +205,7 @@ fn reserve(shared: &Shared, reading: usize) -> Option<Reservation> {
     }
 }
 
-fn parse(shared: &Shared, request: &StoreGatewayQuery) -> Result<Vec<Ulid>, StoreGatewayError> {
+fn parse(shared: &GatewayState, request: &StoreGatewayQuery) -> Result<Vec<Ulid>, StoreGatewayError> {
     let blocks = request.blocks.len();
     let max = shared.config.blocks_per_query_max;
     if blocks > max {
@@ -235,13 +241,13 @@ impl BlockRead {
             // The compactor may have replaced the block since the query was planned. This error makes the querier plan again.
             SourceError::Damaged { name, reason, missing: true } if !exclude_missing => {
                 shared.metrics.blocks_missing.inc();
-                shared.cache.forget(tenant, block).await;
+                shared.cache.evict(tenant, block).await;
                 Err(StatusError::from_coded(&StoreGatewayError::Missing { block: name, reason }))
             }
             SourceError::Damaged { name, reason, missing: _ } => {
                 shared.metrics.blocks_excluded.inc();
-                shared.cache.forget(tenant, block).await;
-                // Warn once per block, and not for every query that meets it.
+                shared.cache.evict(tenant, block).await;
+                // Log the warning once per block, not for every query that reads the block.
                 if shared.record_damage(tenant, block) {
                     warn!(%tenant, %block, %reason, "block is damaged: queries leave it out");
                 }
@@ -256,15 +262,15 @@ async fn execute_block(
     read: &BlockRead,
     block: Ulid,
     select: impl FnOnce(&BlockMeta) -> Range<usize>,
-) -> Result<(Parts, Option<usize>), SourceError> {
+) -> Result<(PartialAnswers, Option<usize>), SourceError> {
     let BlockRead { shared, tenant, query, sum, .. } = read;
     let reader = shared.cache.get(tenant, block).await.map_err(|error| SourceError::from(&*error))?;
-    note_block(&read.results, reader.meta());
+    cache_block_outline(&read.results, reader.meta());
     let before = reader.memory_bytes();
     let selected = select(reader.meta());
     let query = widen_to_whole_days(reader.meta(), sum.as_ref().map_or(query, |sum| sum.query()));
     let mut unread = list_selected_services(&reader.meta().partitions[selected.clone()], &query);
-    let mut parts = Parts::default();
+    let mut parts = PartialAnswers::default();
     let planning = async {
         if sum.is_none() {
             parts = answer_from_sums(read, &reader, &query, &mut unread).await?;
@@ -281,7 +287,7 @@ async fn execute_block(
         }
         None => parts.push(shared.cores.share(tenant.clone(), execute(&*reader, &query)).await?).await,
     }
-    // A reader keeps what it has loaded, so the block cache must learn its new size.
+    // A reader caches the data that it has loaded, so update its size in the block cache.
     if reader.memory_bytes() != before {
         shared.cache.update_weight(tenant, block, reader).await;
     }
@@ -295,20 +301,20 @@ fn list_selected_services(partitions: &[PartitionMeta], query: &PartialQuery) ->
     selected.map(|partition| partition.part).collect()
 }
 
-/// Answers for the partitions whose sums are cached, and removes them from `unread`. Nothing is fetched for them.
+/// Answers the query for the partitions whose sums are cached, without reading from the bucket, and removes those partitions from `unread`.
 async fn answer_from_sums(
     read: &BlockRead,
     reader: &BlockReader,
     query: &PartialQuery,
     unread: &mut Vec<u16>,
-) -> Result<Parts, SourceError> {
+) -> Result<PartialAnswers, SourceError> {
     let BlockRead { names, results, .. } = read;
     let mut summed = Vec::from_iter(unread.iter().copied().filter(|part| reader.has_series(*part)));
     let candidates = PartitionSubset::new(reader, &summed);
     let found = list_summed_partitions(&SymbolisedSource::new(&candidates, names, results), query, results).await?;
     summed.retain(|part| found.binary_search(&u32::from(*part)).is_ok());
     unread.retain(|part| summed.binary_search(part).is_err());
-    let mut parts = Parts::default();
+    let mut parts = PartialAnswers::default();
     if !summed.is_empty() {
         let some = PartitionSubset::new(reader, &summed);
         parts.push(execute_cached(&SymbolisedSource::new(&some, names, results), query, results).await?).await;
@@ -316,9 +322,9 @@ async fn answer_from_sums(
     Ok(parts)
 }
 
-/// Widens the range of a query without steps on each side where it already includes the block's first or last profile. The result is the
-/// same, but the range no longer cuts through a day, which would require reading single profiles instead of a rollup. This matters
-/// because most ranges end at the current time.
+/// For a query without steps, widens the time range by a day on each side where it already includes the block's first or last profile. The
+/// result is the same, but the range no longer cuts through a day, which would require reading single profiles instead of a rollup. This
+/// matters because most ranges end at the current time.
 fn widen_to_whole_days(meta: &BlockMeta, query: &Arc<PartialQuery>) -> Arc<PartialQuery> {
     const DAY_MS: i64 = 86_400_000;
     let mut query = Arc::clone(query);
@@ -348,13 +354,13 @@ async fn execute_plan(
     reader: &Arc<BlockReader>,
     query: &Arc<PartialQuery>,
     plan: BlockPlan,
-) -> Result<Parts, SourceError> {
+) -> Result<PartialAnswers, SourceError> {
     let BlockRead { shared, tenant, .. } = read;
     let plan = Arc::new(plan);
-    let mut answers = Parts::default();
+    let mut answers = PartialAnswers::default();
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
-        let shares = split_into_shares(run, |part| plan.work(reader, part), flamelake_runtime::cores());
+        let shares = split_by_work(run, |part| plan.work(reader, part), flamelake_runtime::cores());
         let ahead_bytes_max = AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let reader = Arc::clone(reader);
@@ -362,7 +368,7 @@ async fn execute_plan(
             let plan = Arc::clone(&plan);
             execute_partitions(read.clone(), reader, query, plan, parts.to_vec(), ahead_bytes_max)
         });
-        // Run the first share in this task, so that a small query does not spawn any.
+        // Run the first group of partitions in the current task, so that a small query spawns no tasks.
         let first = shares.next();
         let mut others: JoinSet<_> =
             shares.map(|share| QueryMemory::current().scope(share).in_current_span()).collect();
@@ -384,11 +390,11 @@ async fn execute_partitions(
     plan: Arc<BlockPlan>,
     parts: Vec<u16>,
     ahead_bytes_max: u64,
-) -> Result<Parts, SourceError> {
+) -> Result<PartialAnswers, SourceError> {
     let BlockRead { shared, tenant, .. } = &read;
     let answers = async {
         let samples = plan.samples(&reader, &query, &parts).await?;
-        let mut answers = Parts::default();
+        let mut answers = PartialAnswers::default();
         let mut rest = &*parts;
         while !rest.is_empty() {
             let step = samples.prefix_that_fits(&reader, rest, ahead_bytes_max).boxed().await?;

@@ -9,7 +9,7 @@ use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::memory::MemoryPressure;
 use parking_lot::Mutex;
 
-/// Memory that is planned for reading one block: the symbols of a large service, and its partial answer.
+/// The memory that is reserved for reading one block: enough for the symbols of a large service and its partial answer.
 pub const BLOCK_READ_BYTES: u64 = 32 << 20;
 
 /// How long a measurement of the process's memory is reused. Measuring takes a tenth of the time of a small query.
@@ -30,11 +30,11 @@ struct Measurement {
     valid_until: Duration,
 }
 
-/// Counts as one block read until it is dropped.
+/// A reservation of memory for one block read, which is released when it is dropped.
 #[derive(Debug)]
-pub(crate) struct Reservation(Arc<AtomicUsize>);
+pub(crate) struct ReadReservation(Arc<AtomicUsize>);
 
-impl Drop for Reservation {
+impl Drop for ReadReservation {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -46,17 +46,17 @@ impl ReadBudget {
     }
 
     /// Reserves a read for a query that has none in progress. This always succeeds, so that queries cannot starve each other.
-    pub(crate) fn reserve(&self) -> Reservation {
+    pub(crate) fn reserve(&self) -> ReadReservation {
         self.reads.fetch_add(1, Ordering::Relaxed);
-        Reservation(Arc::clone(&self.reads))
+        ReadReservation(Arc::clone(&self.reads))
     }
 
     /// Reserves an additional read if it fits into memory together with the reads of all queries.
-    pub(crate) fn try_reserve(&self) -> Option<Reservation> {
+    pub(crate) fn try_reserve(&self) -> Option<ReadReservation> {
         let fitting = self.fitting();
         let one_more = |reads| (reads < fitting).then_some(reads + 1);
         self.reads.fetch_update(Ordering::Relaxed, Ordering::Relaxed, one_more).ok()?;
-        Some(Reservation(Arc::clone(&self.reads)))
+        Some(ReadReservation(Arc::clone(&self.reads)))
     }
 
     fn fitting(&self) -> usize {

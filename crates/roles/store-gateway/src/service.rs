@@ -22,10 +22,10 @@ use crate::block_cache::BlockCache;
 use crate::config::StoreGatewayConfig;
 use crate::metrics::Metrics;
 use crate::read_budget::ReadBudget;
-use crate::shared::Shared;
+use crate::shared::GatewayState;
 use crate::{query, warm_up};
 
-/// Results get this many eighths of `store-gateway.cache-bytes-max`, and open blocks the rest.
+/// The result cache gets this many eighths of `store-gateway.cache-bytes-max`. The cache of open blocks gets the rest.
 const RESULTS_EIGHTHS: u64 = 5;
 
 /// The dependencies of a [`StoreGateway`].
@@ -35,9 +35,9 @@ pub struct StoreGatewayDeps {
     pub bucket: Bucket,
     /// Resolves addresses to function names. With `None`, addresses stay unresolved.
     pub symboliser: Option<Symboliser>,
-    /// With little memory left, a query reads fewer blocks at the same time.
+    /// Reports the free memory of the process. When it is low, a query reads fewer blocks at the same time.
     pub memory: MemoryPressure,
-    /// Measures the duration of queries.
+    /// The clock that measures the duration of queries.
     pub clock: SharedClock,
     /// Where metrics are registered.
     pub registry: Registry,
@@ -46,7 +46,7 @@ pub struct StoreGatewayDeps {
 /// Runs queries on committed blocks. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct StoreGateway {
-    shared: Arc<Shared>,
+    shared: Arc<GatewayState>,
 }
 
 impl StoreGateway {
@@ -63,7 +63,7 @@ impl StoreGateway {
         let symboliser = deps.symboliser;
         let budget = ReadBudget::new(deps.memory, Arc::clone(&clock));
         Self {
-            shared: Arc::new(Shared {
+            shared: Arc::new(GatewayState {
                 config,
                 cache,
                 results: ResultCache::new(result_bytes),
@@ -79,11 +79,11 @@ impl StoreGateway {
         }
     }
 
-    /// Drops what is cached of a removed tenant.
+    /// Removes the cached blocks and results of a tenant that has been removed.
     pub async fn forget(&self, tenant: &TenantId) {
         self.shared.results.forget(tenant);
         self.shared.metrics.result_cache_bytes.set(self.shared.results.memory_bytes() as i64);
-        self.shared.cache.forget_tenant(tenant).await;
+        self.shared.cache.evict_tenant(tenant).await;
     }
 
     /// Preloads the indexes of blocks that are likely to be queried, in the given order, until two thirds of the cache of blocks are full. Returns the

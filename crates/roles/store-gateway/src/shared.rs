@@ -21,14 +21,14 @@ const LOGGED_DAMAGE_MAX: usize = 10_000;
 
 /// The configuration, cache and concurrency limits of a store-gateway.
 #[derive(Debug)]
-pub(crate) struct Shared {
+pub(crate) struct GatewayState {
     pub(crate) config: StoreGatewayConfig,
     pub(crate) cache: BlockCache,
     pub(crate) results: ResultCache,
     pub(crate) answers: AnswerCache,
-    /// One turn per block read, shared fairly between tenants.
+    /// Limits the number of concurrent block reads. Waiting tenants take turns.
     pub(crate) turns: FairTurns<TenantId>,
-    /// One turn per CPU core, for computation.
+    /// Limits CPU-bound work to one task per core. Waiting tenants take turns.
     pub(crate) cores: FairTurns<TenantId>,
     pub(crate) symboliser: Option<Symboliser>,
     pub(crate) budget: ReadBudget,
@@ -37,7 +37,7 @@ pub(crate) struct Shared {
     pub(crate) logged_damage: Mutex<HashSet<(TenantId, Ulid)>>,
 }
 
-impl Shared {
+impl GatewayState {
     /// Records that a block is damaged. Returns true the first time, so that the damage is logged only once.
     pub(crate) fn record_damage(&self, tenant: &TenantId, block: Ulid) -> bool {
         let mut logged_damage = self.logged_damage.lock();

@@ -1,10 +1,10 @@
 //! Divides the partitions of a block between the cores. A compacted day is a single block, so reading blocks concurrently is not enough.
 
-/// The least work that is worth a task of its own, in samples: a few milliseconds.
+/// The minimum amount of work, in samples, that justifies a separate task. It takes a few milliseconds.
 const SHARE_WORK_MIN: u64 = 512 * 1024;
 
 /// Splits the partitions into consecutive runs with about the same amount of `work`, roughly one per core.
-pub(crate) fn split_into_shares(parts: &[u16], work: impl Fn(u16) -> u64, cores: usize) -> Vec<&[u16]> {
+pub(crate) fn split_by_work(parts: &[u16], work: impl Fn(u16) -> u64, cores: usize) -> Vec<&[u16]> {
     let all = parts.iter().copied().map(&work).fold(0, u64::saturating_add);
     let each = (all / cores.max(1) as u64).max(SHARE_WORK_MIN);
     let mut shares = Vec::new();
@@ -15,7 +15,8 @@ pub(crate) fn split_into_shares(parts: &[u16], work: impl Fn(u16) -> u64, cores:
         // End the share if it is full, or if the next partition is so large that it belongs in a share of its own.
         if at > start && (sum >= each || sum.saturating_add(more) > each.saturating_add(each / 2)) {
             shares.push(&parts[start..at]);
-            (start, sum) = (at, 0);
+            start = at;
+            sum = 0;
         }
         sum = sum.saturating_add(more);
     }
@@ -31,7 +32,7 @@ mod tests {
     fn check(work: &[u64], cores: usize, expected: &[&[u64]]) {
         let of = |part: u16| work[usize::from(part)];
         let parts: Vec<u16> = (0..work.len() as u16).collect();
-        let shares = split_into_shares(&parts, |part| of(part).saturating_mul(1_000_000), cores);
+        let shares = split_by_work(&parts, |part| of(part).saturating_mul(1_000_000), cores);
         let shares: Vec<Vec<u64>> = shares.iter().map(|parts| parts.iter().copied().map(of).collect()).collect();
         assert_eq!(shares, expected, "{work:?} for {cores}");
     }

@@ -1,4 +1,4 @@
-//! The sum of the partial answers of one query, charged to the query's memory while it grows.
+//! Merges the partial answers of one query, and counts the growing result against the query's memory budget.
 
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialAnswer, PartialQuery};
@@ -7,14 +7,14 @@ use flamelake_runtime::query_memory::Charge;
 
 use crate::error::StoreGatewayError;
 
-/// Partial answers that are waiting to be merged, with the charges for their memory.
+/// Partial answers that are waiting to be merged, with their reservations in the query's memory budget.
 #[derive(Debug, Default)]
-pub(crate) struct Parts {
+pub(crate) struct PartialAnswers {
     answers: Vec<PartialAnswer>,
     charges: Vec<Charge>,
 }
 
-impl Parts {
+impl PartialAnswers {
     pub(crate) async fn push(&mut self, answer: PartialAnswer) {
         self.charges.push(Charge::of(answer.result.memory_bytes()).await);
         self.answers.push(answer);
@@ -26,15 +26,15 @@ impl Parts {
     }
 }
 
-/// The merged answer so far.
+/// The answer of a query, merged from the partial answers received so far.
 #[derive(Debug)]
-pub(crate) struct Total {
+pub(crate) struct MergedAnswer {
     merger: Merger,
     charge: Charge,
     is_complete: bool,
 }
 
-impl Total {
+impl MergedAnswer {
     pub(crate) fn new(query: &PartialQuery) -> Self {
         Self {
             merger: Merger::new(query, flamelake_runtime::memory::limit()),
@@ -54,14 +54,14 @@ impl Total {
         self.is_complete
     }
 
-    /// Merges the parts. Large trees and profiles take milliseconds, so they are merged on a blocking thread instead of one that serves
-    /// sockets.
-    pub(crate) async fn add(mut self, parts: Parts) -> Result<Self, StatusError> {
+    /// Merges more partial answers into the total. Large trees and profiles take milliseconds, so they are merged on a blocking thread to
+    /// keep the async runtime responsive.
+    pub(crate) async fn add(mut self, parts: PartialAnswers) -> Result<Self, StatusError> {
         self.charge.set(self.merger.memory_bytes() + self.merger.bytes_to_add(&parts.answers)).await;
         let is_quick = self.merger.is_quick(&parts.answers);
-        // Move the charges into the closure, because it keeps running and using the memory if the query is dropped.
+        // Move the memory reservations into the closure, because it keeps running and using the memory even if the query is cancelled.
         let add = move || {
-            let Parts { answers, charges: _charges } = parts;
+            let PartialAnswers { answers, charges: _charges } = parts;
             answers.into_iter().try_for_each(|part| self.merger.add(part)).map(|()| self)
         };
         let mut total = if is_quick { add()? } else { run_blocking(add).await? };
@@ -69,7 +69,8 @@ impl Total {
         Ok(total)
     }
 
-    /// Returns the answer. Encoding it as a profile or for another process needs 50% more memory, which is charged first.
+    /// Returns the merged answer. It first reserves the 50% of extra memory that is needed to encode the answer as a profile or for another
+    /// process.
     pub(crate) async fn finish(mut self) -> Result<PartialAnswer, StatusError> {
         self.charge.set(self.merger.memory_bytes() / 2 * 3).await;
         self.merger.finish()
@@ -77,8 +78,8 @@ impl Total {
 }
 
 async fn run_blocking(
-    work: impl FnOnce() -> Result<Total, StatusError> + Send + 'static,
-) -> Result<Total, StatusError> {
+    work: impl FnOnce() -> Result<MergedAnswer, StatusError> + Send + 'static,
+) -> Result<MergedAnswer, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
     done.map_err(|error| StatusError::from_coded(&StoreGatewayError::Worker(error)))?
 }

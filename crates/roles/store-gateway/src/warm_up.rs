@@ -8,7 +8,7 @@ use flamelake_model::TenantId;
 use futures::stream::{self, StreamExt};
 use tracing::debug;
 
-use crate::shared::Shared;
+use crate::shared::GatewayState;
 
 /// The number of blocks loaded concurrently. It is low so that queries are not slowed down.
 const BLOCKS_CONCURRENT: usize = 2;
@@ -18,12 +18,12 @@ const CACHE_SHARE: u64 = 4;
 
 /// Loads indexes in the given order until they fill their share of the cache, and returns how many it loaded. Unreadable blocks are
 /// skipped; the queries that need them report the error.
-pub(crate) async fn warm_up(shared: &Arc<Shared>, blocks: Vec<(TenantId, Ulid)>) -> usize {
+pub(crate) async fn warm_up(shared: &Arc<GatewayState>, blocks: Vec<(TenantId, Ulid)>) -> usize {
     let bytes_max = shared.config.cache_bytes_max.0 / CACHE_SHARE;
     let load = |(tenant, block): (TenantId, Ulid)| async move {
         let loaded = load(shared, &tenant, block, bytes_max).await;
         loaded.unwrap_or_else(|error| {
-            debug!(%tenant, %block, %error, "the index of a block is not loaded ahead");
+            debug!(%tenant, %block, %error, "cannot preload the index of a block");
             Some(0)
         })
     };
@@ -41,7 +41,12 @@ pub(crate) async fn warm_up(shared: &Arc<Shared>, blocks: Vec<(TenantId, Ulid)>)
 }
 
 /// Loads one index. Returns the block's memory use afterwards, or `None` if the index does not fit.
-async fn load(shared: &Shared, tenant: &TenantId, block: Ulid, bytes_max: u64) -> Result<Option<u64>, Arc<ReadError>> {
+async fn load(
+    shared: &GatewayState,
+    tenant: &TenantId,
+    block: Ulid,
+    bytes_max: u64,
+) -> Result<Option<u64>, Arc<ReadError>> {
     let reader = shared.cache.get(tenant, block).await?;
     if shared.cache.bytes() + reader.index_bytes() as u64 > bytes_max {
         return Ok(None);

@@ -113,10 +113,10 @@ fn request(owner: &str, blocks: &[u64]) -> StoreGatewayQuery {
 }
 
 fn block(owner: &TenantId, number: u64, folded: &str) -> FinishedBlock {
-    block_of_frame(owner, number, &FrameBuilder::cpu("shop").folded(folded).build(), (0, 1))
+    block_of_frame(owner, number, &FrameBuilder::cpu("shop").folded(folded).build(), 0, 1)
 }
 
-fn block_of_frame(owner: &TenantId, number: u64, frame: &Frame, (level, time_ms): (u32, i64)) -> FinishedBlock {
+fn block_of_frame(owner: &TenantId, number: u64, frame: &Frame, level: u32, time_ms: i64) -> FinishedBlock {
     let mut table = SymbolTable::new();
     let mut stacks = Vec::new();
     table.intern(frame, &mut stacks);
@@ -208,7 +208,7 @@ async fn a_damaged_block_is_excluded_and_named_until_it_is_repaired() {
         assert_eq!(world.metric("blocks_set_aside_total"), f64::from(is_needed));
         world.put(&tenant("a"), ulid(2), name, bytes.clone()).await;
         let repaired = ("main;a 1\nmain;b 10".to_owned(), Vec::new());
-        assert_eq!(world.folded(&[1, 2]).await, repaired, "{name} is whole again");
+        assert_eq!(world.folded(&[1, 2]).await, repaired, "{name} has been repaired");
     }
 }
 
@@ -332,7 +332,8 @@ async fn a_query_waits_for_the_turns_of_another() {
 
 const DAYS: u64 = 10;
 
-/// A merged block for each day. Every day has another build, in which a function has moved and another has a new name.
+/// Stores one compacted block for each day. Each day has a different build of the service, in which one function has moved and another has
+/// been renamed.
 async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
     let mut blocks = Vec::new();
     for day in 1..=DAYS {
@@ -341,13 +342,13 @@ async fn store_daily_builds(world: &World, value: i64) -> Vec<FinishedBlock> {
         let mut frame = FrameBuilder::cpu("shop").folded(&folded).build();
         frame.mappings[0].build_id = frame.strings.push(&format!("{day:040x}"));
         frame.lines[0].line = 10 + day as i64 / 2;
-        blocks.push(block_of_frame(&tenant("a"), day, &frame, (2, 10 * day as i64)));
+        blocks.push(block_of_frame(&tenant("a"), day, &frame, 2, 10 * day as i64));
         world.store(&tenant("a"), &blocks[blocks.len() - 1]).await;
     }
     blocks
 }
 
-/// The flame graph, the table and the total of the service, with a filter of stacks.
+/// Returns the queries for the service's flame graph, function table and total, each with the given stack filter.
 fn readings(stacks: &str) -> [PartialQuery; 3] {
     let selector = Selector::parse(r#"{service_name="shop"}"#).unwrap();
     let selection = Selection { selector, ..request("a", &[]).query.selection().clone() };
@@ -388,7 +389,7 @@ async fn add_answer(world: &World, query: &PartialQuery, blocks: &[u64], sums: &
 #[tokio::test]
 async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
     let days = Vec::from_iter(1..=DAYS);
-    // The small cache has no room for a sum, and the large value overflows.
+    // Also cover a cache that has no room for a service sum, and a value that makes the sum overflow.
     for (cache_bytes, value) in [(64 << 20, 5), (1 << 10, 5), (64 << 20, i64::MAX / 6)] {
         let world = World::new(StoreGatewayConfig { cache_bytes_max: ByteSize(cache_bytes), ..Default::default() });
         store_daily_builds(&world, value).await;
@@ -406,7 +407,7 @@ async fn many_days_of_a_service_are_summed_once_and_answer_as_each_day_does() {
             blocks_read.push((world.metric("blocks_read_total") - before) as u64);
             assert_eq!(found, expected, "{query:?}");
         }
-        // The outermost blocks are always read, because a range that moves cuts them.
+        // The oldest and the newest block are always read, because they are left out of the cached sum.
         let later = if cache_bytes > 1 << 20 { 2 } else { DAYS };
         assert_eq!(blocks_read, [&[DAYS][..], &[later; 14]].concat());
     }
@@ -418,7 +419,7 @@ async fn a_sum_that_lacks_a_damaged_block_is_not_kept() {
     let days = Vec::from_iter(1..=DAYS);
     let blocks = store_daily_builds(&world, 5).await;
     let [tree, ..] = readings("granularity=line");
-    // A query of labels opens the blocks, and reads no samples.
+    // Run a label query first, which opens the blocks without reading samples.
     let labels = PartialQuery::LabelNames(tree.selection().clone());
     world.gateway.query(StoreGatewayQuery { query: labels, ..request("a", &days) }).await.unwrap();
     let (name, bytes) = blocks[4].files.iter().find(|(name, _)| name == "samples.parquet").unwrap();

@@ -1,5 +1,5 @@
-//! Counts the work for the flame graph of a fleet: the partitions that are summed, and the bytes that are sent. Every answer is compared
-//! with that of an engine without a cache.
+//! Measures the work for a flame graph of many services: the number of partitions that are summed, and the bytes that are sent. Every
+//! answer is compared with that of an engine without a cache.
 
 use std::sync::Arc;
 
@@ -34,7 +34,7 @@ use rand::seq::IndexedRandom as _;
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const MAX_NODES: usize = 64;
 const PODS: usize = 2;
-/// A block has one hour, with a profile of each pod at these minutes.
+/// Each test block covers one hour, and has a profile of each pod at these minutes.
 const MINUTES: [i64; 3] = [10, 30, 50];
 
 #[derive(Clone, Copy, Debug)]
@@ -42,9 +42,9 @@ struct Fleet {
     services: usize,
     stacks: usize,
     blocks: usize,
-    /// The cache of the store-gateway.
+    /// The size of the store-gateway's cache.
     cache_bytes: usize,
-    /// What the querier accepts of whole trees.
+    /// The maximum size of unpruned trees that the querier accepts in an answer.
     offer_bytes: usize,
     level: u32,
 }
@@ -90,7 +90,7 @@ fn partition(service: usize, hour: usize, stacks: usize) -> PartitionRows {
     PartitionRows { service_name, symbols: Arc::new(table.snapshot()), series: (0..PODS).map(series).collect() }
 }
 
-/// A store-gateway, and what a querier in another process knows of it.
+/// A store-gateway, together with the state that a querier in another process keeps for it.
 struct World {
     fleet: Fleet,
     registry: Registry,
@@ -141,7 +141,7 @@ impl World {
         self.metric("partition_sums_computed_total")
     }
 
-    /// Sends a query and its answer through their encodings.
+    /// Runs a query, encoding and decoding both the query and its answer as gRPC would.
     async fn query(&mut self, query: &PartialQuery) -> PartialResult {
         let request = StoreGatewayQuery {
             tenant: TenantId::anonymous(),
@@ -189,7 +189,7 @@ impl World {
                 Verdict::NeedsWholeTrees => break,
             }
         }
-        panic!("three rounds do not decide {whole:?}");
+        panic!("three rounds were not enough for an exact flame graph of {whole:?}");
     }
 
     /// Returns the number of partitions that were summed for the flame graph from this minute on.
@@ -254,7 +254,7 @@ fn grows_slowly(pair: &[[usize; 2]]) -> bool {
     (0..2).all(|kind| 2 * pair[1][kind] <= 5 * pair[0][kind])
 }
 
-/// The sequences cross the size at which whole trees no longer fit into an answer. The sums always fit into the cache.
+/// The test doubles the load until whole trees no longer fit into an answer. The sums always fit into the cache.
 #[tokio::test]
 async fn twice_the_fleet_or_half_the_memory_costs_at_most_two_and_a_half_times_the_work() {
     let small = Fleet { services: 2, offer_bytes: 3 << 20, ..SMALL };
@@ -280,7 +280,7 @@ async fn a_cache_that_is_too_small_costs_only_the_sums_that_do_not_fit() {
     let fleet = Fleet { services: 8, stacks: 200, ..SMALL };
     let mut large = World::new(fleet).await;
     let all = large.refresh("{}", 0).await;
-    // Results get five eighths of the cache.
+    // The result cache gets five eighths of the configured cache size.
     let needed_bytes = large.metric("result_cache_bytes") / 5 * 8;
     for quarters in [3, 2, 1] {
         let mut world = World::new(Fleet { cache_bytes: needed_bytes / 4 * quarters, ..fleet }).await;
@@ -294,13 +294,13 @@ async fn a_cache_that_is_too_small_costs_only_the_sums_that_do_not_fit() {
     }
 }
 
-/// The cache and the querier's offer shrink together, from a size that just holds all sums.
+/// The cache and the querier's limit for whole trees are halved together, starting from a size that just holds all sums.
 #[tokio::test]
 async fn half_the_memory_costs_at_most_two_and_a_half_times_the_work_also_beyond_the_cache() {
     let mut fleet = Fleet { services: 8, offer_bytes: 3 << 20, ..SMALL };
     let mut large = World::new(fleet).await;
     large.refresh("{}", 15).await;
-    // Results get five eighths of the cache.
+    // The result cache gets five eighths of the configured cache size.
     fleet.cache_bytes = large.metric("result_cache_bytes") / 5 * 9;
     let mut work = Vec::new();
     for _ in 0..4 {
@@ -338,7 +338,7 @@ fn random_filter(random: &mut impl Rng) -> SampleFilter {
     filter
 }
 
-/// The queries differ in few ways, so that a key which lacks one of them would be found by another query.
+/// The random queries differ only slightly, so if a cache key omitted a field, some query would get another query's sums.
 #[tokio::test]
 async fn no_query_gets_the_sums_of_another() {
     let mut random = seeded_rng("no_query_gets_the_sums_of_another");

@@ -34,7 +34,7 @@ use rand::Rng as _;
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const LATENCY: Duration = Duration::from_millis(30);
-/// One request for `block.json`, and one for each of the nine tables.
+/// Maximum number of requests per block: one for `block.json`, and one for each of the nine tables.
 const GETS_MAX: u64 = 10;
 const ROUNDS_MAX: u32 = 3;
 const HOUR_MS: i64 = 3_600_000;
@@ -252,7 +252,7 @@ async fn check(blocks: &[FinishedBlock], minutes: (i64, i64)) {
     check_with(StoreGatewayConfig::default(), blocks, minutes, 1).await;
 }
 
-/// `again_max` is the maximum number of rounds with a warm cache.
+/// Like `check`, with a given configuration. `again_max` is the maximum number of request rounds with a warm cache.
 async fn check_with(config: StoreGatewayConfig, blocks: &[FinishedBlock], minutes: (i64, i64), again_max: u32) {
     let world = World::new(blocks).await;
     let mut report = String::new();
@@ -271,7 +271,7 @@ async fn check_with(config: StoreGatewayConfig, blocks: &[FinishedBlock], minute
     }
     assert!(
         is_good,
-        "at most {ROUNDS_MAX} rounds and {GETS_MAX} requests a block, and {again_max} rounds again:\n{report}"
+        "expected at most {ROUNDS_MAX} rounds and {GETS_MAX} requests per block, and {again_max} rounds with a warm cache:\n{report}"
     );
 }
 
@@ -293,7 +293,7 @@ async fn large_blocks_take_as_few_rounds() {
     }
 }
 
-/// A query for the last 24 hours is like this: it ends in the middle of an hour.
+/// Covers the common case of a query for the last 24 hours, whose range ends in the middle of an hour.
 #[tokio::test(start_paused = true)]
 async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     let world = World::new(&[block(1, LARGE, true)]).await;
@@ -314,7 +314,7 @@ async fn a_range_that_ends_after_the_last_profile_is_answered_from_memory() {
     for (first_ms, last_ms) in [(0, HOURS * HOUR_MS - 60_000), (1, HOURS * HOUR_MS)] {
         assert!(stacks(&run_query(first_ms, last_ms).await.0) != stacks(&all), "{first_ms} to {last_ms}");
     }
-    // The same holds for a pprof export.
+    // A pprof export also costs the same and gives the same result when its range ends after the last profile.
     let export = async |last_ms: i64| {
         let selection = some(0, last_ms);
         let query = PartialQuery::Pprof { selection, filter: SampleFilter::default(), go_pgo: None, shown: None };
@@ -380,13 +380,14 @@ async fn profiles_that_no_rollup_covers_are_read_once() {
     }
 }
 
-/// The first range fills the room for complete profile types. The others do not fit into the remaining room together.
+/// The first range fills the part of the cache that holds complete profile types. The other ranges do not all fit into the remaining space.
 #[tokio::test(start_paused = true)]
 async fn a_full_cache_makes_room_for_the_latest_range() {
     let world = World::new(&[block(1, LARGE, true)]).await;
     let gateway = world.gateway(StoreGatewayConfig { cache_bytes_max: ByteSize(17 << 20), ..Default::default() });
     let mut queries = 0;
-    // Each query has a filter of its own, which changes nothing. Otherwise it would find the sums of an earlier one, and read no samples.
+    // Give each query a unique filter that changes nothing. Otherwise it would reuse the cached sums of an earlier query and read no
+    // samples.
     let mut new_query = |minutes| {
         queries += 1;
         let leaf_skips = vec![FunctionRegex::new(&format!("absent{queries}")).unwrap()];
@@ -401,7 +402,7 @@ async fn a_full_cache_makes_room_for_the_latest_range() {
     }
 }
 
-/// The query needs few profiles of each service, but with the gaps between them that is the whole file.
+/// The query needs few profiles of each service, but together with the gaps between them they span the whole samples file.
 #[tokio::test(start_paused = true)]
 async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
     let shape = Shape { services: 100, profiles: 400, samples: 200 };
