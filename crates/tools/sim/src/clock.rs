@@ -24,7 +24,7 @@ pub(crate) struct ProcessClock {
 #[derive(Debug, Default)]
 struct ClockError {
     unix_ns: i64,
-    /// Total time for which the machine was suspended. The monotonic clock does not advance during a suspension.
+    /// Total time for which the simulated machine was suspended. The monotonic clock does not advance during a suspension.
     suspended: Duration,
 }
 

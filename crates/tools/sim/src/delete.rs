@@ -1,4 +1,4 @@
-//! The deletes of a run: which frames each one selects, and how far the stored objects say that it has come.
+//! The deletes of a simulation run: which frames each delete selects, and its progress according to the stored objects.
 
 use flamelake_compactor::DeleteRequest;
 use flamelake_model::TimestampMs;
@@ -16,15 +16,15 @@ impl Delete {
         let selector = format!(r#"{{service_name=~"{}.*",pod!="{}"}}"#, self.service, self.tag());
         let time = |frame: &u32| Some(TimestampMs(layout.time_ns(*frame) / 1_000_000));
         DeleteRequest::parse(&selector, None, time(self.frames.start()), time(self.frames.end()))
-            .expect("a selector of literals and an ordered range")
+            .expect("the generated selector and time range are valid")
     }
 
-    /// Whether the delete has the object with this name, such as `fence.json`.
+    /// Whether the delete's folder in the object store has an object with this name, such as `fence.json`.
     pub(crate) fn has_stored(&self, world: &World, name: &str) -> bool {
         world.objects.lock().has_delete_object(self.tenant, &self.tag(), name)
     }
 
-    /// A text in the selector that identifies the stored request, because the answer with its id can be lost.
+    /// Returns a unique text for the selector. It identifies the stored request, because the response with the delete's id can be lost.
     fn tag(&self) -> String {
         format!("delete-{}-", self.number)
     }

@@ -22,30 +22,30 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::clock::ProcessClock;
-use crate::endpoints::{Front, ShutdownMode};
+use crate::endpoints::{FrontEnd, ShutdownMode};
 use crate::layout::Layout;
 use crate::ledger::{DATA_LOSS_PREFIX, Ledger};
-use crate::life::{ProcessContext, outcome_name};
 use crate::mistake::{Mistake, RETENTION};
 use crate::plan::{Plan, TENANTS, draw};
 use crate::plant::PlantedBug;
 use crate::process::Process;
 use crate::release::Release;
 use crate::report::Report;
-use crate::step::{Delete, EtcdFault, ProcessKind, Step, Weather};
+use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
+use crate::wiring::{ProcessContext, outcome_name};
 use crate::world::{Event, ProcessId, World, panic_text};
 
 /// After all faults are repaired, queries must succeed within this time.
 const HEALED_WITHIN: Duration = Duration::from_secs(240);
-/// The wait after an operator's mistake. It lets every process list the catalog, and lets the sweeper delete everything that it would
-/// delete.
+/// How long the final check waits after an operator's mistake. In this time, every process lists the catalog, and the sweeper deletes all
+/// files that it considers unused.
 const SWEPT_WITHIN: Duration = Duration::from_secs(200);
 /// The interval between two rounds of the final check.
 const CHECK_INTERVAL: Duration = Duration::from_secs(4);
 /// `SWEEPING` and `RESTARTING` are extra phases of the final check, for runs with an operator's mistake.
 const SWEEPING: u32 = 3;
 const RESTARTING: u32 = 4;
-/// A run with more events is assumed to be in an endless loop, and fails.
+/// Maximum number of events per run. A run with more is assumed to be in an endless loop, and fails.
 const EVENTS_MAX: u64 = 2_000_000;
 
 /// Runs the simulation for one seed.
@@ -188,7 +188,7 @@ impl Driver {
                 self.world.fail(panic);
             }
             if self.events > EVENTS_MAX {
-                self.world.fail(format!("more than {EVENTS_MAX} events: something goes round in circles"));
+                self.world.fail(format!("more than {EVENTS_MAX} events: the run is probably in an endless loop"));
             }
             if self.done || self.world.has_failed() {
                 return;
@@ -204,7 +204,7 @@ impl Driver {
         let stand_in_answers = self.world.stand_in_answers();
         let written = self.world.objects.lock().written;
         if written.repairs > 0 && !self.ledger.lock().has_mistake {
-            self.world.fail("a catalog was repaired although nothing had damaged it".to_owned());
+            self.world.fail("a catalog was repaired although the run did not damage it".to_owned());
         }
         let (failures, trace, hash, lines) = self.world.finish();
         PANICS.take();
@@ -305,16 +305,17 @@ impl Driver {
                 self.world.trace("world", || format!("{a} and {b} reach each other again"));
                 self.world.set_cut(&a, &b, false);
             }
-            Step::Weather(weather, time) => {
-                self.world.trace("world", || format!("the store: {weather:?}"));
-                self.world.set_weather(weather);
+            Step::SetStoreFaultRates(fault_rates, time) => {
+                self.world.trace("world", || format!("object store fault rates: {fault_rates:?}"));
+                self.world.set_fault_rates(fault_rates);
                 if !time.is_zero() {
-                    self.world.schedule(time, Event::Step(Step::Weather(Weather::FAIR, Duration::ZERO)));
+                    self.world
+                        .schedule(time, Event::Step(Step::SetStoreFaultRates(StoreFaultRates::LOW, Duration::ZERO)));
                 }
             }
             Step::Etcd(fault, time) => {
                 self.world.trace("world", || format!("etcd: {fault:?}"));
-                self.world.break_etcd(fault);
+                self.world.inject_etcd_fault(fault);
                 if fault == EtcdFault::Down {
                     self.world.schedule(time, Event::Step(Step::Etcd(EtcdFault::Up, Duration::ZERO)));
                 }
@@ -352,7 +353,7 @@ impl Driver {
                 for key in &keys[(keys.len() as f64 * from) as usize..] {
                     if self.world.draw(|rng| rng.random_bool(chance)) {
                         self.world.trace("world", || format!("{key} is lost"));
-                        self.world.objects.lock().lose(key, cuts);
+                        self.world.objects.lock().damage(key, cuts);
                     }
                 }
             }
@@ -385,7 +386,7 @@ impl Driver {
         let mut started = Process::new(name, &format!("{name}:{process}"), clock.clone());
         let (stop, stopped) = oneshot::channel();
         started.stop = Some(stop);
-        let release = Release::draw(&self.world);
+        let release = Release::choose(&self.world);
         let context = ProcessContext {
             release,
             world: Arc::clone(&self.world),
@@ -400,7 +401,7 @@ impl Driver {
         started.spawn(async move {
             let outcome = match kind {
                 ProcessKind::Ingester => context.ingester(stopped).await,
-                ProcessKind::Front => context.front(stopped).await,
+                ProcessKind::FrontEnd => context.front(stopped).await,
                 ProcessKind::Compactor => context.compactor(stopped).await,
             };
             let why = outcome.map_or_else(|error| format!("failed: {error}"), str::to_owned);
@@ -413,7 +414,7 @@ impl Driver {
 
     fn exited(&mut self, process: ProcessId, why: &str) {
         let name = self.processes[process].name.clone();
-        self.world.trace(&name, || format!("process {process} ends: it {why}"));
+        self.world.trace(&name, || format!("process {process} exited: {why}"));
         self.processes[process].kill();
         self.world.wake_all();
         if self.current.get(&name) == Some(&process) {
@@ -442,7 +443,7 @@ impl Driver {
     fn stop(&mut self, name: &str, leaves: bool, back_after: Option<Duration>) {
         let Some(process) = self.alive(name) else { return };
         let Some(stop) = self.processes[process].stop.take() else { return };
-        self.world.trace("world", || format!("{name} is told to {}", if leaves { "leave" } else { "stop" }));
+        self.world.trace("world", || format!("{name} is asked to {}", if leaves { "leave" } else { "stop" }));
         let _ = stop.send(if leaves { ShutdownMode::Leave } else { ShutdownMode::Pause });
         self.restart_delays.insert(process, back_after.unwrap_or(Duration::from_secs(1)));
         self.world.wake(process);
@@ -454,7 +455,7 @@ impl Driver {
             return;
         }
         let name = sleeper.name.clone();
-        self.world.trace("world", || format!("{name} falls asleep for {time:?}"));
+        self.world.trace("world", || format!("{name} is frozen for {time:?}"));
         self.world.schedule(time, Event::Step(Step::Thaw(process, suspended, time)));
     }
 
@@ -467,7 +468,7 @@ impl Driver {
             sleeper.clock.suspend(time);
         }
         let name = sleeper.name.clone();
-        self.world.trace("world", || format!("{name} (process {process}) wakes up"));
+        self.world.trace("world", || format!("{name} (process {process}) resumes"));
         self.world.wake(process);
     }
 
@@ -478,7 +479,7 @@ impl Driver {
         self.start(name, ProcessKind::Ingester);
     }
 
-    fn front(&self, name: &str) -> Option<(ProcessId, Front)> {
+    fn front(&self, name: &str) -> Option<(ProcessId, FrontEnd)> {
         let process = self.alive(name)?;
         Some((process, self.processes[process].endpoints.front()?))
     }
@@ -497,7 +498,7 @@ impl Driver {
         let who = self.processes[process].name.clone();
         self.world.trace(&who, || format!("pushes {}", names.join(" ")));
         self.processes[process].spawn(async move {
-            let tenant_id = TenantId::parse(tenant).expect("a literal that is a tenant");
+            let tenant_id = TenantId::parse(tenant).expect("the simulated tenant names are valid");
             let request = AppendRequest::new(tenant_id, encoded);
             let outcomes = match front.write.append(request).await {
                 Ok(outcomes) => outcomes,
@@ -511,17 +512,17 @@ impl Driver {
         self.world.wake(process);
     }
 
-    fn query(&self, process: ProcessId, front: Front, tenant: &'static str, final_check: Option<PendingQueries>) {
+    fn query(&self, process: ProcessId, front: FrontEnd, tenant: &'static str, final_check: Option<PendingQueries>) {
         let world = Arc::clone(&self.world);
         let ledger = Arc::clone(&self.ledger);
         let seen = self.final_check.phase > 0 || world.stand_in_answers() == 0;
         let expected = ledger.lock().expected(&world, tenant, seen);
         let who = self.processes[process].name.clone();
-        self.world.trace(&who, || format!("asks for {tenant}: at least {} frames", expected.present.len()));
+        self.world.trace(&who, || format!("queries {tenant}, expecting at least {} frames", expected.present.len()));
         self.processes[process].spawn(async move {
             match front.query(tenant).await {
                 Ok(answer) => {
-                    world.trace(&who, || format!("is answered for {tenant}"));
+                    world.trace(&who, || format!("query of {tenant} succeeded"));
                     let wrong = ledger.lock().check_answer(tenant, &expected, &answer);
                     let (missing, wrong): (Vec<_>, Vec<_>) =
                         wrong.into_iter().partition(|wrong| wrong.starts_with(DATA_LOSS_PREFIX));
@@ -534,11 +535,11 @@ impl Driver {
                 }
                 Err((status, text)) => {
                     let text = text.replace('\n', " ");
-                    world.trace(&who, || format!("is not answered for {tenant}: {status} {text}"));
+                    world.trace(&who, || format!("query of {tenant} failed: {status} {text}"));
                     ledger.lock().unanswered += 1;
                     let may_be_partial = ledger.lock().has_mistake;
                     if (status == StatusCode::OK && !may_be_partial) || status == StatusCode::INTERNAL_SERVER_ERROR {
-                        world.fail(format!("a query failed as none may: {status} {text}"));
+                        world.fail(format!("a query returned a partial answer or an internal error, which must not happen: {status} {text}"));
                     }
                     if let Some(final_check) = final_check {
                         final_check.lock().1 = Some(format!("{status} {text}"));
@@ -565,20 +566,20 @@ impl Driver {
     fn delete(&self, name: &str, delete: Delete) {
         let Some(process) = self.alive(name) else { return };
         let Some(compactor) = self.processes[process].endpoints.compactor() else { return };
-        self.world.trace(name, || format!("is asked for {delete:?}"));
-        let tenant = TenantId::parse(delete.tenant).expect("a literal that is a tenant");
+        self.world.trace(name, || format!("receives {delete:?}"));
+        let tenant = TenantId::parse(delete.tenant).expect("the simulated tenant names are valid");
         let request = delete.request(Layout(self.world.seed()));
         self.ledger.lock().record_delete(delete);
-        // The ledger reads the progress from the object store.
+        // Ignore the response, because the ledger reads the delete's progress from the object store.
         self.processes[process].spawn(async move { drop(compactor.create_delete(&tenant, &request).await) });
         self.world.wake(process);
     }
 
     fn heal(&mut self) {
-        self.world.trace("world", || "everything is mended".to_owned());
-        self.world.set_weather(Weather::CALM);
+        self.world.trace("world", || "all faults are repaired".to_owned());
+        self.world.set_fault_rates(StoreFaultRates::NONE);
         self.world.heal_links();
-        self.world.break_etcd(EtcdFault::Up);
+        self.world.inject_etcd_fault(EtcdFault::Up);
         for process in 0..self.processes.len() {
             if self.processes[process].is_frozen {
                 self.thaw(process, false, Duration::ZERO);
@@ -630,9 +631,9 @@ impl Driver {
                     + HEALED_WITHIN
                     + if self.final_check.phase >= 2 { SWEPT_WITHIN } else { Duration::ZERO }
             {
-                let error = error.unwrap_or_else(|| "no answer came".to_owned());
+                let error = error.unwrap_or_else(|| "no query returned a response".to_owned());
                 self.world.fail(format!(
-                    "everything was mended {HEALED_WITHIN:?} ago and queries are not answered in full: {error}"
+                    "all faults were repaired {HEALED_WITHIN:?} ago, but queries still fail or miss data: {error}"
                 ));
                 return;
             }
@@ -641,8 +642,8 @@ impl Driver {
             return;
         }
         let fronts: Vec<_> = self.kinds.keys().filter_map(|name| self.front(name)).collect();
-        let names = self.kinds.values().filter(|kind| **kind == ProcessKind::Front).count();
-        // A round that begins before the last receipt does not count, because deleted frames could come back after it.
+        let names = self.kinds.values().filter(|kind| **kind == ProcessKind::FrontEnd).count();
+        // A round does not count while a delete has no receipt, because deleted frames could still reappear after that round.
         let unfinished = self.ledger.lock().unfinished_delete(&self.world).filter(|_| self.final_check.phase == 2);
         let why = unfinished.map(|delete| format!("{delete:?} has no receipt"));
         let is_slow = self.final_check.phase == 1 || why.is_some();
@@ -660,7 +661,9 @@ impl Driver {
     fn next_phase(&mut self) {
         self.final_check.phase += 1;
         self.final_check.began = self.world.now();
-        self.world.trace("world", || format!("all is there; phase {}", self.final_check.phase));
+        self.world.trace("world", || {
+            format!("all queries returned the expected frames; starting phase {}", self.final_check.phase)
+        });
         match self.final_check.phase {
             1 => self.flush("f0"),
             2 => {

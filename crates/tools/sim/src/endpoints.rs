@@ -15,7 +15,7 @@ use tower::ServiceExt as _;
 
 /// The APIs that a process serves to its peers. The fields are `None` while the process is starting.
 #[derive(Clone, Default)]
-pub(crate) struct Service {
+pub(crate) struct PeerApis {
     pub(crate) ingester: Option<Arc<dyn IngesterApi>>,
     pub(crate) ring: Option<(RingHandle, SharedClock)>,
 }
@@ -26,25 +26,25 @@ pub(crate) struct Endpoints(Arc<Mutex<Inner>>);
 
 #[derive(Default)]
 struct Inner {
-    service: Service,
-    front: Option<Front>,
+    service: PeerApis,
+    front: Option<FrontEnd>,
     compactor: Option<Arc<Compactor>>,
 }
 
 impl Endpoints {
-    pub(crate) fn set_service(&self, service: Service) {
+    pub(crate) fn set_service(&self, service: PeerApis) {
         self.0.lock().service = service;
     }
 
-    pub(crate) fn service(&self) -> Service {
+    pub(crate) fn service(&self) -> PeerApis {
         self.0.lock().service.clone()
     }
 
-    pub(crate) fn set_front(&self, front: Front) {
+    pub(crate) fn set_front(&self, front: FrontEnd) {
         self.0.lock().front = Some(front);
     }
 
-    pub(crate) fn front(&self) -> Option<Front> {
+    pub(crate) fn front(&self) -> Option<FrontEnd> {
         self.0.lock().front.clone()
     }
 
@@ -65,26 +65,26 @@ impl Endpoints {
 
 /// The entry points of a front-end process, which accepts pushes and queries.
 #[derive(Clone)]
-pub(crate) struct Front {
+pub(crate) struct FrontEnd {
     pub(crate) write: Arc<dyn IngesterAppendApi>,
     pub(crate) admin: Arc<dyn AdminTargets>,
     pub(crate) read: Router,
 }
 
-impl Front {
+impl FrontEnd {
     /// Queries a flame graph of all the tenant's data through the legacy route. A partial answer is returned as an error with status 200.
     pub(crate) async fn query(&self, tenant: &str) -> Result<Vec<u8>, (StatusCode, String)> {
         const PATH: &str = "/pyroscope/render?query=process_cpu%3Acpu%3Ananoseconds%3Acpu%3Ananoseconds%7B%7D\
                             &from=1795359590000&until=1795360200000&max-nodes=4096&format=json";
         let request = Request::get(PATH).header("X-Scope-OrgID", tenant).body(Body::empty());
-        let response = self.read.clone().oneshot(request.expect("a request of literals")).await;
+        let response = self.read.clone().oneshot(request.expect("the query request is valid")).await;
         let (parts, body) = response.unwrap_or_else(|never| match never {}).into_parts();
         let bytes = body.collect().await.map(|body| body.to_bytes().to_vec()).unwrap_or_default();
         if parts.status != StatusCode::OK {
             return Err((parts.status, String::from_utf8_lossy(&bytes).into_owned()));
         }
         match parts.headers.get("x-flamelake-partial") {
-            Some(left_out) => Err((StatusCode::OK, format!("an answer leaves out {left_out:?}"))),
+            Some(left_out) => Err((StatusCode::OK, format!("the answer is partial; it leaves out {left_out:?}"))),
             None => Ok(bytes),
         }
     }

@@ -1,4 +1,5 @@
-//! The layout of blocks in a run: whether tenants are large enough for shards, who merges them, and when catalogs may get format 2.
+//! The block layout of a simulation run: whether tenants are large enough for shards, which compactors merge them, and when catalogs may be
+//! upgraded to format 2.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,15 +10,17 @@ use flamelake_model::TenantId;
 use crate::release::Release;
 use crate::world::{EPOCH_NS, World};
 
-/// The name of the compactor that only some runs have.
+/// The member name of the second compactor, which only some runs have.
 pub(crate) const SECOND_COMPACTOR: &str = "c1";
 
-/// The settings that follow from a seed. Their periods differ from those of the releases, so that all combinations occur.
+/// The layout settings of a run, derived from its seed. They use other moduli of the seed than the choice of releases does, so that all
+/// combinations occur.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Layout(pub(crate) u64);
 
 impl Layout {
-    /// Whether windows end during the run, and have more services than a block may have. The number of shards then grows with the tenant.
+    /// Whether the run creates shards. If so, compaction windows end during the run and have more services than one block may have, so the
+    /// number of shards grows with the tenant.
     pub(crate) fn has_shards(self) -> bool {
         self.0 % 5 < 3
     }
@@ -26,18 +29,21 @@ impl Layout {
         self.0 % 5 < 2 || self.0 % 10 == 3
     }
 
-    /// In most runs with two compactors, one is slower, so that it works on with a list that the other has changed.
+    /// Returns the extra latency of a process's requests to the object store. In most runs with two compactors, the second is slower, so
+    /// that it works with a block list that the first has already changed.
     pub(crate) fn extra_latency(self, name: &str) -> Duration {
         Duration::from_millis(if name == SECOND_COMPACTOR { self.0 / 5 % 4 * 60 } else { 0 })
     }
 
-    /// The time of a frame. In some runs, the frames are in several windows, whenever they are pushed.
+    /// Returns the timestamp of a frame. In some runs, the timestamps span several compaction windows, regardless of when the frames are
+    /// pushed.
     pub(crate) fn time_ns(self, frame: u32) -> i64 {
         let step_ms = if self.0 % 11 < 4 { 2000 } else { 1 };
         EPOCH_NS + i64::from(frame) * step_ms * 1_000_000
     }
 
-    /// The name under which a frame of a service is pushed.
+    /// Returns the service name for a frame. In runs with shards, each service is spread over seven names, to exceed the limit of services
+    /// per block.
     pub(crate) fn service(self, name: &str, frame: u32) -> String {
         if self.has_shards() { format!("{name}-{}", frame % 7) } else { name.to_owned() }
     }
@@ -51,13 +57,15 @@ impl Layout {
         CompactorConfig { first_window, second_window, window_grace: Duration::ZERO, block_services_max: 3, ..config }
     }
 
-    /// In some runs the operator allows format 2 late, so that catalogs and blocks of format 1 are moved.
+    /// Whether catalogs may have format 2 at the time `now`. Some runs allow it late, so that existing catalogs and blocks of format 1 are
+    /// upgraded.
     fn allows_format_2(self, now: Duration) -> bool {
         self.0 % 7 < 4 || now > Duration::from_secs(self.0 % 7 * 20 - 40)
     }
 }
 
-/// Returns the check of the members for a process's catalogs. `members` reads the ring.
+/// Returns a function that reports the newest catalog format that this process may write. `members` returns the newest format that all
+/// members of the ring can read.
 pub(crate) fn common_format(
     world: &Arc<World>,
     release: Release,
@@ -73,20 +81,21 @@ pub(crate) fn common_format(
     }
 }
 
-/// The duties of a compactor. Of two, either each owns one tenant and they share the merges, or both do everything and race.
+/// The tenant ownership of a simulated compactor. With two compactors, either each owns one tenant and they share the merges, or both own
+/// all tenants and race.
 #[derive(Debug)]
-pub(crate) struct Duties {
+pub(crate) struct CompactorOwnership {
     seat: Option<Seat>,
 }
 
-impl Duties {
-    pub(crate) fn of(layout: Layout, name: &str) -> Self {
+impl CompactorOwnership {
+    pub(crate) fn new(layout: Layout, name: &str) -> Self {
         let seat = Seat { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
         Self { seat: layout.0.is_multiple_of(5).then_some(seat) }
     }
 }
 
-impl Ownership for Duties {
+impl Ownership for CompactorOwnership {
     fn owns(&self, tenant: &TenantId) -> bool {
         self.seat.is_none_or(|seat| tenant.as_str().len() % seat.count == seat.index)
     }

@@ -17,7 +17,7 @@ mod remote;
 mod release;
 mod layout;
 mod report;
-mod life;
+mod wiring;
 mod delete;
 mod ledger;
 mod plant;
@@ -27,4 +27,4 @@ mod driver;
 
 pub use driver::{run, run_traced};
 pub use plant::PlantedBug;
-pub use report::{Report, Written};
+pub use report::{CommitCounts, Report};

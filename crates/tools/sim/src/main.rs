@@ -21,7 +21,7 @@ const SHOWN_MAX: usize = 10;
 
 fn env_number(name: &str, default: u64) -> Result<u64, String> {
     match std::env::var(name) {
-        Ok(text) => text.trim().parse().map_err(|_| format!("{name}={text} is no number")),
+        Ok(text) => text.trim().parse().map_err(|_| format!("{name}={text} is not a number")),
         Err(_) => Ok(default),
     }
 }
@@ -29,13 +29,13 @@ fn env_number(name: &str, default: u64) -> Result<u64, String> {
 fn plant() -> Result<PlantedBug, String> {
     let Ok(name) = std::env::var("PLANT") else { return Ok(PlantedBug::Nothing) };
     let found = PlantedBug::ALL.into_iter().find(|plant| format!("{plant:?}") == name);
-    found.ok_or_else(|| format!("PLANT={name} is none of {:?}", PlantedBug::ALL))
+    found.ok_or_else(|| format!("PLANT={name} is not a known bug: use one of {:?}", PlantedBug::ALL))
 }
 
 fn start() -> Result<bool, String> {
     if let Some(argument) = std::env::args().nth(1) {
         return Err(format!(
-            "{argument}: there are no arguments. SEED, SEEDS, FIRST and PLANT are variables of the environment"
+            "unexpected argument {argument}: set the environment variables SEED, SEEDS, FIRST and PLANT instead"
         ));
     }
     let plant = plant()?;
@@ -63,7 +63,7 @@ fn replay(seed: u64, plant: PlantedBug) -> bool {
     let report = run_traced(seed, plant);
     let mut out = std::io::stdout().lock();
     for line in &report.trace {
-        // The reader may have closed the pipe, as `head` does.
+        // Stop at a write error, because the reader may have closed the pipe, as `head` does.
         if writeln!(out, "{line}").is_err() {
             break;
         }
@@ -77,7 +77,7 @@ fn replay(seed: u64, plant: PlantedBug) -> bool {
 
 fn summary(report: &Report) -> String {
     format!(
-        "seed {}: {} events in {:.1} s of its time, {} frames acknowledged, {} not, {} queries answered, {} not, trace {:016x}: {}",
+        "seed {}: {} events in {:.1} s of simulated time, {} frames acknowledged, {} not, {} queries answered, {} not, trace {:016x}: {}",
         report.seed,
         report.events,
         report.took.as_secs_f64(),
@@ -147,7 +147,10 @@ fn run_seeds(first: u64, count: u64, plant: PlantedBug) -> bool {
     );
     let [upgrades, splits, further] =
         [&totals.upgrades, &totals.splits, &totals.further_splits].map(|count| count.load(Ordering::Relaxed));
-    let _ = writeln!(out, "{upgrades} upgrades of catalogs, {splits} splits into shards, {further} of them of shards");
+    let _ = writeln!(
+        out,
+        "{upgrades} upgrades of catalogs, {splits} splits into shards, {further} of which split existing shards"
+    );
     failed.is_empty() && played == count
 }
 

@@ -1,12 +1,13 @@
-//! Mistakes of operators. A mistake may hide rows for a while, but must never destroy them (guarantee P9).
+//! Simulated operator mistakes. A mistake may hide rows for a while, but must never destroy them (guarantee P9).
 
 use std::time::Duration;
 
 /// The correct retention, which is longer than any run.
 pub(crate) const RETENTION: Duration = Duration::from_secs(30 * 24 * 3600);
-/// Longer than any process runs with a wrong retention or clock, even if the compactor is frozen in the meantime.
+/// The retention grace period of the simulated compactors. It is longer than any process runs with a wrong retention or clock, even if the
+/// compactor is frozen in the meantime.
 pub(crate) const RETENTION_GRACE: Duration = Duration::from_secs(400);
-/// How long a block must be missing from the catalog before it is swept. It is short, so that runs reach it.
+/// How long a block must be missing from the catalog before its files are deleted. The time is short, so that it elapses within a run.
 pub(crate) const ORPHAN_GRACE: Duration = Duration::from_secs(40);
 
 /// A mistake that a simulated operator makes.

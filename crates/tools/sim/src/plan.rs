@@ -9,14 +9,14 @@ use rand::seq::IndexedRandom as _;
 
 use crate::layout::{Layout, SECOND_COMPACTOR};
 use crate::mistake::Mistake;
-use crate::step::{Delete, EtcdFault, ProcessKind, Step, Weather};
+use crate::step::{Delete, EtcdFault, ProcessKind, Step, StoreFaultRates};
 use crate::world::{ETCD, STORE};
 
 /// The tenants that push and query.
 pub(crate) const TENANTS: [&str; 2] = ["red", "blue"];
 const SERVICES: [&str; 3] = ["api", "web", "db"];
 
-/// The fraction of runs with operators' mistakes. In the other runs no row may ever be missing, so every answer is checked in full.
+/// The fraction of runs with operator mistakes. In the other runs no row may ever be missing, so every answer is checked in full.
 const MISTAKES_CHANCE: f64 = 0.35;
 /// The fraction of runs with deletes.
 const DELETES_CHANCE: f64 = 0.4;
@@ -37,7 +37,7 @@ pub(crate) fn draw(rng: &mut StdRng, layout: Layout) -> Plan {
     let fronts: Vec<String> = (0..2).map(|at| format!("f{at}")).collect();
     let mut names: Vec<(String, ProcessKind)> =
         ingesters.iter().map(|name| (name.clone(), ProcessKind::Ingester)).collect();
-    names.extend(fronts.iter().map(|name| (name.clone(), ProcessKind::Front)));
+    names.extend(fronts.iter().map(|name| (name.clone(), ProcessKind::FrontEnd)));
     names.push(("c0".to_owned(), ProcessKind::Compactor));
     names.extend(layout.has_two_compactors().then(|| (SECOND_COMPACTOR.to_owned(), ProcessKind::Compactor)));
     let mut steps: Vec<(Duration, Step)> = Vec::new();
@@ -130,7 +130,8 @@ fn add_mistakes(rng: &mut StdRng, steps: &mut Vec<(Duration, Step)>, names: &[(S
     }
 }
 
-/// Picks the duration of a freeze. Most are around the lease time, but some exceed the delete delay and the lifetime of a log's end marker.
+/// Picks the duration of a freeze. Most freezes last about as long as a lease, but some exceed the delete delay and the time for which a
+/// log's end marker is kept.
 fn sleep_time(rng: &mut StdRng) -> Duration {
     match rng.random_range(0..10) {
         0..4 => seconds(rng, 0.1, 4.0),
@@ -163,8 +164,8 @@ fn draw_fault(rng: &mut StdRng, ingesters: &[String], names: &[(String, ProcessK
             Step::Cut { a: ingester, b: other, time }
         }
         80..88 => {
-            let weather = if rng.random_bool(0.7) { Weather::STORM } else { Weather::OUTAGE };
-            Step::Weather(weather, seconds(rng, 1.0, 20.0))
+            let fault_rates = if rng.random_bool(0.7) { StoreFaultRates::HIGH } else { StoreFaultRates::OUTAGE };
+            Step::SetStoreFaultRates(fault_rates, seconds(rng, 1.0, 20.0))
         }
         88..96 => {
             let faults = [

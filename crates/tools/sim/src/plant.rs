@@ -1,5 +1,5 @@
-//! Deliberate bugs, which prove that the simulation finds real ones. They wrap the traits between components, so the server's code contains
-//! none.
+//! Deliberate bugs, which prove that the simulation can find real bugs. They are implemented as wrappers around the traits between
+//! components, so the server's own code is unchanged.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -67,7 +67,7 @@ impl PlantedBug {
         }
         loop {
             for tenant in catalog.tenants().await.unwrap_or_default() {
-                // The next round retries after a failure.
+                // Ignore failures, because the next round retries.
                 let _ = sweep_by_age(&bucket, &catalog, &clock, &tenant).await;
             }
             clock.sleep(Duration::from_secs(20)).await;

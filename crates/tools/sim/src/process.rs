@@ -26,7 +26,7 @@ pub(crate) struct Process {
     idle: Arc<Idle>,
 }
 
-/// Set by the runtime's park hook when no task is ready to run. It wakes [`Process::run_until_idle`].
+/// Records that the runtime has no task ready to run. The runtime's park hook sets it and wakes [`Process::run_until_idle`].
 #[derive(Default)]
 struct Idle(Mutex<(bool, Option<Waker>)>);
 
@@ -49,7 +49,7 @@ impl Process {
         let runtime = Builder::new_current_thread()
             .on_thread_park(move || parked.parked())
             .build()
-            .expect("a runtime without drivers needs nothing");
+            .expect("a runtime without timers and I/O can always be built");
         Self {
             name: name.to_owned(),
             address: address.to_owned(),
@@ -85,7 +85,7 @@ impl Process {
         }));
     }
 
-    /// Drops all tasks at their current await points.
+    /// Kills the process by dropping all its tasks at their current await points.
     pub(crate) fn kill(&mut self) {
         self.stop = None;
         self.endpoints.clear();

@@ -1,5 +1,5 @@
-//! Members of release 0.1.1 beside those of today: its ingesters open no marks, its queriers query all ingesters, and its distributors
-//! spread every tenant over all of them.
+//! Simulates a cluster that mixes the current release with release 0.1.1. In the old release, ingesters open no catalog marks, queriers
+//! query all ingesters, and distributors spread every tenant over all ingesters.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -16,7 +16,7 @@ use crate::world::World;
 /// The chance that a process starts with the old release, in a run that mixes them.
 const OLD_CHANCE: f64 = 0.4;
 
-/// The release that a process runs. It is drawn at each start, so a restart can be an upgrade or a rollback.
+/// The release that a process runs. It is chosen at random at each start, so a restart can be an upgrade or a rollback.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Release {
     WithoutMarks,
@@ -24,13 +24,15 @@ pub(crate) enum Release {
 }
 
 impl Release {
-    /// Every second run mixes both releases, until a catalog has format 2. No member can be rolled back after that.
-    pub(crate) fn draw(world: &World) -> Self {
+    /// Chooses the release for a starting process. Every second run mixes both releases, until a catalog has format 2. No member can be
+    /// rolled back after that.
+    pub(crate) fn choose(world: &World) -> Self {
         let is_old = world.seed().is_multiple_of(2) && world.draw(|rng| rng.random_bool(OLD_CHANCE));
         if is_old && !world.objects.lock().written.has_format_2 { Self::WithoutMarks } else { Self::Current }
     }
 
-    /// In a third of the runs, the threshold is so low that tenants grow to more ingesters and shrink again.
+    /// Returns the distributor's configuration. In a third of the runs, the rate per shard is so low that tenants spread to more ingesters
+    /// and shrink again.
     pub(crate) fn distributor_config(self, world: &World) -> DistributorConfig {
         let default = DistributorConfig::default();
         let tenant_rate_per_shard = match self {

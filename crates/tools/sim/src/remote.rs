@@ -15,7 +15,7 @@ use flamelake_ring::Member;
 use flamelake_runtime::clock::SharedClock;
 use tokio::sync::oneshot;
 
-use crate::endpoints::Service;
+use crate::endpoints::PeerApis;
 use crate::world::{Event, ProcessId, World};
 
 /// The timeout of a call to another process.
@@ -51,8 +51,10 @@ impl Remote for SimRemote {
     }
 
     async fn wait_for_epoch(&self, member: &Member, epoch: u64) -> Result<u64, StatusError> {
-        let noted = move |service: Service| async move {
-            let Some((ring, clock)) = service.ring else { return Err(StatusError::unavailable("it is starting")) };
+        let noted = move |service: PeerApis| async move {
+            let Some((ring, clock)) = service.ring else {
+                return Err(StatusError::unavailable("the process is still starting"));
+            };
             tokio::select! {
                 biased;
                 _ = ring.until(|snapshot| snapshot.epoch() >= epoch) => {}
@@ -64,8 +66,8 @@ impl Remote for SimRemote {
     }
 
     async fn view(&self, of: &KnownIngester) -> Result<RingView, StatusError> {
-        let view = |service: Service| async move {
-            let (ring, _) = service.ring.ok_or_else(|| StatusError::unavailable("it is starting"))?;
+        let view = |service: PeerApis| async move {
+            let (ring, _) = service.ring.ok_or_else(|| StatusError::unavailable("the process is still starting"))?;
             Ok(RingView::from_snapshot(&ring.snapshot()))
         };
         self.call("view", &of.name, &of.address, view).await
@@ -80,7 +82,7 @@ impl SimRemote {
         what: &'static str,
         to: &str,
         address: &str,
-        handle: impl FnOnce(Service) -> F + Send + 'static,
+        handle: impl FnOnce(PeerApis) -> F + Send + 'static,
     ) -> Result<T, StatusError> {
         let world = Arc::clone(&self.world);
         let process = self.process;
@@ -89,14 +91,14 @@ impl SimRemote {
         let back = world.latency(1, 25);
         let from = self.name.clone();
         let peer = to.to_owned();
-        if world.reaches(&from, &peer) {
+        if world.can_reach(&from, &peer) {
             let job_world = Arc::clone(&world);
             let names = (from.clone(), peer.clone());
-            let job = move |service: Service| {
+            let job = move |service: PeerApis| {
                 let handled = handle(service);
                 let work = async move {
                     let result = handled.await;
-                    if !job_world.reaches(&names.0, &names.1) {
+                    if !job_world.can_reach(&names.0, &names.1) {
                         // The response is lost, so the caller has to run into its timeout.
                         job_world.trace(&names.1, || format!("answer to {what} of {} is lost", names.0));
                         hold(&job_world, reply);
@@ -140,10 +142,10 @@ impl RemoteIngester {
         what: &'static str,
         handle: impl FnOnce(Arc<dyn IngesterApi>) -> F + Send + 'static,
     ) -> Result<T, StatusError> {
-        let handle = |service: Service| async move {
+        let handle = |service: PeerApis| async move {
             match service.ingester {
                 Some(ingester) => handle(ingester).await,
-                None => Err(StatusError::unavailable("it is starting")),
+                None => Err(StatusError::unavailable("the process is still starting")),
             }
         };
         self.remote.call(what, &self.to, &self.address, handle).await
@@ -172,7 +174,7 @@ impl IngesterQueryApi for RemoteIngester {
         let call = self.call("query for another", |ingester| async move { ingester.query_for(&name, request).await });
         let answer = call.await;
         if answer.is_ok() {
-            world.count_stand_in(&self.to, missing);
+            world.record_stand_in_answer(&self.to, missing);
         }
         answer
     }

@@ -1,4 +1,4 @@
-//! What a run reports.
+//! The report of a simulation run: its failures, its trace and its statistics.
 
 use std::time::Duration;
 
@@ -31,28 +31,29 @@ pub struct Report {
     pub unanswered: u64,
     /// The number of partial answers that one ingester served from the log of an unreachable ingester.
     pub stand_in_answers: u64,
-    /// What the commits of the run have done.
-    pub written: Written,
+    /// Counts of the catalog commits of the run, by kind.
+    pub written: CommitCounts,
 }
 
-/// Counts of the commits that the object store has accepted. They show that runs reach the states that they are meant to test.
+/// Counts of the catalog commits that the object store has accepted, by kind. They show that runs reach the states that they are meant to
+/// test.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Written {
+pub struct CommitCounts {
     /// Whether any commit had format 2.
     pub has_format_2: bool,
-    /// Commits that moved a catalog from format 1.
+    /// The number of commits that upgraded a catalog from format 1.
     pub upgrades: u64,
-    /// Commits that divided blocks among shards.
+    /// The number of commits that split blocks into shards.
     pub splits: u64,
-    /// The splits whose sources were shards already, because the tenant has grown.
+    /// The number of splits whose source blocks were already shards, because the tenant has grown.
     pub further_splits: u64,
-    /// Commits of deletes.
+    /// The number of commits in which a delete replaced a block.
     pub rewrites: u64,
-    /// Seals, with which repairs begin.
+    /// The number of catalog repairs, counted by the seal that each repair writes first.
     pub repairs: u64,
 }
 
-impl Written {
+impl CommitCounts {
     pub(crate) fn count(&mut self, key: &str, bytes: &[u8]) {
         if !key.contains("/catalog/0") {
             return;

@@ -9,7 +9,7 @@ use crate::mistake::Mistake;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ProcessKind {
     Ingester,
-    Front,
+    FrontEnd,
     Compactor,
 }
 
@@ -65,7 +65,7 @@ pub(crate) enum Step {
         a: String,
         b: String,
     },
-    Weather(Weather, Duration),
+    SetStoreFaultRates(StoreFaultRates, Duration),
     Etcd(EtcdFault, Duration),
     SetClock {
         name: String,
@@ -84,7 +84,7 @@ pub(crate) enum Step {
 
 /// The fault rates of the object store, per thousand requests.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Weather {
+pub(crate) struct StoreFaultRates {
     /// The request is refused with 503 and has no effect.
     pub(crate) refuse: u32,
     /// The write takes effect, but the response is 500.
@@ -97,11 +97,11 @@ pub(crate) struct Weather {
     pub(crate) twice: u32,
 }
 
-impl Weather {
-    pub(crate) const CALM: Self = Self { refuse: 0, lose: 0, conflict: 0, late: 0, twice: 0 };
-    pub(crate) const FAIR: Self = Self { refuse: 5, lose: 5, conflict: 10, late: 4, twice: 2 };
-    pub(crate) const STORM: Self = Self { refuse: 150, lose: 150, conflict: 80, late: 60, twice: 20 };
-    pub(crate) const OUTAGE: Self = Self { refuse: 1000, ..Self::CALM };
+impl StoreFaultRates {
+    pub(crate) const NONE: Self = Self { refuse: 0, lose: 0, conflict: 0, late: 0, twice: 0 };
+    pub(crate) const LOW: Self = Self { refuse: 5, lose: 5, conflict: 10, late: 4, twice: 2 };
+    pub(crate) const HIGH: Self = Self { refuse: 150, lose: 150, conflict: 80, late: 60, twice: 20 };
+    pub(crate) const OUTAGE: Self = Self { refuse: 1000, ..Self::NONE };
 }
 
 /// A fault that affects the whole etcd cluster.
@@ -115,14 +115,14 @@ pub(crate) enum EtcdFault {
     CutWatches,
 }
 
-/// A delete by service and time.
+/// A simulated delete request, which selects frames by service and time.
 #[derive(Clone, Debug)]
 pub(crate) struct Delete {
-    /// Unique in a run.
+    /// A number that identifies the delete within its run.
     pub(crate) number: u32,
     pub(crate) tenant: &'static str,
-    /// The beginning of the names of the services. The empty text selects all.
+    /// The prefix of the service names to delete. An empty prefix selects all services.
     pub(crate) service: &'static str,
-    /// The numbers of the frames whose times are selected.
+    /// The delete's time range, given as the numbers of the first and the last frame.
     pub(crate) frames: RangeInclusive<u32>,
 }

@@ -19,10 +19,10 @@ use tokio::sync::oneshot;
 
 use self::etcd::Etcd;
 use self::store::Objects;
-use crate::endpoints::Service;
+use crate::endpoints::PeerApis;
 use crate::mistake::RETENTION;
 use crate::plant::PlantedBug;
-use crate::step::{Step, Weather};
+use crate::step::{Step, StoreFaultRates};
 
 /// The start time of every simulation, 2026-11-22T15:00:00Z.
 pub(crate) const EPOCH_NS: i64 = 1_795_359_600_000_000_000;
@@ -36,7 +36,7 @@ pub(crate) const STORE: &str = "store";
 pub(crate) const ETCD: &str = "etcd";
 
 /// A request that the receiving process runs as a task.
-pub(crate) type Job = Box<dyn FnOnce(Service) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
+pub(crate) type Job = Box<dyn FnOnce(PeerApis) -> Pin<Box<dyn Future<Output = ()> + Send>> + Send>;
 
 /// An action outside of all processes. It runs even if the process that caused it has died.
 pub(crate) type WorldAction = Box<dyn FnOnce(&Arc<World>) + Send>;
@@ -73,7 +73,7 @@ struct State {
     events: BTreeMap<(Duration, u64), Event>,
     rng: StdRng,
     cut: BTreeSet<(String, String)>,
-    weather: Weather,
+    fault_rates: StoreFaultRates,
     /// The processes that may have tasks ready to run.
     woken: BTreeSet<ProcessId>,
     all_woken: bool,
@@ -97,7 +97,7 @@ impl World {
             events: BTreeMap::new(),
             rng: StdRng::seed_from_u64(seed),
             cut: BTreeSet::new(),
-            weather: Weather::FAIR,
+            fault_rates: StoreFaultRates::LOW,
             woken: BTreeSet::new(),
             all_woken: false,
             trace: Trace { lines: traced.then(Vec::new), ..Trace::default() },
@@ -120,14 +120,14 @@ impl World {
         self.seed
     }
 
-    /// Returns true if the member simulates an older version, in which ingesters cannot answer for each other.
+    /// Returns true if the member simulates an older version, in which ingesters cannot answer queries for each other.
     pub(crate) fn is_old_version(&self, name: &str) -> bool {
         let sum: u64 = name.bytes().map(u64::from).sum();
         (self.seed / 2 + sum).is_multiple_of(6)
     }
 
     /// Records that the ingester `who` has answered for the ingester `missing`.
-    pub(crate) fn count_stand_in(&self, who: &str, missing: &str) {
+    pub(crate) fn record_stand_in_answer(&self, who: &str, missing: &str) {
         self.trace(who, || format!("has answered for {missing}"));
         self.stand_in_answers.fetch_add(1, Ordering::Relaxed);
     }
@@ -162,14 +162,15 @@ impl World {
         Some(event)
     }
 
-    /// Runs `draw` with the random number generator. Changing the order of these calls changes the run of every seed.
+    /// Runs `draw` with the simulation's random number generator. Changing the order of these calls changes the run of every seed.
     pub(crate) fn draw<T>(&self, draw: impl FnOnce(&mut StdRng) -> T) -> T {
         draw(&mut self.state.lock().rng)
     }
 
     /// Returns a random duration between the two bounds, skewed towards the lower one.
     pub(crate) fn latency(&self, from_ms: u64, to_ms: u64) -> Duration {
-        let (a, b) = self.draw(|rng| (rng.random_range(0.0..1.0_f64), rng.random_range(0.0..1.0_f64)));
+        let a = self.draw(|rng| rng.random_range(0.0..1.0_f64));
+        let b = self.draw(|rng| rng.random_range(0.0..1.0_f64));
         Duration::from_millis(from_ms) + Duration::from_millis(to_ms - from_ms).mul_f64(a * b)
     }
 
@@ -222,7 +223,7 @@ impl World {
     }
 
     /// Returns true unless the link between `a` and `b` is cut.
-    pub(crate) fn reaches(&self, a: &str, b: &str) -> bool {
+    pub(crate) fn can_reach(&self, a: &str, b: &str) -> bool {
         !self.state.lock().cut.contains(&link(a, b))
     }
 
@@ -239,12 +240,12 @@ impl World {
         self.state.lock().cut.clear();
     }
 
-    pub(crate) fn weather(&self) -> Weather {
-        self.state.lock().weather
+    pub(crate) fn fault_rates(&self) -> StoreFaultRates {
+        self.state.lock().fault_rates
     }
 
-    pub(crate) fn set_weather(&self, weather: Weather) {
-        self.state.lock().weather = weather;
+    pub(crate) fn set_fault_rates(&self, fault_rates: StoreFaultRates) {
+        self.state.lock().fault_rates = fault_rates;
     }
 
     /// Adds a line to the trace and to its hash.
@@ -311,5 +312,5 @@ fn link(a: &str, b: &str) -> (String, String) {
 /// Extracts the message from the payload of a panic.
 pub(crate) fn panic_text(panic: &(dyn Any + Send)) -> String {
     let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
-    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no text".to_owned())
+    text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "the panic has no message".to_owned())
 }

@@ -2,7 +2,8 @@
 
 use flamelake_sim::{PlantedBug, run};
 
-/// The catalog is usually repaired before the planted sweeper runs, so only one run in a few hundred reveals that bug.
+/// Maximum number of seeds to try per bug. It is high for `SweepByAge`: the catalog is usually repaired before the planted sweeper runs, so
+/// only one run in a few hundred reveals that bug.
 const SEEDS: u64 = 1000;
 
 /// Returns true if the failure names the guarantee that this bug violates.
@@ -15,7 +16,8 @@ fn shows(plant: PlantedBug, failure: &str) -> bool {
     }
 }
 
-/// A seed that shows the bug. After a change of the simulation, the test searches for another, and prints it for this table.
+/// Returns a seed that is known to reveal the bug. If a change of the simulation invalidates the seed, the test searches for another and
+/// prints it for this table.
 fn known_seed(plant: PlantedBug) -> u64 {
     match plant {
         PlantedBug::SweepByAge => 342,

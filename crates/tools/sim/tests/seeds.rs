@@ -12,8 +12,11 @@ fn promises_are_kept() {
     let stand_in_answers: u64 = reports.iter().map(|report| report.stand_in_answers).sum();
     assert!(stand_in_answers > seeds(), "ingesters answered for each other only {stand_in_answers} times");
     let runs_with = |count: fn(&Report) -> u64| reports.iter().filter(|report| count(report) > 0).count() as u64;
-    assert!(runs_with(|report| report.written.upgrades) > seeds() / 10, "few runs move catalogs to format 2");
-    assert!(runs_with(|report| report.written.further_splits) > seeds() / 20, "few runs change the number of shards");
+    assert!(runs_with(|report| report.written.upgrades) > seeds() / 10, "too few runs upgrade catalogs to format 2");
+    assert!(
+        runs_with(|report| report.written.further_splits) > seeds() / 20,
+        "too few runs change the number of shards"
+    );
     let failed: Vec<Report> = reports.into_iter().filter(|report| !report.failures.is_empty()).collect();
     let failures: Vec<String> =
         failed.iter().map(|report| format!("SEED={} make sim: {}", report.seed, report.failures.join("; "))).collect();
@@ -21,13 +24,13 @@ fn promises_are_kept() {
 }
 
 #[test]
-fn a_seed_always_tells_the_same_story() {
+fn a_seed_always_gives_the_same_trace() {
     for seed in [3, 17, 42, 77] {
         let one = run_traced(seed, PlantedBug::Nothing);
         let other = run_traced(seed, PlantedBug::Nothing);
         let differs = one.trace.iter().zip(&other.trace).find(|(one, other)| one != other);
         assert_eq!(differs, None, "seed {seed}");
-        assert_eq!(one.hash, run(seed, PlantedBug::Nothing).hash, "seed {seed}: being traced changes nothing");
+        assert_eq!(one.hash, run(seed, PlantedBug::Nothing).hash, "seed {seed}: tracing must not change the run");
     }
     assert_ne!(run(3, PlantedBug::Nothing).hash, run(4, PlantedBug::Nothing).hash);
 }

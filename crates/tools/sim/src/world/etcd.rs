@@ -18,7 +18,7 @@ use crate::world::{ETCD, Event, ProcessId, World};
 
 /// The timeout of a call to etcd.
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// A watch fails after finding the link to etcd cut in this number of consecutive checks.
+/// A watch fails when the link to etcd is still cut after this many consecutive checks.
 const LINK_CHECKS_MAX: u32 = 6;
 
 /// The state of the etcd cluster.
@@ -30,7 +30,7 @@ pub(crate) struct Etcd {
 }
 
 impl World {
-    pub(crate) fn break_etcd(&self, fault: EtcdFault) {
+    pub(crate) fn inject_etcd_fault(&self, fault: EtcdFault) {
         let keys = self.etcd.lock().keys.clone();
         match fault {
             EtcdFault::Down => keys.set_down(true),
@@ -126,12 +126,12 @@ impl SimEtcd {
         let name = self.name.clone();
         let lost = world.draw(|rng| rng.random_range(0..1000) < 3);
         let response = world.send_request(self.process, there, Some(back), move |world| {
-            if !world.reaches(&name, ETCD) {
+            if !world.can_reach(&name, ETCD) {
                 return None;
             }
             let outcome = work(world);
             // The response can be lost even though the request took effect.
-            (!lost && world.reaches(&name, ETCD)).then_some(outcome)
+            (!lost && world.can_reach(&name, ETCD)).then_some(outcome)
         });
         let answered = async {
             match response.await {
@@ -212,7 +212,7 @@ impl Link {
     /// Waits while the link is cut. Returns false if it stays cut for too long, which ends the watch.
     async fn wait_until_reachable(&self) -> bool {
         for _ in 0..LINK_CHECKS_MAX {
-            if self.world.reaches(&self.name, ETCD) {
+            if self.world.can_reach(&self.name, ETCD) {
                 return true;
             }
             self.clock.sleep(Duration::from_millis(500)).await;

@@ -1,4 +1,4 @@
-//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current `Weather`. A request that was sent can
+//! The simulated object store: strongly consistent, slow, and faulty at the rates of the current `StoreFaultRates`. A request that was sent can
 //! take effect even if its sender dies.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,7 +16,7 @@ use object_store::{
 };
 use rand::Rng;
 
-use crate::report::Written;
+use crate::report::CommitCounts;
 use crate::world::{Event, ProcessId, STORE, World};
 
 /// The delay of a late or repeated request. It exceeds the request timeout, but is far shorter than any grace period.
@@ -27,7 +27,7 @@ const LATE_MS: std::ops::Range<u64> = 1_000..12_000;
 pub(crate) struct Objects {
     objects: BTreeMap<String, Object>,
     deleted: BTreeSet<String>,
-    pub(crate) written: Written,
+    pub(crate) written: CommitCounts,
 }
 
 #[derive(Clone)]
@@ -65,7 +65,7 @@ impl Objects {
         })
     }
 
-    /// Whether the tenant has files of a block without their `block.json`.
+    /// Whether the tenant has a block folder that has files but no `block.json`.
     pub(crate) fn has_unfinished_block(&self, tenant: &str) -> bool {
         self.below(&format!("tenants/{tenant}/blocks/"))
             .filter_map(|(key, _)| key.rsplit_once('/'))
@@ -73,7 +73,7 @@ impl Objects {
     }
 
     /// Deletes an object, or truncates it to its first bytes if `cuts` is set.
-    pub(crate) fn lose(&mut self, key: &str, cuts: bool) {
+    pub(crate) fn damage(&mut self, key: &str, cuts: bool) {
         match self.objects.get_mut(key) {
             Some(object) if cuts => object.bytes.truncate(30),
             _ => drop(self.objects.remove(key)),
@@ -92,7 +92,7 @@ pub(crate) struct SimStore {
     pub(crate) world: Arc<World>,
     pub(crate) process: ProcessId,
     pub(crate) name: String,
-    /// Added to each request of a slow process.
+    /// Latency that is added to each request, to simulate a slow process.
     pub(crate) extra_latency: Duration,
 }
 
@@ -121,17 +121,17 @@ fn broken(what: &'static str) -> Error {
 
 impl SimStore {
     fn pick_fault(&self, is_create: bool, is_write: bool) -> RequestFault {
-        if !self.world.reaches(&self.name, STORE) {
+        if !self.world.can_reach(&self.name, STORE) {
             return RequestFault::Cut;
         }
-        let weather = self.world.weather();
+        let fault_rates = self.world.fault_rates();
         let mut left = self.world.draw(|rng| rng.random_range(0..1000_u32));
         let faults = [
-            (weather.refuse, RequestFault::Refused),
-            (if is_write { weather.lose } else { 0 }, RequestFault::AnswerLost),
-            (if is_create { weather.conflict } else { 0 }, RequestFault::Conflict),
-            (weather.late, RequestFault::Late),
-            (if is_create { weather.twice } else { 0 }, RequestFault::Twice),
+            (fault_rates.refuse, RequestFault::Refused),
+            (if is_write { fault_rates.lose } else { 0 }, RequestFault::AnswerLost),
+            (if is_create { fault_rates.conflict } else { 0 }, RequestFault::Conflict),
+            (fault_rates.late, RequestFault::Late),
+            (if is_create { fault_rates.twice } else { 0 }, RequestFault::Twice),
         ];
         for (share, fault) in faults {
             if left < share {
@@ -234,7 +234,7 @@ impl ObjectStore for SimStore {
                 return Err(Error::AlreadyExists { path: key.clone(), source: "412 exists".into() });
             }
             if is_create && objects.deleted.contains(&key) {
-                world.trace(&name, || format!("writes a deleted name again: {key}"));
+                world.trace(&name, || format!("recreates a deleted object: {key}"));
             }
             objects.written.count(&key, &bytes);
             objects.objects.insert(key.clone(), Object { bytes: bytes.clone(), modified_ms });
@@ -245,7 +245,7 @@ impl ObjectStore for SimStore {
     }
 
     async fn put_multipart_opts(&self, _: &Path, _: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        Err(broken("no object of a simulation is so large"))
+        Err(broken("the simulated object store does not support multipart uploads"))
     }
 
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
@@ -256,7 +256,7 @@ impl ObjectStore for SimStore {
         let (key, object) = self.request("get", location.as_ref(), work).await?;
         let size = object.bytes.len() as u64;
         let range = match &options.range {
-            Some(range) => range.as_range(size).map_err(|_| broken("416 range"))?,
+            Some(range) => range.as_range(size).map_err(|_| broken("416 range not satisfiable"))?,
             None => 0..size,
         };
         let bytes = object.bytes.slice(range.start as usize..range.end as usize);
@@ -285,7 +285,7 @@ impl ObjectStore for SimStore {
                         objects.deleted.insert(key.clone());
                     }
                 }
-                if left > 0 && keys.len() > 1 { Err(broken("500 some are left")) } else { Ok(()) }
+                if left > 0 && keys.len() > 1 { Err(broken("500 some objects were not deleted")) } else { Ok(()) }
             };
             store.request("delete", first.as_ref(), work).await?;
             Ok(stream::iter(locations.into_iter().map(Ok).collect::<Vec<_>>()))
@@ -325,6 +325,6 @@ impl ObjectStore for SimStore {
     }
 
     async fn copy_opts(&self, _: &Path, _: &Path, _: CopyOptions) -> Result<()> {
-        Err(broken("nothing copies"))
+        Err(broken("the simulated object store does not support copying"))
     }
 }

@@ -26,8 +26,8 @@ use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use ulid::Ulid;
 
-use crate::endpoints::{Endpoints, Front, Service, ShutdownMode};
-use crate::layout::{Duties, Layout, common_format};
+use crate::endpoints::{Endpoints, FrontEnd, PeerApis, ShutdownMode};
+use crate::layout::{CompactorOwnership, Layout, common_format};
 use crate::mistake::ORPHAN_GRACE;
 use crate::release::Release;
 use crate::remote::SimRemote;
@@ -37,7 +37,7 @@ use crate::world::{ProcessId, World};
 
 /// How long the end marker of a sealed log is kept. A run lasts longer than this, and clock errors stay below a quarter of it.
 pub(crate) const TOMBSTONE_KEEP: Duration = Duration::from_secs(120);
-/// The catalog's delete delay, chosen by the same rules as [`TOMBSTONE_KEEP`].
+/// How long the files of a removed block are kept. A run lasts longer than this, and clock errors stay below a quarter of it.
 pub(crate) const DELETE_DELAY: Duration = Duration::from_secs(80);
 const LEASE_TTL: Duration = Duration::from_secs(4);
 const COMMIT_WITHIN: Duration = Duration::from_secs(120);
@@ -67,7 +67,7 @@ struct Storage {
 }
 
 impl ProcessContext {
-    /// `members` returns the highest format that all members read.
+    /// Creates the process's bucket and catalog store. `members` returns the newest catalog format that all members can read.
     fn storage(&self, members: impl Fn() -> Option<u32> + Send + Sync + 'static) -> Storage {
         let registry = Registry::new();
         let world = Arc::clone(&self.world);
@@ -136,7 +136,7 @@ impl ProcessContext {
 
     fn serve(&self, cluster: &Cluster, ingester: Option<Arc<dyn IngesterApi>>) {
         let ring = Some((cluster.handle(), Arc::clone(&self.clock)));
-        self.endpoints.set_service(Service { ingester, ring });
+        self.endpoints.set_service(PeerApis { ingester, ring });
     }
 
     /// Runs an ingester until it is stopped or superseded.
@@ -204,13 +204,14 @@ impl ProcessContext {
         let config = QuerierConfig { timeout: Duration::from_secs(30), ..QuerierConfig::default() };
         let read = Querier::new(config, deps).http(Tenancy::Multi);
         self.serve(&cluster, None);
-        self.endpoints.set_front(Front { write: Arc::new(write), admin: cluster.members(), read });
+        self.endpoints.set_front(FrontEnd { write: Arc::new(write), admin: cluster.members(), read });
         self.run_member(lifecycle, &cluster, None, stop).await
     }
 
     /// Runs a compactor, which merges blocks and sweeps the bucket.
     pub(crate) async fn compactor(self, stop: oneshot::Receiver<ShutdownMode>) -> Outcome {
-        // Its duties are fixed, so it only reads the ring, to find the ingesters and the releases of the members.
+        // The compactor's tenants are fixed, so it does not join the ring. It only reads the ring, to find the ingesters and the releases
+        // of the members.
         let cluster = self.cluster(&[Role::Compactor]).await?;
         let ring = cluster.handle();
         let layout = Layout(self.world.seed());
@@ -223,7 +224,7 @@ impl ProcessContext {
             ..CompactorConfig::default()
         };
         let planted = self.world.plant.sweep(bucket.clone(), Arc::clone(&catalog), Arc::clone(&self.clock));
-        let ownership = Arc::new(Duties::of(layout, &self.name));
+        let ownership = Arc::new(CompactorOwnership::new(layout, &self.name));
         let clock = Arc::clone(&self.clock);
         let deps = CompactorDeps {
             bucket,
@@ -243,10 +244,10 @@ impl ProcessContext {
             () = planted => {}
             () = compactor.run(token) => {}
         }
-        Ok("was stopped")
+        Ok("stopped on request")
     }
 
-    /// Runs as a member of the ring until the process is told to stop, or another process takes its id.
+    /// Runs as a member of the ring until the process is asked to stop, or another process takes over its id.
     async fn run_member(
         &self,
         lifecycle: Lifecycle,
@@ -254,12 +255,12 @@ impl ProcessContext {
         ingester: Option<&Arc<Ingester>>,
         stop: oneshot::Receiver<ShutdownMode>,
     ) -> Outcome {
-        let mut why = "was stopped";
+        let mut why = "stopped on request";
         let stop_requested = async {
             tokio::select! {
                 biased;
                 ending = stop => cluster.prepare_to_leave(ending == Ok(ShutdownMode::Leave)),
-                () = cluster.superseded() => why = "its id was taken",
+                () = cluster.superseded() => why = "another process took over its id",
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());
