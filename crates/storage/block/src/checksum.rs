@@ -10,8 +10,8 @@ pub(crate) fn chunk_checksums(bytes: &[u8], chunk_bytes: u64) -> String {
     bytes.chunks(chunk_bytes as usize).map(|chunk| format!("{:08x}", crc32c::crc32c(chunk))).collect()
 }
 
-/// Widens a range to whole chunks.
-pub(crate) fn widen(range: &Range<u64>, chunk_bytes: u64, file_bytes: u64) -> Range<u64> {
+/// Widens a byte range so that it begins and ends at chunk boundaries, or at the end of the file.
+pub(crate) fn align_to_chunks(range: &Range<u64>, chunk_bytes: u64, file_bytes: u64) -> Range<u64> {
     let start = range.start / chunk_bytes * chunk_bytes;
     start..range.end.div_ceil(chunk_bytes).saturating_mul(chunk_bytes).min(file_bytes)
 }
@@ -43,7 +43,7 @@ mod tests {
         bytes[300] ^= 1;
         assert_eq!(verify(&bytes[256..], 256, 128, &checksums), Err(2));
         assert_eq!(verify(&bytes[..256], 0, 128, &checksums), Ok(()));
-        assert_eq!(widen(&(130..140), 128, 1000), 128..256);
-        assert_eq!(widen(&(900..1000), 128, 1000), 896..1000);
+        assert_eq!(align_to_chunks(&(130..140), 128, 1000), 128..256);
+        assert_eq!(align_to_chunks(&(900..1000), 128, 1000), 896..1000);
     }
 }

@@ -1,6 +1,6 @@
 //! The block format: Parquet tables with one tenant's rows and symbols, and `block.json` (docs/formats/block.md).
 //!
-//! This is the only crate that knows the layout. It knows nothing about queries, catalogs or wire formats.
+//! Only this crate depends on the layout of the files. It has no code for queries, catalogs or wire formats.
 
 pub mod shard;
 pub mod summary;

@@ -1,4 +1,4 @@
-//! Which rows of the write-ahead logs a block holds: ranges of segments, each with the times of its rows
+//! Describes which rows of the write-ahead logs a block holds, as ranges of log segments and ranges of time
 //! (docs/design/shards.md#rows-belong-to-their-own-time).
 
 use std::ops::Deref;
@@ -22,21 +22,22 @@ impl Default for Period {
 }
 
 impl Period {
-    /// All times.
+    /// The unbounded period, which contains every timestamp.
     pub const ALWAYS: Self = Self { first_ns: i64::MIN, last_ns: i64::MAX };
 
-    /// Divides all times into periods. Each of the ascending `cuts` begins a new one.
+    /// Splits the whole timeline into consecutive periods. Each timestamp in `cuts`, which must be ascending, begins a
+    /// new period.
     pub fn divide(cuts: &[i64]) -> Vec<Self> {
         let lasts = cuts.iter().map(|cut| cut.saturating_sub(1)).chain([i64::MAX]);
         [i64::MIN].iter().chain(cuts).zip(lasts).map(|(&first_ns, last_ns)| Self { first_ns, last_ns }).collect()
     }
 
-    /// Whether it has all times.
+    /// Whether the period is unbounded, and so contains every timestamp.
     pub fn is_always(&self) -> bool {
         *self == Self::ALWAYS
     }
 
-    /// Returns the times that both periods have, if there are any.
+    /// Returns the overlap of two periods, or `None` if they do not overlap.
     pub fn intersect(self, other: Self) -> Option<Self> {
         let first_ns = self.first_ns.max(other.first_ns);
         let last_ns = self.last_ns.min(other.last_ns);
@@ -44,22 +45,24 @@ impl Period {
     }
 }
 
-/// Which part of an ingester's log a block covers: rows with `from < seq <= to` whose time is in `period`.
+/// The part of an ingester's write-ahead log that a block covers: the rows of the segments `from < seq <= to` whose
+/// time is in `period`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogRange {
     /// Name of the log: `<ingester>/<epoch>`.
     pub log: String,
-    /// Exclusive start.
+    /// Number of the last segment before the range.
     pub from: u64,
-    /// Inclusive end.
+    /// Number of the last segment in the range.
     pub to: u64,
-    /// The times of the rows. Blocks before version 3 always cover all times.
+    /// The range includes only rows with a timestamp in this period. In blocks before version 3, the period is always
+    /// unbounded.
     #[serde(default, skip_serializing_if = "Period::is_always")]
     pub period: Period,
 }
 
 impl LogRange {
-    /// The rows of these segments, whatever their times.
+    /// Creates a range with all rows of the segments `from < seq <= to`, regardless of their timestamps.
     pub fn new(log: impl Into<String>, from: u64, to: u64) -> Self {
         Self { log: log.into(), from, to, period: Period::ALWAYS }
     }
@@ -116,8 +119,8 @@ impl LogRange {
     }
 }
 
-/// The ranges of logs that a block covers. Clones share the list, because the blocks of all shards of one time window have the same
-/// ranges.
+/// The ranges of write-ahead logs that a block covers. Clones share one allocation, which saves memory because all
+/// shards of a time window have the same ranges.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct LogRanges(Arc<[LogRange]>);
 

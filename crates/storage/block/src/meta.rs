@@ -15,25 +15,26 @@ pub use crate::log_range::{LogRange, LogRanges, Period};
 use crate::shard::Shard;
 use crate::summary::{NameFilter, Summary};
 
-/// The version that every release reads. Ingesters write it.
+/// The first version of the block format, which every release can read. Ingesters write blocks in this version.
 pub const VERSION: u32 = 1;
-/// The version of blocks that can be shards.
+/// The version of the block format that introduced shards.
 pub const VERSION_SHARDS: u32 = 2;
-/// The version of blocks that hold only a [`Period`] of some log range, or hourly sums.
+/// The version of the block format that introduced hourly sums, and log ranges that are limited to a [`Period`].
 pub const VERSION_PERIODS: u32 = 3;
-/// The highest version that this code reads.
+/// The highest version of the block format that this release can read.
 pub const VERSION_MAX: u32 = VERSION_PERIODS;
 /// Name of the metadata file in the block's folder.
 pub const META_FILE: &str = "block.json";
 /// A file up to this size is fetched whole, in one request. Transferring the unneeded bytes takes less time than another round trip for
 /// ranges.
 pub(crate) const WHOLE_FILE_BYTES_MAX: u64 = 1024 * 1024;
-/// Larger footers are not copied into `block.json`, because every query reads that file.
+/// A Parquet footer is copied into `block.json` only up to this size, because every query reads `block.json`.
 const FOOTER_BYTES_MAX: u64 = 256 * 1024;
 /// The first bytes of `block.json`. The checksum follows, and covers everything after the next comma.
 const PREFIX: &str = "{\"crc32c\":\"";
 
-/// The labels that all hourly sums keep. They name the service and say what was measured.
+/// The labels that are always kept when profiles are replaced by hourly sums. They identify the service and the kind of
+/// measurement.
 pub const LABELS_OF_ALL_SUMS: [&str; 11] = [
     label_name::SERVICE_NAME,
     label_name::SERVICE_NAME_PRIVATE,
@@ -81,7 +82,8 @@ pub struct PartitionTables {
     /// The number of rows in each section of `pushes`.
     #[serde(default, skip_serializing_if = "is_default")]
     pub push_sections: [u32; 8],
-    /// The shortest step of `service_rollups`.
+    /// The length of the shortest rollups in the table `service_rollups`, in seconds. It is 0 if the partition has no
+    /// such rollups.
     #[serde(default, skip_serializing_if = "is_default")]
     pub service_step_s: u32,
 }
@@ -100,9 +102,9 @@ impl RowRange {
 /// One file of a block.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FileMeta {
-    /// Name in the block's folder.
+    /// Name of the file within the block's folder.
     pub name: String,
-    /// Size of the file.
+    /// Size of the file in bytes.
     pub bytes: u64,
     /// Total number of rows.
     pub rows: u64,
@@ -155,33 +157,34 @@ pub struct BlockMeta {
     pub min_time_ns: i64,
     /// Time of the latest profile, in nanoseconds.
     pub max_time_ns: i64,
-    /// Sum of all file sizes.
+    /// Total size of the block's Parquet files in bytes.
     pub bytes: u64,
     /// Compaction level. 0 means that an ingester wrote the block from its head.
     pub level: u32,
     /// The ranges of write-ahead logs that the block covers. They are used to rebuild the catalog.
     pub log_ranges: LogRanges,
-    /// The services whose rows of these ranges the block holds.
+    /// The subset of the tenant's services whose rows the block holds.
     #[serde(default, skip_serializing_if = "Shard::is_whole")]
     pub shard: Shard,
-    /// Whether the rows of its sources were divided among this block and others, by shard or by time.
+    /// Whether the rows of the source blocks were divided between this block and other blocks, by shard or by time.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_split: bool,
     /// Whether the block has the precomputed [sums](crate::sums) for every partition that is large enough to benefit.
     #[serde(default, skip_serializing_if = "is_default")]
     pub has_sums: bool,
-    /// Whether its rows are hourly sums instead of single profiles.
+    /// Whether the block's rows are hourly sums instead of individual profiles.
     #[serde(default, skip_serializing_if = "is_default")]
     pub is_hourly: bool,
-    /// The labels that the block's hourly sums keep in addition to the fixed ones, sorted. `None` if they are unknown, or differ between
-    /// sums.
+    /// The labels that the block's hourly sums keep in addition to [`LABELS_OF_ALL_SUMS`], sorted. `None` if the labels
+    /// are unknown, or differ between sums.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hourly_labels: Option<Vec<String>>,
     /// The blocks that were merged into this one.
     pub sources: Vec<Ulid>,
     /// Partitions in order of `part`. Empty if there is a `summary`.
     pub partitions: Vec<PartitionMeta>,
-    /// Replaces `partitions` in the catalog's entry if the block has many of them. It is never written to `block.json`.
+    /// A summary that replaces `partitions` in the catalog's entry if the block has many partitions. It is never
+    /// written to `block.json`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub summary: Option<Summary>,
     /// The Parquet files.
@@ -189,17 +192,17 @@ pub struct BlockMeta {
     pub files: Vec<FileMeta>,
 }
 
-/// A `block.json` that cannot be used.
+/// Why a `block.json` file cannot be used.
 #[derive(Debug, thiserror::Error)]
 pub enum MetaError {
     /// The file is truncated or was modified.
-    #[error("checksum differs")]
+    #[error("the file is truncated or was modified: its checksum differs")]
     Checksum,
     /// The JSON is invalid or lacks the expected fields.
-    #[error("parse: {0}")]
+    #[error("invalid JSON: {0}")]
     Json(#[from] serde_json::Error),
     /// The file was written by a newer version of Flamelake.
-    #[error("version {0} is not known, this program reads versions up to {VERSION_MAX}: upgrade it")]
+    #[error("the block has format version {0}, but this release reads versions up to {VERSION_MAX}: upgrade Flamelake")]
     Version(u32),
 }
 
@@ -253,12 +256,12 @@ impl BlockMeta {
             #[serde(default)]
             footers: BTreeMap<String, String>,
         }
-        let Footers { footers } = serde_json::from_slice(json).map_err(|error| format!("parse: {error}"))?;
+        let Footers { footers } = serde_json::from_slice(json).map_err(|error| format!("invalid JSON: {error}"))?;
         let decode = |(name, text): (String, String)| {
             let length = self.file(&name).and_then(|file| file.bytes.checked_sub(file.footer_start));
             match BASE64.decode(text) {
                 Ok(footer) if Some(footer.len() as u64) == length => Ok((name, Bytes::from(footer))),
-                _ => Err(format!("it has not the footer of {name}")),
+                _ => Err(format!("the embedded footer of {name} is not valid Base64 or has the wrong size")),
             }
         };
         footers.into_iter().map(decode).collect()
@@ -266,7 +269,7 @@ impl BlockMeta {
 
     /// Parses `block.json` and checks its checksum and version.
     pub fn from_json(bytes: &[u8]) -> Result<Self, MetaError> {
-        /// Parsed first, because other versions may have different fields.
+        /// Only the version is parsed first, because other versions of the format may have different fields.
         #[derive(Deserialize)]
         struct Version {
             version: u32,
@@ -281,7 +284,8 @@ impl BlockMeta {
         Ok(Self { summary: None, ..serde_json::from_slice(bytes)? })
     }
 
-    /// Whether its series can have lost this label when they became hourly sums. A missing label then says nothing about the profiles.
+    /// Whether the label `name` may have been dropped when the block's profiles were replaced by hourly sums. If so, a
+    /// series without the label may still contain profiles that had it.
     pub fn may_lack_label(&self, name: &str) -> bool {
         self.is_hourly
             && !LABELS_OF_ALL_SUMS.contains(&name)
@@ -314,7 +318,8 @@ impl BlockMeta {
         self.summary.as_ref().map_or_else(|| self.sum(|part| part.samples), |summary| summary.samples)
     }
 
-    /// Returns the metadata without the files. A summary replaces the partitions if there are more than `partitions_max`.
+    /// Returns a shorter copy of the metadata for the catalog, without the list of files. If the block has more than
+    /// `partitions_max` partitions, a summary replaces them.
     #[must_use]
     pub fn abridged(&self, partitions_max: usize) -> Self {
         let (partitions, summary) = match self.partitions.len() > partitions_max {
@@ -336,7 +341,7 @@ impl BlockMeta {
         let mut digest = Xxh3::new();
         let mut types = BTreeSet::new();
         for (service, id) in pairs.collect::<BTreeSet<_>>() {
-            // No text in UTF-8 contains the separator.
+            // The byte 0xff is an unambiguous separator, because it never occurs in UTF-8.
             for bytes in [service.as_bytes(), &[0xff], id.as_bytes(), &[0xff]] {
                 digest.update(bytes);
             }

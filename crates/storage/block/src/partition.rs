@@ -9,7 +9,7 @@ use flamelake_symbols::SymbolSource;
 pub struct PartitionRows {
     /// Value of the label `service_name`.
     pub service_name: String,
-    /// The symbols that `stacks` refer to; only referenced ones are written.
+    /// The symbols that the samples' stack ids refer to. Unused symbols are not written.
     pub symbols: Arc<dyn SymbolSource>,
     /// The series, in any order. The writer sorts them by labels.
     pub series: Vec<SeriesRows>,
@@ -19,11 +19,12 @@ pub struct PartitionRows {
 pub struct PartitionStream<'a> {
     /// Value of the label `service_name`.
     pub service_name: String,
-    /// The symbols that `stacks` refer to; only referenced ones are written.
+    /// The symbols that the samples' stack ids refer to. Unused symbols are not written.
     pub symbols: Arc<dyn SymbolSource>,
     /// For each stack, whether any sample refers to it. Has one entry per stack, and at least one entry.
     pub used_stacks: Vec<bool>,
-    /// Total number of samples in all series, or a little more. It sizes buffers and row groups.
+    /// Total number of samples in all series, or a slight overestimate. It determines the size of buffers and row
+    /// groups.
     pub samples: u64,
     /// The series, sorted by labels.
     pub series: Box<dyn Iterator<Item = SeriesRows> + 'a>,

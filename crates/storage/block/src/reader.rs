@@ -28,7 +28,7 @@ use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, pause};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{AHEAD_BYTES_MAX, Needs, ReadAhead, SampleNeeds};
+pub use self::ahead::{AHEAD_BYTES_MAX, ReadAhead, ReadRequirements, SampleNeeds};
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};
@@ -36,7 +36,7 @@ use self::piece_cache::PieceCache;
 use self::rollups::{ROLLUP_COLUMNS, Rollups};
 use self::samples::{Piece, Samples, batches, column_names, piece_positions, pieces};
 pub use self::samples_ahead::SamplePlan;
-use self::symbols::{BlockSymbols, LocationTable, Trees};
+use self::symbols::{BlockSymbols, FunctionTree, LocationTable};
 use self::table_reader::TableReader;
 use crate::meta::{BlockMeta, FileMeta, META_FILE, PartitionMeta, RowRange, Ulid};
 use crate::sums::PushRow;
@@ -47,7 +47,7 @@ use crate::writer::block_folder;
 const KEPT_SAMPLE_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Maximum number of uncached samples that are decoded at once.
 const BATCH_SAMPLES_MAX: u64 = 1024 * 1024;
-/// Columns of `frames`.
+/// The columns of the table `frames` that are needed to decode locations.
 const FRAME_COLUMNS: [&str; 11] = [
     "location",
     "function",
@@ -62,11 +62,11 @@ const FRAME_COLUMNS: [&str; 11] = [
     "mapping_flags",
 ];
 
-/// A block that cannot be read.
+/// Why a block cannot be read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// The object store failed to return the bytes.
-    #[error("read {file} of block {block}")]
+    #[error("cannot read {file} of block {block}")]
     Storage {
         /// Name of the file.
         file: String,
@@ -101,15 +101,16 @@ impl Coded for ReadError {
 #[derive(Debug)]
 pub struct BlockReader {
     meta: BlockMeta,
-    /// All of [`TABLES`], and those of [`OPTIONAL_TABLES`] that the block has.
+    /// The file and the lazily opened reader of each table: all of [`TABLES`], and those of [`OPTIONAL_TABLES`] that
+    /// the block has.
     tables: Vec<(Table, Arc<BlockFile>, OnceCell<TableReader>)>,
-    /// Indexed by `part`.
+    /// The cached data of each partition, indexed by the partition's number.
     partitions: Vec<PartitionCache>,
-    /// Memory of all cached data except `pieces`. The next field counts only the samples in it.
+    /// Memory of all cached data except `pieces`. `kept_sample_bytes` is the part of this memory that holds samples.
     kept_bytes: AtomicUsize,
     kept_sample_bytes: AtomicUsize,
     kept_sample_bytes_max: usize,
-    /// Above this amount of memory, symbols are decoded for each use instead of being cached.
+    /// While the reader uses more memory than this limit, symbols are decoded for each use instead of being cached.
     kept_bytes_max: usize,
     pieces: PieceCache,
 }
@@ -119,22 +120,24 @@ pub struct BlockReader {
 struct PartitionCache {
     series: OnceCell<SeriesIndex>,
     profiles: OnceCell<ProfileIndex>,
-    trees: OnceCell<Arc<Trees>>,
+    trees: OnceCell<Arc<FunctionTree>>,
     functions: OnceCell<Arc<BlockSymbols>>,
     locations: OnceCell<Arc<BlockSymbols>>,
     samples: SampleCache,
     rollups: OnceCell<Rollups>,
-    /// Stacks and values of rollups.
+    /// The cached stacks and values of the partition's rollups.
     sums: SampleCache,
     service_rollups: OnceCell<Rollups>,
-    /// By section. Most partitions of a large block have none.
+    /// The cached rows of the table `pushes`, one entry per section. The array is allocated lazily, because most
+    /// partitions of a large block do not need it.
     pushes: OnceLock<Box<[PushSection; 8]>>,
 }
 
+/// The lazily decoded rows of one section of the table `pushes`.
 type PushSection = OnceCell<Box<[PushRow]>>;
 
 impl BlockReader {
-    /// Reads `block.json` and checks it.
+    /// Opens a block by reading and validating its `block.json`. The Parquet files are read later, on demand.
     #[boxed]
     pub async fn open(bucket: Bucket, tenant: &TenantId, ulid: Ulid) -> Result<Self, ReadError> {
         let folder = block_folder(tenant, ulid);
@@ -153,7 +156,10 @@ impl BlockReader {
         let mut tables = Vec::new();
         for table in TABLES {
             let found = meta.file(&table.file_name());
-            tables.push(open(table, found.ok_or_else(|| damaged(format!("no file {}", table.file_name())))?));
+            tables.push(open(
+                table,
+                found.ok_or_else(|| damaged(format!("the file {} is not listed in block.json", table.file_name())))?,
+            ));
         }
         let optional = OPTIONAL_TABLES.into_iter().filter_map(|table| Some((table, meta.file(&table.file_name())?)));
         tables.extend(optional.map(|(table, meta)| open(table, meta)));
@@ -174,15 +180,17 @@ impl BlockReader {
         })
     }
 
-    /// Sets the memory for decoded samples, for a reader that answers many queries. Complete profile types get up to three quarters. The
-    /// rest caches the single profiles and rollups that [`summed`](Self::summed) has read most recently.
+    /// Sets the size of the cache for decoded samples, which helps a reader that serves many queries. Up to three
+    /// quarters hold all samples of some profile types. The rest holds the individual profiles and rollups that
+    /// [`summed`](Self::summed) has read most recently.
     #[must_use]
     pub fn with_sample_cache(self, bytes_max: usize) -> Self {
         let kept_sample_bytes_max = (bytes_max / 4 * 3).min(KEPT_SAMPLE_BYTES_MAX);
         Self { kept_sample_bytes_max, pieces: PieceCache::new(bytes_max - kept_sample_bytes_max), ..self }
     }
 
-    /// Stops caching symbols once the reader uses this much memory. A block with many services can decode to more than the whole cache.
+    /// Stops caching symbols once the reader uses more than `kept_bytes_max`. Without this limit, the decoded symbols
+    /// of one block with many services could exceed the whole cache.
     #[must_use]
     pub fn with_symbol_cache_limit(self, kept_bytes_max: usize) -> Self {
         Self { kept_bytes_max, ..self }
@@ -199,7 +207,7 @@ impl BlockReader {
         Ok(Arc::clone(&self.series_index(part).await?.entries))
     }
 
-    /// Whether [`series`](Self::series) needs no request.
+    /// Whether the series of a partition are cached, so that [`series`](Self::series) sends no request.
     pub fn has_series(&self, part: u16) -> bool {
         self.kept(part).is_ok_and(|kept| kept.series.initialized())
     }
@@ -325,14 +333,21 @@ impl BlockReader {
         ReadError::Damaged { file: META_FILE.to_owned(), block: self.meta.ulid, reason }
     }
 
+    /// Returns the cached data of a partition.
     fn kept(&self, part: u16) -> Result<&PartitionCache, ReadError> {
-        self.partitions.get(part as usize).ok_or_else(|| self.damaged_meta(format!("no partition {part}")))
+        self.partitions
+            .get(part as usize)
+            .ok_or_else(|| self.damaged_meta(format!("the block has no partition {part}")))
     }
 
     fn partition(&self, part: u16) -> Result<&PartitionMeta, ReadError> {
-        self.meta.partitions.get(part as usize).ok_or_else(|| self.damaged_meta(format!("no partition {part}")))
+        self.meta
+            .partitions
+            .get(part as usize)
+            .ok_or_else(|| self.damaged_meta(format!("the block has no partition {part}")))
     }
 
+    /// Returns the range of rows that a partition has in a table.
     fn rows(&self, part: u16, table: Table) -> Result<Range<u64>, ReadError> {
         let rows = table.rows(&self.partition(part)?.tables);
         Ok(rows.first..rows.first + rows.count)
@@ -344,9 +359,10 @@ impl BlockReader {
 
     fn file(&self, table: Table) -> Result<(&Arc<BlockFile>, &OnceCell<TableReader>), ReadError> {
         let found = self.tables.iter().find(|(each, ..)| *each == table).map(|(_, file, opened)| (file, opened));
-        found.ok_or_else(|| self.damaged_meta(format!("no file {}", table.file_name())))
+        found.ok_or_else(|| self.damaged_meta(format!("the file {} is not listed in block.json", table.file_name())))
     }
 
+    /// Returns the reader of a table. The table's footer is read on first use.
     async fn table(&self, table: Table) -> Result<&TableReader, ReadError> {
         let (file, cell) = self.file(table)?;
         let open = || async {
@@ -402,7 +418,7 @@ impl BlockReader {
         Ok(!self.rows(part, Table::Rollups)?.is_empty())
     }
 
-    async fn trees(&self, part: u16) -> Result<&Arc<Trees>, ReadError> {
+    async fn trees(&self, part: u16) -> Result<&Arc<FunctionTree>, ReadError> {
         self.kept(part)?.trees.get_or_try_init(|| self.read_trees(part)).await
     }
 
@@ -417,13 +433,13 @@ impl BlockReader {
         Ok(BlockSymbols::new(trees, location_table))
     }
 
-    async fn read_trees(&self, part: u16) -> Result<Arc<Trees>, ReadError> {
+    async fn read_trees(&self, part: u16) -> Result<Arc<FunctionTree>, ReadError> {
         let trees = self.decode_trees(part).await?;
         self.count_cached(trees.memory_bytes());
         Ok(Arc::new(trees))
     }
 
-    async fn decode_trees(&self, part: u16) -> Result<Trees, ReadError> {
+    async fn decode_trees(&self, part: u16) -> Result<FunctionTree, ReadError> {
         let tables = tokio::try_join!(
             self.table(Table::Stacks),
             self.table(Table::FunctionStacks),
@@ -437,7 +453,7 @@ impl BlockReader {
             tables.1.read(&["up", "function"], &node_rows),
             tables.2.read(&["name"], &function_rows),
         )?;
-        Trees::decode(&stacks, &nodes, &functions)
+        FunctionTree::decode(&stacks, &nodes, &functions)
     }
 
     async fn read_functions(&self, part: u16) -> Result<Arc<BlockSymbols>, ReadError> {
@@ -490,7 +506,8 @@ impl BlockReader {
         Samples::decode(&read, columns, stack_count)
     }
 
-    /// Reads some pieces, passes them to `sink`, and returns their samples. Without an `index`, values have no scale.
+    /// Reads the samples of a batch of pieces, passes them to `sink`, and returns them. With an `index`, the values are
+    /// multiplied by the scale of their series.
     async fn read_batch(
         &self,
         part: u16,
@@ -521,23 +538,26 @@ impl BlockReader {
 /// Checks the invariants that the reader relies on. The checksum shows only that the file has not changed since it was written.
 fn check_meta(meta: &BlockMeta, tenant: &TenantId, ulid: Ulid) -> Result<(), String> {
     if meta.ulid != ulid || meta.tenant != tenant.as_str() {
-        return Err(format!("it is of block {} of tenant {:?}", meta.ulid, meta.tenant));
+        return Err(format!("the metadata belongs to block {} of tenant {:?}", meta.ulid, meta.tenant));
     }
     for (at, partition) in meta.partitions.iter().enumerate() {
         if usize::from(partition.part) != at {
-            return Err(format!("partition {at} has the number {}", partition.part));
+            return Err(format!("the partition at index {at} is numbered {} instead of {at}", partition.part));
         }
         if partition.tables.push_sections.into_iter().map(u64::from).sum::<u64>() != partition.tables.pushes.count {
-            return Err(format!("the sections of partition {at} are not its pushes"));
+            return Err(format!("the section sizes of partition {at} do not add up to its rows in pushes.parquet"));
         }
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let RowRange { first, count } = table.rows(&partition.tables);
             let rows = meta.file(&table.file_name()).map_or(0, |file| file.rows);
             if first.checked_add(count).is_none_or(|end| end > rows) {
-                return Err(format!("partition {at} lies outside of {}", table.file_name()));
+                return Err(format!("partition {at} refers to rows beyond the end of {}", table.file_name()));
             }
         }
     }
     let is_bad = |file: &&FileMeta| file.checksum_chunk_bytes == 0 || file.footer_start > file.bytes;
-    meta.files.iter().find(is_bad).map_or(Ok(()), |file| Err(format!("sizes of {} contradict each other", file.name)))
+    meta.files
+        .iter()
+        .find(is_bad)
+        .map_or(Ok(()), |file| Err(format!("the checksum chunk size or the footer offset of {} is invalid", file.name)))
 }

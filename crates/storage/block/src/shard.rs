@@ -1,6 +1,7 @@
 //! A tenant's services are divided into *shards* by the hash of their names (docs/design/shards.md#shards).
 //!
-//! A shard is a prefix of the hash. So two shards either have no service in common, or one contains the other.
+//! A shard contains the services whose hash begins with a certain prefix. Two shards therefore either have no service
+//! in common, or one contains the other.
 
 use std::fmt;
 
@@ -25,32 +26,34 @@ impl TryFrom<StoredShard> for Shard {
     type Error = String;
 
     fn try_from(StoredShard { bits, index }: StoredShard) -> Result<Self, String> {
-        Self::new(bits, index).ok_or_else(|| format!("there is no shard {index} with {bits} bits"))
+        Self::new(bits, index).ok_or_else(|| format!("invalid shard: index {index} with a prefix of {bits} bits"))
     }
 }
 
 impl Shard {
     /// The shard of all services.
     pub const WHOLE: Self = Self { bits: 0, index: 0 };
-    /// A tenant has at most 2 to the power of this many shards.
+    /// Maximum length of a shard's hash prefix in bits. A tenant has at most `2^BITS_MAX` shards.
     pub const BITS_MAX: u8 = 16;
 
-    /// Returns `None` unless `index` is below 2 to the power of `bits`, and `bits` is at most [`BITS_MAX`](Self::BITS_MAX).
+    /// Creates a shard. Returns `None` unless `index` is below `2^bits`, and `bits` is at most
+    /// [`BITS_MAX`](Self::BITS_MAX).
     pub fn new(bits: u8, index: u32) -> Option<Self> {
         (bits <= Self::BITS_MAX && index >> bits == 0).then_some(Self { bits, index })
     }
 
-    /// The smallest shard that holds a service. The hash is part of the format.
-    pub fn of_service(name: &str) -> Self {
+    /// Returns the smallest shard that contains a service. The hash function is part of the stored format and must not
+    /// change.
+    pub fn for_service(name: &str) -> Self {
         Self { bits: Self::BITS_MAX, index: (xxh3_64(name.as_bytes()) >> (64 - Self::BITS_MAX)) as u32 }
     }
 
-    /// The length of the prefix.
+    /// Returns the length of the hash prefix in bits.
     pub fn bits(self) -> u8 {
         self.bits
     }
 
-    /// The prefix as a number.
+    /// Returns the hash prefix as a number.
     pub fn index(self) -> u32 {
         self.index
     }
@@ -70,18 +73,19 @@ impl Shard {
         self.contains(other) || other.contains(self)
     }
 
-    /// The shards that contain this one and are larger, the smallest first.
+    /// Returns all larger shards that contain this shard, the smallest first.
     pub fn ancestors(self) -> impl Iterator<Item = Self> {
         (1..=self.bits).map(move |up| Self { bits: self.bits - up, index: self.index >> up })
     }
 
-    /// Divides the shard by up to `more` further bits. The parts are in ascending order.
+    /// Splits the shard into `2^more` smaller shards, or into as many as [`BITS_MAX`](Self::BITS_MAX) allows. They are
+    /// in ascending order.
     pub fn split(self, more: u8) -> impl Iterator<Item = Self> {
         let more = more.min(Self::BITS_MAX - self.bits);
         (0..1_u32 << more).map(move |low| Self { bits: self.bits + more, index: self.index << more | low })
     }
 
-    /// The shards that remain of this one without `part`, which it must contain.
+    /// Returns the shards that together cover this shard except for `part`. This shard must contain `part`.
     pub fn without(self, part: Self) -> impl Iterator<Item = Self> {
         // Walk up the binary tree of prefixes from `part`. The siblings along that path cover exactly the rest.
         let path = [part].into_iter().chain(part.ancestors()).take_while(move |step| step.bits > self.bits);
@@ -99,17 +103,17 @@ impl fmt::Display for Shard {
 mod tests {
     use super::*;
 
-    /// These numbers must never change, or queries would look for a service in the wrong blocks.
+    /// The hash of a service must never change, or queries would look for the service in the wrong blocks.
     #[test]
     fn services_stay_where_they_are() {
-        assert_eq!(["", "checkout"].map(|name| Shard::of_service(name).index()), [0x2d06, 0xc959]);
+        assert_eq!(["", "checkout"].map(|name| Shard::for_service(name).index()), [0x2d06, 0xc959]);
     }
 
     #[test]
     fn parts_hold_each_service_once() {
         let shard = Shard::new(1, 1).unwrap();
         let part = Shard::new(4, 0b1010).unwrap();
-        for service in (0..500).map(|number| Shard::of_service(&number.to_string())) {
+        for service in (0..500).map(|number| Shard::for_service(&number.to_string())) {
             let count = |parts: Vec<Shard>| parts.iter().filter(|part| part.contains(service)).count();
             let expected = usize::from(shard.contains(service));
             assert_eq!(count(shard.split(3).collect()), expected);

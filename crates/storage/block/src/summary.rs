@@ -6,14 +6,14 @@ use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64_with_seed;
 
-/// With these two numbers, the filter accepts about 1 in 120 of the names that it does not hold.
+/// With 10 bits per name and 7 probes, the Bloom filter has a false positive rate of about 1 in 120.
 const BITS_PER_NAME: usize = 10;
 const PROBES: u64 = 7;
-/// Services and profile types share the filter, and differ by the seed of their hash.
+/// Service names and profile types are stored in the same Bloom filter. Different hash seeds keep them apart.
 const SERVICE_SEED: u64 = 1;
 const TYPE_SEED: u64 = 2;
 
-/// The totals of a block's partitions, and a filter of their names.
+/// The totals of a block's partitions, and a Bloom filter of their service names and profile types.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Summary {
     /// Number of partitions.
@@ -26,13 +26,15 @@ pub struct Summary {
     pub profiles: u64,
     /// Number of samples.
     pub samples: u64,
-    /// A hash of the services with their profile types. Blocks with the same digest add the same entries to a list of services.
+    /// A hash of the block's services and their profile types. Two blocks with the same digest have the same services
+    /// and profile types.
     pub digest: String,
-    /// The services and profile types.
+    /// A Bloom filter of the block's service names and profile types.
     pub filter: NameFilter,
 }
 
-/// A Bloom filter. It accepts every name that it was built from, and few others.
+/// A Bloom filter of service names and profile types. It matches every name that it was built from, and has few false
+/// positives.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct NameFilter(Box<[u8]>);
@@ -60,7 +62,7 @@ impl NameFilter {
         self.accepts(id, TYPE_SEED)
     }
 
-    /// The size of the filter.
+    /// Returns the size of the filter in bytes.
     pub fn bytes(&self) -> usize {
         self.0.len()
     }
@@ -70,7 +72,7 @@ impl NameFilter {
     }
 }
 
-/// The bits of a name in a filter of `bytes` bytes, which must not be 0.
+/// Returns the bit positions of a name in a Bloom filter of `bytes` bytes. `bytes` must not be 0.
 fn probes(name: &str, seed: u64, bytes: usize) -> impl Iterator<Item = usize> + use<> {
     let hash = xxh3_64_with_seed(name.as_bytes(), seed);
     // Double hashing: the two halves of one hash give all probes. The step is made odd, so that it is never 0.
@@ -84,7 +86,9 @@ impl TryFrom<String> for NameFilter {
 
     fn try_from(text: String) -> Result<Self, Self::Error> {
         let bytes = BASE64.decode(text).ok().filter(|bytes| !bytes.is_empty());
-        bytes.map(|bytes| Self(bytes.into())).ok_or("the filter is empty or is not Base64")
+        bytes
+            .map(|bytes| Self(bytes.into()))
+            .ok_or("the Bloom filter of the block summary is empty or is not valid Base64")
     }
 }
 
@@ -109,7 +113,8 @@ mod tests {
         assert!(NameFilter::try_from(String::new()).is_err());
     }
 
-    /// Stored filters would hide blocks from queries if this text changed.
+    /// The encoding of the filter must never change. Otherwise, filters that are already stored would hide blocks from
+    /// queries.
     #[test]
     fn the_stored_form_stays() {
         assert_eq!(String::from(NameFilter::new(&["checkout"], &["cpu"])), "mqRBAAQCAVA=");

@@ -11,93 +11,97 @@ use flamelake_model::{HOUR_MS, MINUTE_MS, TimestampMs, TimestampNs};
 
 use crate::meta::PartitionMeta;
 
-/// A partition with fewer profiles is read as quickly without sums.
+/// Minimum number of profiles for which a partition gets precomputed sums. A smaller partition is read just as quickly
+/// without them.
 pub const PROFILES_MIN: u64 = 1000;
-/// Pools are used only for ranges of at least this length, because a rate computed from a pool can be off by one push interval.
+/// Minimum length of a time range for which the sums of pools are used. A rate that is computed from a pool can be off
+/// by one push interval, which matters in short ranges.
 pub(crate) const POOL_MS_MIN: i64 = HOUR_MS;
 
 /// Which series a section of the table `pushes` describes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pushers {
+pub enum PushSectionKind {
     /// Each row assigns a series to its pool: `total` is the pool's first series, and `duration_ns` its weight.
     Members,
-    /// The pools. Each is identified by its first series.
+    /// The rows are the sums of pools. A pool is identified by its first series.
     Pools,
-    /// Each series that is in no pool.
+    /// The rows are the sums of individual series that do not belong to a pool.
     Unpooled,
-    /// Each series that is in a pool.
+    /// The rows are the sums of individual series that belong to a pool.
     Pooled,
 }
 
 /// A section of the table `pushes`: which series it describes, and its step in milliseconds.
-pub type Section = (Pushers, i64);
+pub type Section = (PushSectionKind, i64);
 
-/// The sections in the order of their rows.
+/// All sections of the table `pushes`, in the order in which their rows are stored.
 pub(crate) const SECTIONS: [Section; 8] = [
-    (Pushers::Members, 0),
-    (Pushers::Pools, HOUR_MS),
-    (Pushers::Pools, 5 * MINUTE_MS),
-    (Pushers::Pools, MINUTE_MS),
-    (Pushers::Unpooled, HOUR_MS),
-    (Pushers::Pooled, HOUR_MS),
-    (Pushers::Unpooled, 5 * MINUTE_MS),
-    (Pushers::Pooled, 5 * MINUTE_MS),
+    (PushSectionKind::Members, 0),
+    (PushSectionKind::Pools, HOUR_MS),
+    (PushSectionKind::Pools, 5 * MINUTE_MS),
+    (PushSectionKind::Pools, MINUTE_MS),
+    (PushSectionKind::Unpooled, HOUR_MS),
+    (PushSectionKind::Pooled, HOUR_MS),
+    (PushSectionKind::Unpooled, 5 * MINUTE_MS),
+    (PushSectionKind::Pooled, 5 * MINUTE_MS),
 ];
 
-/// Consecutive profiles of a series within one step.
+/// A row of the table `pushes`, which summarises consecutive profiles of one series within one time step.
 #[derive(Clone, Copy, Debug)]
 pub struct PushRow {
-    /// The series.
+    /// Index of the series in its partition.
     pub series: u32,
-    /// A push can be split into several series. This is the first of them with the same profile type, and the push is counted only there.
+    /// The series in which the pushes are counted. If one push was split into several series of the same profile type,
+    /// this is the first of those series.
     pub owner: u32,
-    /// The times of the profiles.
+    /// The number, times and durations of the summarised profiles.
     pub summary: PushSummary,
-    /// The wrapping sum of their totals.
+    /// The sum of the profiles' totals. It wraps on overflow.
     pub total: i64,
 }
 
-/// An inclusive range in milliseconds, which a query cuts at the multiples of `cell_ms`.
+/// The time range of a query, divided into cells at the multiples of `cell_ms`. The query returns one value per cell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Cells {
-    /// The start.
+pub struct TimeCells {
+    /// Start of the range in Unix milliseconds, inclusive.
     pub from_ms: i64,
-    /// The end.
+    /// End of the range in Unix milliseconds, inclusive.
     pub to_ms: i64,
     /// The length of a cell, at least 1. With `i64::MAX`, the whole range is one cell.
     pub cell_ms: i64,
 }
 
-/// The sums that a query can use.
+/// The kind of precomputed sums that can answer a query, with the query's time cells.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UsableSums {
-    /// The pushes of each series.
-    Pushes(Cells),
-    /// Like `Pushes`, but with the sums of pools in place of those of their members.
-    Pools(Cells),
-    /// The stacks of whole services.
-    Stacks(Cells),
+    /// The summarised pushes of each individual series.
+    Pushes(TimeCells),
+    /// Like `Pushes`, but the series of a pool are read as one sum.
+    Pools(TimeCells),
+    /// The values per stack, summed over all series of a service.
+    Stacks(TimeCells),
 }
 
-/// Where the pushes of some series are read from.
+/// Says which pushes are read from the table `pushes`, and for which times individual profiles must be read.
 #[derive(Clone, Debug, Default)]
 pub struct PushPlan {
-    /// The sections to read. A row counts if it is in the range and not in a gap.
+    /// The sections of the table `pushes` to read. Only rows that are within the query's range and outside the gaps are
+    /// used.
     pub sections: Vec<Section>,
-    /// The first and last millisecond of each step that the edge of a cell or of the range cuts, ascending. The part of a gap that is in
-    /// the range is read from single profiles.
+    /// The time steps that a boundary of a cell or of the range cuts in two, ascending, each as its first and last
+    /// millisecond. The part of a gap that is within the range is read from individual profiles.
     pub gaps: Vec<(i64, i64)>,
 }
 
 impl PushPlan {
-    /// Reads only single profiles.
-    pub fn of_profiles() -> Self {
+    /// Creates a plan that uses no sums, and reads all pushes from individual profiles.
+    pub fn without_sums() -> Self {
         Self { sections: Vec::new(), gaps: vec![(i64::MIN, i64::MAX)] }
     }
 }
 
-impl Cells {
-    /// The range between two instants.
+impl TimeCells {
+    /// Creates cells of `cell_ms` milliseconds for the inclusive range `[from, to]`.
     pub fn new(from: TimestampNs, to: TimestampNs, cell_ms: i64) -> Self {
         Self { from_ms: from.to_ms().0, to_ms: to.to_ms().0, cell_ms }
     }
@@ -108,8 +112,8 @@ impl Cells {
     }
 
     /// Lists the cells in which a partition may have profiles, each as a range of its own.
-    pub fn each(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
-        let (first_ms, last_ms) = span_of(partition);
+    pub fn cells_in(self, partition: &PartitionMeta) -> impl Iterator<Item = Self> + use<> {
+        let (first_ms, last_ms) = time_range_ms(partition);
         let length = self.cell_ms;
         (first_ms.max(self.from_ms).div_euclid(length)..=last_ms.min(self.to_ms).div_euclid(length)).map(move |cell| {
             Self {
@@ -122,10 +126,10 @@ impl Cells {
 
     /// Lists the steps that the edge of the range or of a cell cuts in two, where the partition may have profiles on both sides.
     pub(crate) fn gaps(self, partition: &PartitionMeta, step_ms: i64) -> Vec<(i64, i64)> {
-        let (first_ms, last_ms) = span_of(partition);
+        let (first_ms, last_ms) = time_range_ms(partition);
         // If cells are multiples of the step, only the two ends of the range can cut a step.
         let cells = if self.cell_ms % step_ms == 0 { Self { cell_ms: i64::MAX, ..self } } else { self };
-        let edges = cells.each(partition).flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
+        let edges = cells.cells_in(partition).flat_map(|cell| [cell.from_ms, cell.to_ms.saturating_add(1)]);
         let cuts = edges.filter(|edge| first_ms < *edge && *edge <= last_ms && edge % step_ms != 0);
         let mut gaps: Vec<_> =
             cuts.map(|edge| edge - edge.rem_euclid(step_ms)).map(|start| (start, start + step_ms - 1)).collect();
@@ -133,16 +137,17 @@ impl Cells {
         gaps
     }
 
-    /// Plans the pushes of a partition: those of its pools, if they may be used, and those of the other series.
+    /// Plans how the pushes of a partition are read. Returns a plan for the pools, if they can be used, and a plan for
+    /// the other series.
     pub fn plan_pushes(self, partition: &PartitionMeta, may_pool: bool) -> (Option<PushPlan>, PushPlan) {
         let stored = || {
             let row_counts = SECTIONS.into_iter().zip(partition.tables.push_sections);
             row_counts.filter(|(_, rows)| *rows > 0).map(|(section, _)| section)
         };
-        let plan = |whose: &[Pushers]| {
+        let plan = |whose: &[PushSectionKind]| {
             let own = || stored().filter(|section| whose.contains(&section.0));
-            // Prefer the longest step that divides the cells, because their edges cause no gaps. Otherwise use the shortest step, if a
-            // cell holds at least four of them, so that most steps stay whole.
+            // Prefer the longest step that divides the cell length, because the cell boundaries then cause no gaps.
+            // Otherwise use the shortest step, if a cell holds at least four steps, so that most steps are not cut.
             let shortest = || own().next_back().filter(|section| section.1 * 4 <= self.cell_ms);
             let (_, step_ms) = own().find(|section| self.cell_ms % section.1 == 0).or_else(shortest)?;
             Some(PushPlan {
@@ -150,15 +155,15 @@ impl Cells {
                 gaps: self.gaps(partition, step_ms),
             })
         };
-        let (first_ms, last_ms) = span_of(partition);
+        let (first_ms, last_ms) = time_range_ms(partition);
         let is_long = last_ms.min(self.to_ms).saturating_sub(first_ms.max(self.from_ms)) >= POOL_MS_MIN;
-        let pools = (may_pool && is_long).then(|| plan(&[Pushers::Pools])).flatten();
+        let pools = (may_pool && is_long).then(|| plan(&[PushSectionKind::Pools])).flatten();
         let others = match pools {
-            Some(_) if stored().all(|section| section.0 != Pushers::Unpooled) => Some(PushPlan::default()),
-            Some(_) => plan(&[Pushers::Unpooled]),
-            None => plan(&[Pushers::Unpooled, Pushers::Pooled]),
+            Some(_) if stored().all(|section| section.0 != PushSectionKind::Unpooled) => Some(PushPlan::default()),
+            Some(_) => plan(&[PushSectionKind::Unpooled]),
+            None => plan(&[PushSectionKind::Unpooled, PushSectionKind::Pooled]),
         };
-        (pools, others.unwrap_or_else(PushPlan::of_profiles))
+        (pools, others.unwrap_or_else(PushPlan::without_sums))
     }
 }
 
@@ -180,7 +185,7 @@ impl UsableSums {
     }
 }
 
-/// The times of the partition's first and last profile, in milliseconds.
-pub(crate) fn span_of(partition: &PartitionMeta) -> (i64, i64) {
+/// Returns the times of the partition's first and last profile, in Unix milliseconds.
+pub(crate) fn time_range_ms(partition: &PartitionMeta) -> (i64, i64) {
     (TimestampNs(partition.min_time_ns).to_ms().0, TimestampNs(partition.max_time_ns).to_ms().0)
 }

@@ -25,19 +25,20 @@ pub(crate) enum Table {
 
 /// How the writer encodes a column. Readers do not depend on it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Coding {
-    /// Few distinct values, or long runs.
+pub(crate) enum ColumnEncoding {
+    /// Dictionary encoding, for columns with few distinct values or long runs.
     Dictionary,
-    /// Integers that mostly increase in small steps.
+    /// Delta encoding, for integers that mostly increase in small steps.
     Delta,
-    /// Sorted strings.
+    /// Prefix compression, for sorted strings.
     DeltaText,
-    /// Random bytes.
+    /// Plain encoding, for values that do not compress, such as random ids.
     Plain,
     /// Integers for which the writer tries several encodings and picks the smallest.
     Measured,
 }
 
+/// The tables that every block has, in the order in which their files are uploaded.
 pub(crate) const TABLES: [Table; 7] = [
     Table::Functions,
     Table::Frames,
@@ -48,7 +49,7 @@ pub(crate) const TABLES: [Table; 7] = [
     Table::Series,
 ];
 
-/// Only merged blocks have these, and blocks from older releases do not.
+/// The tables of rollups and sums. Only merged blocks have them, and blocks from older releases do not.
 pub(crate) const OPTIONAL_TABLES: [Table; 5] =
     [Table::RollupSamples, Table::Rollups, Table::Pushes, Table::ServiceSamples, Table::ServiceRollups];
 
@@ -125,8 +126,8 @@ impl Table {
     }
 
     /// Returns the columns in order, each with its encoding.
-    pub(crate) fn columns(self) -> Vec<(Field, Coding)> {
-        use Coding::{Delta, DeltaText, Dictionary, Measured, Plain};
+    pub(crate) fn columns(self) -> Vec<(Field, ColumnEncoding)> {
+        use ColumnEncoding::{Delta, DeltaText, Dictionary, Measured, Plain};
         use DataType::{Boolean, Int64, UInt8, UInt16, UInt32, UInt64, Utf8};
         let column = |name: &str, kind: DataType, coding| (Field::new(name, kind, false), coding);
         let optional = |name: &str, kind: DataType, coding| (Field::new(name, kind, true), coding);

@@ -12,6 +12,7 @@ use crate::writer::block_folder;
 /// Returns a description of each fault in a block. The list is empty if the block is intact.
 ///
 /// # Errors
+///
 /// Fails if the block does not exist, its `block.json` cannot be read, or the object store is unavailable.
 #[boxed]
 pub async fn verify_block(
@@ -35,12 +36,13 @@ async fn verify_file(bucket: &Bucket, tenant: &TenantId, meta: &BlockMeta, file:
         Err(error) => return Some(format!("{name}: {error}")),
     };
     if bytes.len() as u64 != file.bytes {
-        return Some(format!("{name}: {} bytes instead of {}", bytes.len(), file.bytes));
+        return Some(format!("{name}: the file has {} bytes instead of {}", bytes.len(), file.bytes));
     }
     verify_piece(file, 0, &bytes)
 }
 
-/// Returns the fault in a piece of a file, if it has one. The piece must consist of whole chunks of the file's checksums.
+/// Verifies the checksums of a part of a file, and returns a description of the first mismatch. The part begins at
+/// `offset`, and must consist of whole checksum chunks.
 pub fn verify_piece(file: &FileMeta, offset: u64, bytes: &[u8]) -> Option<String> {
     let name = &file.name;
     let chunk = file.checksum_chunk_bytes;

@@ -57,18 +57,19 @@ pub struct BlockIdentity {
     pub sources: Vec<Ulid>,
 }
 
-/// The part of a tenant's services that a block of version 2 holds.
+/// The additional metadata of a block of version 2 or later: its shard, and how it was derived from its sources.
 #[derive(Clone, Debug)]
 pub struct ShardIdentity {
-    /// The services of the block.
+    /// The subset of the tenant's services that the block holds.
     pub shard: Shard,
-    /// See [`BlockMeta::is_split`].
+    /// Whether the rows of the source blocks were divided among several blocks. See [`BlockMeta::is_split`].
     pub is_split: bool,
-    /// See [`BlockMeta::is_hourly`].
+    /// Whether the rows are hourly sums instead of individual profiles. See [`BlockMeta::is_hourly`].
     pub is_hourly: bool,
-    /// See [`BlockMeta::hourly_labels`].
+    /// The additional labels that the hourly sums keep. See [`BlockMeta::hourly_labels`].
     pub hourly_labels: Option<Vec<String>>,
-    /// The time of the block if it gets no profiles, in nanoseconds. An empty shard is merged and expires with its neighbours.
+    /// The timestamp that the block gets if it has no profiles, in Unix nanoseconds. It lets an empty shard be merged
+    /// and expire together with the other shards of its time window.
     pub empty_time_ns: i64,
 }
 
@@ -81,11 +82,11 @@ pub struct FinishedBlock {
     pub files: Vec<(String, Bytes)>,
 }
 
-/// A block that cannot be written.
+/// Why a block cannot be written.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
     /// The Parquet library returned an error.
-    #[error("write table {table} of block {block}")]
+    #[error("cannot write table {table} of block {block}")]
     Table {
         /// Name of the table.
         table: &'static str,
@@ -139,7 +140,7 @@ pub fn block_folder(tenant: &TenantId, ulid: Ulid) -> String {
 /// until they are taken. Do not use it after an error.
 pub struct BlockWriter {
     block: Ulid,
-    /// In order of [`TABLES`], then the optional ones.
+    /// One writer per table: first those of [`TABLES`] in order, then the optional tables that are in use.
     tables: Vec<TableWriter>,
     with_rollups: bool,
     with_long_rollups: bool,
@@ -186,8 +187,8 @@ impl BlockWriter {
         Ok(self)
     }
 
-    /// Makes the writer also compute rollups over 6 hours and over a day, and the [sums](crate::sums). Readers that know only block
-    /// version 1 report such rollups as damage.
+    /// Makes the writer also compute rollups over 6 hours and over a day, and the [sums](crate::sums). Releases that
+    /// support only block version 1 report such rollups as damage.
     #[must_use]
     pub fn with_long_rollups(self) -> Self {
         Self { with_long_rollups: true, ..self }
@@ -260,7 +261,7 @@ impl BlockWriter {
         Ok(OpenPartition { rows, new_stacks: used.stacks.new_of_old, types, first_rows, native_build_ids })
     }
 
-    /// Adds the next series, in the order of the labels.
+    /// Adds the next series to a partition. Series must be added in the order of their labels.
     pub fn write_series(&mut self, open: &mut OpenPartition, series: SeriesRows) -> Result<(), WriteError> {
         open.types.insert(series.labels.value_or_empty(label_name::PROFILE_TYPE).to_owned());
         // The callback cannot return an error, so keep the first one and skip the remaining writes.
@@ -273,7 +274,7 @@ impl BlockWriter {
         failed
     }
 
-    /// Writes the profiles, series and sums of the partition. Only then can the next one begin.
+    /// Finishes a partition by writing its profiles, series and sums. Call this before beginning the next partition.
     pub fn end_partition(&mut self, open: OpenPartition) -> Result<(), WriteError> {
         let OpenPartition { rows, types, first_rows, native_build_ids, .. } = open;
         let meta = self.write_rows(rows, types)?;
@@ -293,7 +294,7 @@ impl BlockWriter {
     }
 
     fn write_symbols(&mut self, part: u16, used: &UsedSymbols<'_>) -> Result<(), WriteError> {
-        // One table at a time, because the columns of a large tree take much memory.
+        // Build and write one table at a time, because the columns of a large tree take a lot of memory.
         self.write_table(Table::Functions, used.function_columns(part))?;
         self.write_table(Table::Frames, used.frame_columns(part))?;
         self.write_table(Table::FunctionStacks, used.function_stack_columns(part))?;
@@ -364,7 +365,8 @@ impl BlockWriter {
         self.partitions.is_empty()
     }
 
-    /// Takes the parts that are ready for upload. Each is a file name and the next [`PART_BYTES`] of that file.
+    /// Takes the parts of files that are ready for a multipart upload. Each item is a file name and the next
+    /// [`PART_BYTES`] bytes of that file.
     pub fn take_parts(&mut self) -> Vec<(String, Bytes)> {
         let of_table = |writer: &mut TableWriter| {
             let name = writer.table().file_name();
@@ -378,7 +380,8 @@ impl BlockWriter {
         self.finish_as(identity, None)
     }
 
-    /// Like [`finish`](Self::finish). With a `shard`, the block has at least version 2, which releases without shards refuse.
+    /// Like [`finish`](Self::finish), but can mark the block as a shard. A shard has at least version 2, so releases
+    /// that do not support shards refuse to read it.
     pub fn finish_as(self, identity: BlockIdentity, shard: Option<ShardIdentity>) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();
         let empty_time_ns = shard.map_or(0, |shard| shard.empty_time_ns);

@@ -1,5 +1,5 @@
-//! Read-ahead, which keeps the number of round trips to the object store low. What a query needs of all its partitions is fetched together,
-//! and a small file takes a single request.
+//! Read-ahead, which reduces the number of round trips to the object store. The data that a query needs is fetched for
+//! all partitions together, and a small file takes a single request.
 //!
 //! Reading ahead never changes a result. Anything that is neither prefetched nor cached is fetched on demand.
 
@@ -21,9 +21,9 @@ use crate::meta::PartitionMeta;
 use crate::sums::UsableSums;
 use crate::table::{OPTIONAL_TABLES, PUSH_COLUMNS, TABLES, Table};
 
-/// What a query reads of each partition that it touches. Series are always read.
+/// Describes which data a query reads from each partition. The series are always read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Needs {
+pub struct ReadRequirements {
     /// Whether the query reads profiles.
     pub profiles: bool,
     /// The level of detail at which the query reads symbols, if it does.
@@ -32,26 +32,26 @@ pub struct Needs {
     pub functions: bool,
     /// How the query reads samples, if it does.
     pub samples: Option<SampleNeeds>,
-    /// The sums that replace profiles and samples where a partition has them.
+    /// The precomputed sums that the query can read instead of profiles and samples, in partitions that have them.
     pub sums: Option<UsableSums>,
 }
 
 /// How a query reads samples.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SampleNeeds {
-    /// With [`BlockReader::summed`], which can use rollups.
+    /// The query needs only sums. It calls [`BlockReader::summed`], which can use rollups.
     Summed,
-    /// Profile by profile, with [`BlockReader::samples`].
+    /// The query needs the samples of each profile. It calls [`BlockReader::samples`] with these columns.
     Each(SampleColumns),
 }
 
-/// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads assumes this much
-/// memory per block.
+/// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads
+/// assumes that each block uses this amount of memory.
 pub const AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Approximate memory of a series with a dozen labels.
 const SERIES_BYTES: usize = 1024;
-/// Approximate size of a profile in its table. Half of it is the id.
+/// Approximate size of one row in the table `profiles`. The profile id takes half of it.
 const PROFILE_BYTES: u64 = 32;
 
 /// A guard that keeps prefetched bytes of a block in memory until it is dropped.
@@ -63,15 +63,15 @@ pub struct ReadAhead {
     windows: Vec<Arc<Windows>>,
 }
 
-/// Rows of one table.
+/// The rows and columns to fetch from one table.
 pub(super) struct TableRows {
     pub(super) table: Table,
     pub(super) columns: Vec<&'static str>,
-    /// Ascending and disjoint.
+    /// Ranges of row numbers, ascending and disjoint.
     pub(super) rows: Vec<Range<u64>>,
 }
 
-impl Needs {
+impl ReadRequirements {
     /// Whether the query reads span or trace ids, which are never cached.
     fn has_ids(&self) -> bool {
         matches!(self.samples, Some(SampleNeeds::Each(columns)) if columns != SampleColumns::default())
@@ -108,8 +108,13 @@ impl Needs {
 }
 
 impl BlockReader {
-    /// Splits partitions into runs that are small enough to be prefetched at once. Usually there is only one run.
-    pub fn runs_to_read_ahead<'p>(&self, parts: &'p [u16], needs: Needs) -> Result<Vec<&'p [u16]>, ReadError> {
+    /// Splits a list of partitions into consecutive groups that are each small enough to be prefetched at once. Usually
+    /// there is only one group.
+    pub fn runs_to_read_ahead<'p>(
+        &self,
+        parts: &'p [u16],
+        needs: ReadRequirements,
+    ) -> Result<Vec<&'p [u16]>, ReadError> {
         let mut runs = Vec::new();
         let mut start = 0;
         let mut bytes = 0_u64;
@@ -117,7 +122,8 @@ impl BlockReader {
             let more = self.bytes_ahead(*part, needs)?;
             if at > start && bytes.saturating_add(more) > AHEAD_BYTES_MAX {
                 runs.push(&parts[start..at]);
-                (start, bytes) = (at, 0);
+                start = at;
+                bytes = 0;
             }
             bytes = bytes.saturating_add(more);
         }
@@ -125,8 +131,8 @@ impl BlockReader {
         Ok(runs)
     }
 
-    /// Estimates how many bytes of the larger files are read for a partition.
-    pub fn bytes_ahead(&self, part: u16, needs: Needs) -> Result<u64, ReadError> {
+    /// Estimates how many bytes are prefetched for a partition, not counting small files and cached data.
+    pub fn bytes_ahead(&self, part: u16, needs: ReadRequirements) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
             let has_sums = *table == Table::Samples && needs.samples == Some(SampleNeeds::Summed);
@@ -147,7 +153,7 @@ impl BlockReader {
     /// Prefetches the rows of `parts` (ascending) that can be located from `block.json` alone, from all needed tables at once. The samples
     /// of a time range can be located only afterwards: see [`plan_samples`](Self::plan_samples).
     #[boxed]
-    pub async fn read_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
+    pub async fn read_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAhead, ReadError> {
         self.fetch_all_ahead(self.table_rows(parts, needs)?).await
     }
 
@@ -165,13 +171,14 @@ impl BlockReader {
     }
 
     /// Returns the rows that [`read_ahead`](Self::read_ahead) fetches.
-    fn table_rows(&self, parts: &[u16], needs: Needs) -> Result<Vec<TableRows>, ReadError> {
+    fn table_rows(&self, parts: &[u16], needs: ReadRequirements) -> Result<Vec<TableRows>, ReadError> {
         let mut room = self.sample_room();
         let mut wanted = Vec::new();
         let has_index = self.has_index(parts);
         for table in TABLES.into_iter().chain(OPTIONAL_TABLES) {
             let columns = needs.columns(table);
-            // With the index cached, `plan_samples` knows better which samples are cached and which are worth fetching.
+            // If the index is cached, leave the samples to `plan_samples`, which can select exactly the rows that are
+            // missing.
             let is_by_series = matches!(table, Table::Samples | Table::RollupSamples);
             if columns.is_empty() || !self.has_table(table) || (is_by_series && has_index) {
                 continue;
@@ -212,7 +219,7 @@ impl BlockReader {
     #[boxed]
     pub async fn load_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
-        let needs = Needs { profiles: true, ..Needs::default() };
+        let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
         for run in self.runs_to_read_ahead(&parts, needs)? {
             let _ahead = self.read_ahead(run, needs).await?;
             for part in run {
@@ -226,8 +233,8 @@ impl BlockReader {
     /// Prefetches the index for a query whose labels decide which partitions and samples it needs. The index consists of series, profiles
     /// and rollups. If there are very many profiles, only the series are fetched, because they narrow down the profiles.
     #[boxed]
-    pub async fn read_index_ahead(&self, parts: &[u16], needs: Needs) -> Result<ReadAhead, ReadError> {
-        let index = Needs { symbols: None, functions: false, ..needs };
+    pub async fn read_index_ahead(&self, parts: &[u16], needs: ReadRequirements) -> Result<ReadAhead, ReadError> {
+        let index = ReadRequirements { symbols: None, functions: false, ..needs };
         // Skip partitions whose series are cached: the series already show which profiles are worth fetching.
         let is_unknown = |part: &u16| self.kept(*part).is_ok_and(|kept| kept.series.get().is_none());
         let parts: Vec<u16> = parts.iter().copied().filter(is_unknown).collect();
@@ -236,7 +243,8 @@ impl BlockReader {
             let rows = self.rows(*part, Table::Profiles)?;
             bytes = (rows.end - rows.start).saturating_mul(PROFILE_BYTES).saturating_add(bytes);
         }
-        let mut wanted = self.table_rows(&parts, if bytes > AHEAD_BYTES_MAX / 4 { Needs::default() } else { index })?;
+        let mut wanted =
+            self.table_rows(&parts, if bytes > AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
         wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
     }
@@ -270,7 +278,7 @@ impl BlockReader {
     }
 
     /// Whether everything that a query would read of a table is already decoded and cached.
-    pub(super) fn is_cached(&self, part: u16, table: Table, needs: Needs) -> Result<bool, ReadError> {
+    pub(super) fn is_cached(&self, part: u16, table: Table, needs: ReadRequirements) -> Result<bool, ReadError> {
         let kept = self.kept(part)?;
         let has_symbols = match needs.symbols {
             None => true,
@@ -296,8 +304,8 @@ impl BlockReader {
         })
     }
 
-    /// The rows of `pushes` that a query needs and that are not cached.
-    fn missing_pushes(&self, part: u16, needs: Needs) -> Result<Vec<Range<u64>>, ReadError> {
+    /// Returns the rows of the table `pushes` that a query needs and that are not cached.
+    fn missing_pushes(&self, part: u16, needs: ReadRequirements) -> Result<Vec<Range<u64>>, ReadError> {
         let partition = self.partition(part)?;
         let kept = self.kept(part)?.pushes.get();
         let mut missing = Vec::new();
@@ -310,7 +318,13 @@ impl BlockReader {
 
     /// Whether all rows of a partition are read, regardless of the query's series and time range. `room` is the number of sample bytes that
     /// can still be cached.
-    fn reads_all_rows(&self, part: u16, table: Table, needs: Needs, room: &mut usize) -> Result<bool, ReadError> {
+    fn reads_all_rows(
+        &self,
+        part: u16,
+        table: Table,
+        needs: ReadRequirements,
+        room: &mut usize,
+    ) -> Result<bool, ReadError> {
         let by_time = match table {
             Table::Samples => {
                 needs.has_ids() || (needs.samples == Some(SampleNeeds::Summed) && self.has_rollups(part)?)

@@ -12,7 +12,8 @@ use super::samples::{Piece, Samples, batches, emit_cached, in_memory, sample_byt
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// The cached stacks and values of each run of series, indexed like the runs of [`PartitionIndex`].
+/// The cached stacks and values of each run, indexed like the runs of [`PartitionIndex`]. A run is a sequence of series
+/// with the same profile type.
 #[derive(Debug, Default)]
 pub(super) struct SampleCache(OnceLock<Box<[OnceCell<Samples>]>>);
 
@@ -21,12 +22,12 @@ impl SampleCache {
         self.0.get_or_init(|| (0..index.runs()).map(|_| OnceCell::new()).collect()).get(run)
     }
 
-    /// Whether all runs of the partition are cached.
+    /// Whether the samples of all profile types of the partition are cached.
     pub(super) fn is_complete(&self) -> bool {
         self.0.get().is_some_and(|runs| runs.iter().all(OnceCell::initialized))
     }
 
-    /// Whether a run is cached.
+    /// Whether the samples of a run of series are cached.
     pub(super) fn has(&self, run: usize) -> bool {
         self.0.get().and_then(|runs| runs.get(run)).is_some_and(OnceCell::initialized)
     }
@@ -37,8 +38,9 @@ impl SampleCache {
     }
 }
 
-/// Groups items that are sorted by series into the runs that their series belong to.
-pub(super) fn by_run<'p, T>(
+/// Groups items, which must be sorted by series, by the run that contains their series. A run is a sequence of series
+/// with the same profile type.
+pub(super) fn group_by_run<'p, T>(
     index: PartitionIndex<'p>,
     ordered: &'p [T],
     series: impl Fn(&T) -> u32 + Copy,
@@ -58,7 +60,7 @@ impl BlockReader {
         wanted: &[Piece<'_>],
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        for (run, pieces) in by_run(index, wanted, |piece| piece.series) {
+        for (run, pieces) in group_by_run(index, wanted, |piece| piece.series) {
             let first = index.samples_of(index.series_of(run)).start;
             match self.cached_samples(part, index, run, true).await? {
                 Some(kept) => emit_cached(kept, first, pieces, sink).await,
@@ -73,7 +75,8 @@ impl BlockReader {
         Ok(())
     }
 
-    /// Returns all stacks and values of a run from the cache. On a miss, they are read and cached if `keep` is set and they fit.
+    /// Returns all stacks and values of a run of series from the cache. On a cache miss, they are read and cached if
+    /// `keep` is set and they fit. Otherwise the result is `None`.
     pub(super) async fn cached_samples(
         &self,
         part: u16,
@@ -103,7 +106,8 @@ impl BlockReader {
         rows: Range<u64>,
         of_series: impl Iterator<Item = (u32, Range<u64>)> + Send,
     ) -> Result<Option<&'c Samples>, ReadError> {
-        // Concurrent reads may all pass this check. The limit is then exceeded by at most what a query reads at a time.
+        // Several concurrent reads may pass this check. The cache then exceeds its limit, but only by the data of those
+        // reads.
         if sample_bytes(&rows) > self.sample_room() {
             return Ok(None);
         }

@@ -15,7 +15,7 @@ use parquet::file::reader::{ChunkReader, Length};
 use tokio::sync::OnceCell;
 
 use super::ReadError;
-use crate::checksum::{verify, widen};
+use crate::checksum::{align_to_chunks, verify};
 use crate::meta::{FileMeta, Ulid, WHOLE_FILE_BYTES_MAX};
 
 /// The location of a file in the bucket, and the metadata to verify its bytes.
@@ -34,7 +34,7 @@ pub(super) struct BlockFile {
 /// Ranges of a file that are prefetched because a query will read them soon.
 #[derive(Debug)]
 pub(super) struct Prefetch {
-    /// Sorted and disjoint, see [`merge`].
+    /// The prefetched byte ranges, sorted and disjoint. See [`merge`].
     ranges: Vec<Range<u64>>,
     /// The first reader that needs the bytes fetches them. If it fails or is cancelled, the next reader does.
     bytes: OnceCell<FetchedBytes>,
@@ -111,9 +111,12 @@ impl BlockFile {
         let mut wanted = Vec::new();
         for range in ranges.into_iter().filter(|range| !range.is_empty()) {
             if range.end > self.meta.bytes {
-                return Err(self.damaged(format!("bytes {range:?} of a file of {}", self.meta.bytes)));
+                return Err(self.damaged(format!(
+                    "the byte range {range:?} is beyond the end of the file, which has {} bytes",
+                    self.meta.bytes
+                )));
             }
-            wanted.push(widen(&range, self.meta.checksum_chunk_bytes, self.meta.bytes));
+            wanted.push(align_to_chunks(&range, self.meta.checksum_chunk_bytes, self.meta.bytes));
         }
         Ok(merge(wanted))
     }
@@ -138,7 +141,7 @@ impl BlockFile {
         let mut segments = Vec::with_capacity(parts.len());
         for (range, bytes) in wanted.iter().zip(parts) {
             if bytes.len() as u64 != range.end - range.start {
-                return Err(self.damaged(format!("bytes {range:?} are cut off")));
+                return Err(self.damaged(format!("the file is truncated: bytes {range:?} are incomplete")));
             }
             verify(&bytes, range.start, chunk, &self.meta.crc32c).map_err(|at| {
                 self.damaged(format!("checksum differs in bytes {} to {}", at * chunk, (at + 1) * chunk))
@@ -155,9 +158,8 @@ impl BlockFile {
     /// Classifies a failed read. A file of the wrong size is damaged: the object store is not at fault, and a retry will not help.
     async fn classify_failure(&self, key: &str, source: StorageError) -> ReadError {
         match self.bucket.head(key).await {
-            Ok(Some(found)) if found.bytes != self.meta.bytes => {
-                self.damaged(format!("it is {} bytes long, block.json promises {}", found.bytes, self.meta.bytes))
-            }
+            Ok(Some(found)) if found.bytes != self.meta.bytes => self
+                .damaged(format!("the file has {} bytes, but block.json lists {} bytes", found.bytes, self.meta.bytes)),
             _ => ReadError::Storage { file: self.meta.name.clone(), block: self.block, source },
         }
     }
@@ -188,7 +190,7 @@ fn merge(mut ranges: Vec<Range<u64>>) -> Vec<Range<u64>> {
 /// The fetched parts of a file, in a form that the Parquet library can read.
 #[derive(Clone, Debug)]
 pub(super) struct FetchedBytes {
-    /// Pairs of offset and bytes, ascending and disjoint.
+    /// The fetched parts as pairs of file offset and bytes, ascending and disjoint.
     segments: Arc<[(u64, Bytes)]>,
     file_bytes: u64,
 }
@@ -210,7 +212,11 @@ impl FetchedBytes {
             let skip = usize::try_from(start - offset).ok()?;
             (skip <= bytes.len()).then(|| bytes.slice(skip..))
         });
-        rest.ok_or_else(|| ParquetError::General(format!("byte {start} was not fetched")))
+        rest.ok_or_else(|| {
+            ParquetError::General(format!(
+                "the Parquet decoder needs the byte at offset {start}, which was not fetched"
+            ))
+        })
     }
 }
 

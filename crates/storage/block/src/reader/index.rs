@@ -18,7 +18,8 @@ pub(super) const SERIES_COLUMNS: [&str; 6] =
 pub(super) const PROFILE_COLUMNS: [&str; 7] =
     ["time_ns", "profile_id", "duration_ns", "period", "total", "first_sample", "samples"];
 
-/// With more runs than this, all series of a partition are treated as one run.
+/// If the profile type changes so often that a partition has more runs of series than this limit, all its series are
+/// treated as one run.
 const RUNS_MAX: usize = 64;
 
 /// The series of a partition. Label queries need nothing else.
@@ -36,7 +37,7 @@ pub(super) struct SeriesIndex {
 }
 
 impl SeriesIndex {
-    /// `profiles` is the number of profiles in the partition.
+    /// Decodes and validates the rows of the table `series`. `profiles` is the number of profiles in the partition.
     pub(super) fn decode(series: &Columns<'_>, profiles: u64) -> Result<Self, ReadError> {
         let labels = decode_labels(series)?;
         let label_bytes =
@@ -66,13 +67,14 @@ impl SeriesIndex {
 pub(super) struct ProfileIndex(Vec<ProfileRow>);
 
 impl ProfileIndex {
-    /// `samples` is the partition's range of rows in the samples file.
+    /// Decodes and validates the rows of the table `profiles`. `samples` is the partition's range of rows in the table
+    /// `samples`.
     pub(super) fn decode(profiles: &Columns<'_>, series: &SeriesIndex, samples: Range<u64>) -> Result<Self, ReadError> {
         let rows = decode_profiles(profiles, samples)?;
         let of_series = |range: &Range<u32>| rows.get(range.start as usize..range.end as usize);
         let is_sorted = |rows: &[ProfileRow]| rows.is_sorted_by_key(|row| row.time_ns);
         match series.ranges.iter().position(|range| !of_series(range).is_some_and(is_sorted)) {
-            Some(bad) => Err(profiles.damaged(format!("profiles of series {bad} are not in order of time"))),
+            Some(bad) => Err(profiles.damaged(format!("the profiles of series {bad} are not sorted by time"))),
             None => Ok(Self(rows)),
         }
     }
@@ -134,8 +136,9 @@ impl<'a> PartitionIndex<'a> {
     }
 }
 
-/// Finds where the profile type changes. Series are sorted by labels, and `__profile_type__` sorts early, so equal types are adjacent
-/// unless users have label names in capitals. Many short runs are not worth caching separately.
+/// Returns the first series of each run of series with the same profile type. Series are sorted by labels, and
+/// `__profile_type__` sorts early, so equal types are adjacent unless label names begin with capitals. Many short runs
+/// are not worth caching separately, so they are treated as one run.
 fn runs_of_types(labels: &[Labels]) -> Vec<u32> {
     let mut starts = Vec::new();
     let mut last = None;
@@ -162,7 +165,7 @@ fn decode_profiles(columns: &Columns<'_>, samples: Range<u64>) -> Result<Vec<Pro
     for at in 0..times.len() {
         let end = next + u64::from(counts[at]);
         if firsts[at] != next || end > samples.end {
-            return Err(columns.damaged(format!("profile {at} has samples that are not its own")));
+            return Err(columns.damaged(format!("profile {at} refers to an invalid range of samples")));
         }
         rows.push(ProfileRow {
             time_ns: times[at],
@@ -176,21 +179,22 @@ fn decode_profiles(columns: &Columns<'_>, samples: Range<u64>) -> Result<Vec<Pro
         next = end;
     }
     if next != samples.end {
-        return Err(columns.damaged("some samples have no profile"));
+        return Err(columns.damaged("some samples do not belong to any profile"));
     }
     Ok(rows)
 }
 
 fn sample_number(columns: &Columns<'_>, row: u64) -> Result<u32, ReadError> {
-    u32::try_from(row).map_err(|_| columns.damaged("more than 2^32 samples"))
+    u32::try_from(row).map_err(|_| columns.damaged("a partition has more than 2^32 samples"))
 }
 
 fn decode_ids(columns: &Columns<'_>) -> Result<Vec<ProfileId>, ReadError> {
     let mut ids = Vec::with_capacity(columns.rows());
     for part in columns.parts::<FixedSizeBinaryArray>("profile_id")? {
         for id in part.iter() {
-            let bytes =
-                id.and_then(|id| id.try_into().ok()).ok_or_else(|| columns.damaged("a profile id is not 16 bytes"))?;
+            let bytes = id
+                .and_then(|id| id.try_into().ok())
+                .ok_or_else(|| columns.damaged("a profile id is not 16 bytes long"))?;
             ids.push(ProfileId(bytes));
         }
     }
@@ -207,7 +211,7 @@ fn decode_labels(columns: &Columns<'_>) -> Result<Vec<Labels>, ReadError> {
                 entries.columns().get(column).and_then(|column| column.as_any().downcast_ref::<StringArray>())
             };
             let (Some(names), Some(values)) = (text(0), text(1)) else {
-                return Err(columns.damaged("labels are not texts"));
+                return Err(columns.damaged("label names or values are not strings"));
             };
             let pairs = names.iter().zip(values.iter());
             out.push(texts.labels(pairs.map(|(name, value)| (name.unwrap_or_default(), value.unwrap_or_default()))));
@@ -224,12 +228,13 @@ fn profile_ranges(columns: &Columns<'_>, profiles: u64) -> Result<Vec<Range<u32>
     let mut ranges = Vec::with_capacity(firsts.len());
     for (series, (first, count)) in firsts.into_iter().zip(counts).enumerate() {
         let end = first.checked_add(count).filter(|end| first == next && u64::from(*end) <= profiles);
-        let end = end.ok_or_else(|| columns.damaged(format!("series {series} has profiles that are not its own")))?;
+        let end =
+            end.ok_or_else(|| columns.damaged(format!("series {series} refers to an invalid range of profiles")))?;
         ranges.push(first..end);
         next = end;
     }
     if u64::from(next) != profiles {
-        return Err(columns.damaged("some profiles have no series"));
+        return Err(columns.damaged("some profiles do not belong to any series"));
     }
     Ok(ranges)
 }

@@ -1,10 +1,11 @@
-//! Decoded samples of single profiles and rollups, for profile types that are too large to be kept completely.
+//! A cache of the decoded samples of individual profiles and rollups, for profile types that are too large to be cached
+//! completely.
 //!
-//! The ends of a time range rarely coincide with those of rollups. The profiles there are few, but they are spread over the whole file, so
-//! reading them takes a request for each service.
+//! The ends of a query's time range rarely coincide with the boundaries of rollups. The remaining profiles are few, but
+//! they are spread over the whole file, so reading them takes one request per service.
 //!
-//! Entries are evicted only while a query is planned, and never while a query holds them. A query that does not fit therefore cannot evict what
-//! it has planned to use.
+//! Entries are evicted only while a query is planned, and never while a query holds them. A query that is larger than
+//! the cache therefore cannot evict the entries that it has planned to use.
 
 use std::collections::BTreeMap;
 use std::ops::Range;
@@ -17,7 +18,7 @@ use super::samples::{Piece, Samples, sample_bytes};
 /// Memory of an entry without its samples: its slot in the map, and three allocations.
 const ENTRY_BYTES: usize = 256;
 
-/// The table that a piece comes from, with the number of its partition.
+/// The table and the partition number that cached samples were read from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum PieceOrigin {
     Profiles(u16),
@@ -25,7 +26,8 @@ pub(super) enum PieceOrigin {
     Service(u16),
 }
 
-/// An LRU cache of decoded pieces, limited in bytes. The default value has no capacity.
+/// An LRU cache of the decoded samples of individual profiles and rollups, limited in bytes. The default cache has a
+/// capacity of 0.
 #[derive(Debug, Default)]
 pub(super) struct PieceCache {
     bytes_max: usize,
@@ -34,7 +36,8 @@ pub(super) struct PieceCache {
 
 #[derive(Debug, Default)]
 struct State {
-    /// Keyed by first row. Entries consist of complete profiles and do not overlap.
+    /// The entries, keyed by their origin and first row. Each entry consists of complete profiles, and entries do not
+    /// overlap.
     entries: BTreeMap<(PieceOrigin, u64), Entry>,
     bytes: usize,
     /// A logical clock for the LRU order. It advances with each lookup.
@@ -50,14 +53,14 @@ struct Entry {
 /// Samples of consecutive profiles of one series.
 #[derive(Debug)]
 pub(super) struct CachedRows {
-    /// Relative to the partition's first row.
+    /// The row numbers of the samples, relative to the partition's first row.
     pub(super) rows: Range<u64>,
     pub(super) samples: Samples,
 }
 
-/// Each requested profile is in exactly one of the lists.
+/// The result of a cache lookup. Each requested profile is in exactly one of the two lists.
 #[derive(Debug, Default)]
-pub(super) struct Lookup<'a> {
+pub(super) struct CacheLookup<'a> {
     pub(super) found: Vec<(Piece<'a>, Arc<CachedRows>)>,
     pub(super) missing: Vec<Piece<'a>>,
 }
@@ -76,9 +79,9 @@ impl PieceCache {
         self.state.lock().bytes
     }
 
-    /// Splits pieces into what is cached and what is not, in the same order.
-    pub(super) fn look_up<'a>(&self, origin: PieceOrigin, pieces: &[Piece<'a>]) -> Lookup<'a> {
-        let mut lookup = Lookup::default();
+    /// Splits the requested profiles into cache hits and cache misses, and keeps their order.
+    pub(super) fn look_up<'a>(&self, origin: PieceOrigin, pieces: &[Piece<'a>]) -> CacheLookup<'a> {
+        let mut lookup = CacheLookup::default();
         let mut state = self.state.lock();
         state.now += 1;
         for &Piece { series, mut profiles } in pieces {
@@ -113,7 +116,8 @@ impl PieceCache {
         state.bytes += bytes;
     }
 
-    /// Evicts the least recently used entries until `bytes` more fit, or until only those are left that a query holds.
+    /// Evicts the least recently used entries until there is room for `bytes` more. Entries that a query is using are
+    /// never evicted.
     pub(super) fn make_room(&self, bytes: usize) {
         let target = self.bytes_max.saturating_sub(bytes);
         let mut state = self.state.lock();
@@ -176,7 +180,7 @@ mod tests {
             samples_end: samples_start + 10,
         };
         let profiles: Vec<_> = rows.step_by(10).map(profile).collect();
-        let Lookup { found, missing } = cache.look_up(origin, &[Piece { series: 0, profiles: &profiles }]);
+        let CacheLookup { found, missing } = cache.look_up(origin, &[Piece { series: 0, profiles: &profiles }]);
         (found.into_iter().map(|(_, cached)| cached).collect(), missing.iter().map(Piece::rows).collect())
     }
 

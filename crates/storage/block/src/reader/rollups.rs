@@ -18,7 +18,7 @@ pub(super) const ROLLUP_COLUMNS: [&str; 5] = ["series", "step_s", "time_ns", "fi
 /// The rollups of a partition.
 #[derive(Debug)]
 pub(super) struct Rollups {
-    /// Sorted by series, then by step (longest first), then by time.
+    /// The rollups, sorted by series, then by length (longest first), then by time.
     rows: Vec<Rollup>,
 }
 
@@ -43,14 +43,15 @@ impl Rollup {
 
 /// A time range, split into rollups and the gaps between them.
 #[derive(Debug, Default, PartialEq, Eq)]
-pub(super) struct Cover {
+pub(super) struct RollupCover {
     pub(super) rollups: Vec<Rollup>,
     /// The gaps (both ends inclusive), in order of time. They are read from single profiles.
     pub(super) rest: Vec<(i64, i64)>,
 }
 
 impl Rollups {
-    /// `samples` is the partition's range of rows in `rollup_samples`.
+    /// Decodes and validates the rows of a table of rollups. `samples` is the partition's range of rows in the matching
+    /// table of samples.
     pub(super) fn decode(columns: &Columns<'_>, samples: Range<u64>) -> Result<Self, ReadError> {
         let series = columns.numbers::<UInt32Type>("series")?;
         let steps = columns.numbers::<UInt32Type>("step_s")?;
@@ -67,7 +68,7 @@ impl Rollups {
             let first =
                 u32::try_from(next - samples.start).ok().filter(|first| first.checked_add(counts[at]).is_some());
             let (Some(end), Some(end_ns), Some(first)) = (end, end_ns, first) else {
-                return Err(columns.damaged(format!("rollup {at} has samples that are not its own, or no time")));
+                return Err(columns.damaged(format!("rollup {at} has an invalid range of samples or an invalid time")));
             };
             let series = series[at];
             let step_s = steps[at];
@@ -77,14 +78,14 @@ impl Rollups {
         }
         let key = |row: &Rollup| (row.series, std::cmp::Reverse(row.step_s), row.time_ns);
         if next != samples.end || !rows.is_sorted_by_key(key) {
-            return Err(columns.damaged("rollups are not in order"));
+            return Err(columns.damaged("the rollups are not sorted, or do not cover all rollup samples"));
         }
         Ok(Self { rows })
     }
 
     /// Returns the longest rollups that are completely within `[from, to]`, and the gaps between them.
-    pub(super) fn cover(&self, series: u32, from: i64, to: i64) -> Cover {
-        let mut cover = Cover { rollups: Vec::new(), rest: vec![(from, to)] };
+    pub(super) fn cover(&self, series: u32, from: i64, to: i64) -> RollupCover {
+        let mut cover = RollupCover { rollups: Vec::new(), rest: vec![(from, to)] };
         for step_s in ROLLUP_STEPS_S {
             let rows = self.of(series, step_s);
             for (from, to) in std::mem::take(&mut cover.rest) {
@@ -176,17 +177,19 @@ pub(super) fn as_profiles(sums: &[(u32, Rollup)]) -> Vec<(u32, ProfileRow)> {
     sums.iter().map(|(series, rollup)| (*series, profile(rollup))).collect()
 }
 
-/// A piece for each result of [`as_profiles`].
+/// Wraps each result of [`as_profiles`] in a [`Piece`], so that rollups can be read like profiles.
 pub(super) fn as_pieces(profiles: &[(u32, ProfileRow)]) -> Vec<Piece<'_>> {
     profiles.iter().map(|(series, row)| Piece { series: *series, profiles: std::slice::from_ref(row) }).collect()
 }
 
-fn fill(rows: &[Rollup], from: i64, to: i64, cover: &mut Cover) {
+/// Adds the rollups of one length that are within `[from, to]` to `cover`, and records the gaps between them.
+fn fill(rows: &[Rollup], from: i64, to: i64, cover: &mut RollupCover) {
     let mut next = Some(from);
     let inside = rows[rows.partition_point(|row| row.time_ns < from)..].iter().take_while(|row| row.end_ns <= to);
     for row in inside {
         let Some(at) = next else { break };
-        // Rollups overlap only in damaged data. Skip this one, so that the single profiles are read instead.
+        // Rollups overlap only in damaged data. Skip the overlapping rollup, so that individual profiles are read
+        // instead.
         if row.time_ns < at {
             continue;
         }

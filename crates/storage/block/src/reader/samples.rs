@@ -12,15 +12,15 @@ use super::ReadError;
 use super::index::PartitionIndex;
 use super::table_reader::Columns;
 
-/// Decoded columns of some rows.
+/// The decoded columns of some rows of samples.
 #[derive(Debug, Default)]
 pub(super) struct Samples {
     pub(super) stacks: Vec<u32>,
-    /// Multiplied by the series' scale.
+    /// The sample values. The reader multiplies them by the scale of their series after decoding.
     pub(super) values: Vec<i64>,
-    /// Empty if there are no span ids.
+    /// The span id of each sample, or an empty vector if no sample has a span id.
     pub(super) spans: Vec<u64>,
-    /// Empty if there are no trace ids.
+    /// The trace id of each sample, or an empty vector if no sample has a trace id.
     pub(super) traces: Vec<[u8; 16]>,
 }
 
@@ -38,7 +38,7 @@ impl Samples {
         let stacks = columns.numbers::<UInt32Type>("stack")?;
         // Taking the maximum is one pass without branches, which is faster than a scan that stops early.
         if stacks.iter().copied().max().is_some_and(|stack| stack >= stack_count) {
-            return Err(columns.damaged("a sample has an unknown stack"));
+            return Err(columns.damaged("a sample refers to a stack that does not exist"));
         }
         Ok(Self {
             stacks,
@@ -108,7 +108,7 @@ fn traces(columns: &Columns<'_>) -> Result<Vec<[u8; 16]>, ReadError> {
     }
     let id = |id: Option<&[u8]>| id.map_or(Some([0; 16]), |id| id.try_into().ok());
     let ids: Option<Vec<[u8; 16]>> = parts.into_iter().flat_map(|part| part.iter()).map(id).collect();
-    ids.ok_or_else(|| columns.damaged("a trace id is not 16 bytes"))
+    ids.ok_or_else(|| columns.damaged("a trace id is not 16 bytes long"))
 }
 
 /// Consecutive profiles of one series, which are read together.

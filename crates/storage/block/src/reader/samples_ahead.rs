@@ -1,4 +1,5 @@
-//! The last round of read-ahead: the samples of some series and times, which can be located only with the profiles and rollups.
+//! The last round of read-ahead, which fetches the samples of selected series in a time range. These samples can be
+//! located only after the profiles and rollups have been read.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -7,20 +8,20 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::SampleColumns;
 use flamelake_runtime::boxed;
 
-use super::ahead::{Needs, ReadAhead, SampleNeeds, TableRows, push, try_reserve};
-use super::cached_samples::by_run;
+use super::ahead::{ReadAhead, ReadRequirements, SampleNeeds, TableRows, push, try_reserve};
+use super::cached_samples::group_by_run;
 use super::piece_cache::{CachedRows, PieceOrigin, entry_bytes};
 use super::rollups::{SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, column_names, pieces};
 use super::{BlockReader, ReadError};
-use crate::sums::Cells;
+use crate::sums::TimeCells;
 use crate::table::Table;
 
 /// The samples that a query still has to fetch. The plan also pins the cache entries that the query will use.
 #[derive(Debug, Default)]
 pub struct SamplePlan {
     columns: SampleColumns,
-    /// Only partitions that lack samples, ascending.
+    /// The rows to fetch, in ascending order of partitions. Partitions whose samples are all cached can be left out.
     partitions: Vec<MissingRows>,
     cached: Vec<Arc<CachedRows>>,
     /// Bytes that are still available for caching complete profile types.
@@ -29,7 +30,8 @@ pub struct SamplePlan {
     piece_bytes: usize,
 }
 
-/// Rows of `samples`, `rollup_samples` and `service_samples`, in order and relative to the partition's first row.
+/// The uncached rows of one partition in the tables `samples`, `rollup_samples` and `service_samples`. They are sorted,
+/// and relative to the partition's first row.
 #[derive(Debug, Default)]
 struct MissingRows {
     part: u16,
@@ -109,7 +111,7 @@ impl SamplePlan {
 impl BlockReader {
     /// Whether a query needs samples of these partitions that are not cached.
     pub fn lacks_samples(&self, parts: &[u16], needs: SampleNeeds) -> Result<bool, ReadError> {
-        let needs = Needs { samples: Some(needs), ..Needs::default() };
+        let needs = ReadRequirements { samples: Some(needs), ..ReadRequirements::default() };
         for &part in parts {
             let is_empty = self.rows(part, Table::Samples)?.is_empty();
             if !is_empty && !self.is_cached(part, Table::Samples, needs)? {
@@ -119,7 +121,8 @@ impl BlockReader {
         Ok(false)
     }
 
-    /// Finds the missing samples of some series of some partitions (ascending) within `[from, to]` ns, and makes room to cache them.
+    /// Determines which samples of the wanted series within `[from, to]` are not cached, and makes room to cache them.
+    /// `wanted` lists partitions in ascending order, each with its series.
     #[boxed]
     pub async fn plan_samples(
         &self,
@@ -143,16 +146,17 @@ impl BlockReader {
         Ok(plan)
     }
 
-    /// Like [`plan_samples`](Self::plan_samples), for a query that reads each cell with [`summed_service`](Self::summed_service) first.
+    /// Like [`plan_samples`](Self::plan_samples), for a query that reads each time cell with
+    /// [`summed_service`](Self::summed_service) and needs individual series only for the gaps.
     #[boxed]
-    pub async fn plan_services(&self, wanted: &[(u16, &[u32])], cells: Cells) -> Result<SamplePlan, ReadError> {
+    pub async fn plan_services(&self, wanted: &[(u16, &[u32])], cells: TimeCells) -> Result<SamplePlan, ReadError> {
         let mut plan = SamplePlan { room: self.sample_room(), ..SamplePlan::default() };
         for &(part, series) in wanted.iter().filter(|(_, series)| !series.is_empty()) {
             let mut missing = MissingRows { part, ..MissingRows::default() };
             let room = plan.room;
             let is_cached = self.kept(part)?.samples.is_complete();
             let mut left = room;
-            for cell in cells.each(self.partition(part)?) {
+            for cell in cells.cells_in(self.partition(part)?) {
                 let (rollups, gaps) = self.cover_service(part, series[0], cell).await?;
                 missing.of_service.extend(plan.missing(
                     self,
@@ -163,7 +167,7 @@ impl BlockReader {
                     let more = self.missing_rows(part, series, from, to, SampleNeeds::Summed, &mut plan).await?;
                     missing.samples.extend(more.samples);
                     missing.sums.extend(more.sums);
-                    // Each gap reserves room for the same profile type.
+                    // All gaps reserve cache space for the same profile type, so count only the largest reservation.
                     left = left.min(std::mem::replace(&mut plan.room, room));
                 }
             }
@@ -195,7 +199,7 @@ impl BlockReader {
         let (singles, keep) = if needs == SampleNeeds::Summed && self.has_rollups(part)? {
             let rollups = self.rollups(part).await?;
             let cover = SumSources::new(index, rollups, series, from, to);
-            let runs = by_run(index, &cover.sums, |(series, _)| *series);
+            let runs = group_by_run(index, &cover.sums, |(series, _)| *series);
             for (run, some) in runs.filter(|(run, _)| !kept.sums.has(*run)) {
                 let whole = rollups.samples_of(&index.series_of(run));
                 match Self::may_cache_sums(&whole) && try_reserve(&mut plan.room, &whole) {
@@ -217,7 +221,7 @@ impl BlockReader {
                 of_service: Vec::new(),
             });
         }
-        let runs = by_run(index, &singles, |piece| piece.series);
+        let runs = group_by_run(index, &singles, |piece| piece.series);
         for (run, pieces) in runs.filter(|(run, _)| !kept.samples.has(*run)) {
             let whole = index.samples_of(index.series_of(run));
             match needs {

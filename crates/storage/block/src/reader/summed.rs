@@ -6,16 +6,16 @@ use flamelake_model::TimestampNs;
 use flamelake_model::rows::{SampleBatch, SampleColumns};
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 
-use super::cached_samples::by_run;
+use super::cached_samples::group_by_run;
 use super::index::PartitionIndex;
-use super::piece_cache::{Lookup, PieceOrigin};
+use super::piece_cache::{CacheLookup, PieceOrigin};
 use super::rollups::{Rollups, SumSources, as_pieces, as_profiles};
 use super::samples::{Piece, Samples, batches, emit_cached, piece_positions, pieces};
 use super::{BATCH_SAMPLES_MAX, BlockReader, ReadError};
 use crate::table::Table;
 
-/// Maximum number of rollup samples of one profile type and partition that are cached as a whole. Above it, only the rollups that queries
-/// need are cached.
+/// The rollup samples of a profile type and partition are cached as a whole up to this number of rows. Above it, only
+/// the rollups that queries read are cached.
 const KEPT_SUMS_MAX: u64 = 256 * 1024;
 
 impl BlockReader {
@@ -35,7 +35,7 @@ impl BlockReader {
         }
         let rollups = self.rollups(part).await?;
         let SumSources { sums, rest } = SumSources::new(index, rollups, series, from, to);
-        for (run, sums) in by_run(index, &sums, |(series, _)| *series) {
+        for (run, sums) in group_by_run(index, &sums, |(series, _)| *series) {
             let first = rollups.samples_of(&index.series_of(run)).start;
             let profiles = as_profiles(sums);
             let pieces = as_pieces(&profiles);
@@ -83,7 +83,7 @@ impl BlockReader {
         keep: bool,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        for (run, pieces) in by_run(index, wanted, |piece| piece.series) {
+        for (run, pieces) in group_by_run(index, wanted, |piece| piece.series) {
             match self.cached_samples(part, index, run, keep).await? {
                 Some(kept) => emit_cached(kept, index.samples_of(index.series_of(run)).start, pieces, sink).await,
                 None => self.emit_pieces(PieceOrigin::Profiles(part), Some(index), pieces, sink).await?,
@@ -100,7 +100,7 @@ impl BlockReader {
         pieces: &[Piece<'_>],
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<(), ReadError> {
-        let Lookup { found, missing } = self.pieces.look_up(origin, pieces);
+        let CacheLookup { found, missing } = self.pieces.look_up(origin, pieces);
         let mut since_pause = 0;
         for (piece, cached) in found {
             since_pause += cached.samples.emit_piece(cached.rows.start, &piece, sink);

@@ -10,10 +10,10 @@ use flamelake_model::{DAY_MS, TimestampMs, TimestampNs, label_name};
 use super::piece_cache::PieceOrigin;
 use super::rollups::{ROLLUP_COLUMNS, Rollup, Rollups, as_pieces, as_profiles};
 use super::{BlockReader, ReadError};
-use crate::sums::{Cells, PushRow, Pushers, SECTIONS, Section, span_of};
+use crate::sums::{PushRow, PushSectionKind, SECTIONS, Section, TimeCells, time_range_ms};
 use crate::table::{PUSH_COLUMNS, Table};
 
-/// Inclusive ranges for which single series must be read.
+/// Inclusive time ranges that the service's rollups do not cover, and that must be read from individual series.
 type Gaps = Vec<(TimestampNs, TimestampNs)>;
 
 impl BlockReader {
@@ -28,19 +28,20 @@ impl BlockReader {
                 PUSH_COLUMNS.iter().map(|name| read.numbers::<Int64Type>(name)).collect::<Result<_, _>>()?;
             let rows =
                 (0..read.rows()).map(|row| decode(std::array::from_fn(|at| columns[at][row]), section.0, &series));
-            let rows: Box<[PushRow]> =
-                rows.collect::<Option<_>>().ok_or_else(|| read.damaged("a row has an unknown series, or no time"))?;
+            let rows: Box<[PushRow]> = rows.collect::<Option<_>>().ok_or_else(|| {
+                read.damaged("a row refers to a series that does not exist, or has an invalid time or count")
+            })?;
             self.count_cached(size_of_val(&*rows));
             Ok(rows)
         };
         Ok(self.kept(part)?.pushes.get_or_init(Box::default)[at].get_or_try_init(|| Box::pin(read())).await?)
     }
 
-    /// Returns the position of a section, and its rows in the file.
+    /// Returns the index of a section of the table `pushes`, and the section's rows in the file.
     pub(super) fn find_section(&self, part: u16, section: Section) -> Result<(usize, Range<u64>), ReadError> {
         let tables = &self.partition(part)?.tables;
         let at = SECTIONS.iter().position(|known| *known == section);
-        let at = at.ok_or_else(|| self.damaged_meta(format!("no section {section:?}")))?;
+        let at = at.ok_or_else(|| self.damaged_meta(format!("pushes.parquet has no section {section:?}")))?;
         let first = tables.pushes.first + tables.push_sections[..at].iter().copied().map(u64::from).sum::<u64>();
         Ok((at, first..first + u64::from(tables.push_sections[at])))
     }
@@ -51,7 +52,7 @@ impl BlockReader {
         &self,
         part: u16,
         series: u32,
-        range: Cells,
+        range: TimeCells,
         sink: &mut (dyn FnMut(SampleBatch<'_>) + Send),
     ) -> Result<Gaps, ReadError> {
         let (rollups, gaps) = self.cover_service(part, series, range).await?;
@@ -65,7 +66,7 @@ impl BlockReader {
         &self,
         part: u16,
         series: u32,
-        range: Cells,
+        range: TimeCells,
     ) -> Result<(Vec<(u32, Rollup)>, Gaps), ReadError> {
         let partition = self.partition(part)?;
         if partition.tables.service_step_s == 0 {
@@ -83,7 +84,7 @@ impl BlockReader {
             |series: u32| entries.get(series as usize).and_then(|entry| entry.labels.get(label_name::PROFILE_TYPE));
         // If the range includes the partition's first or last profile, widen it on that side. A rollup may then extend beyond the range,
         // because it has no profiles there.
-        let (first_ms, last_ms) = span_of(partition);
+        let (first_ms, last_ms) = time_range_ms(partition);
         let from = TimestampMs(if range.from_ms <= first_ms { first_ms - DAY_MS } else { range.from_ms }).to_ns();
         let to = TimestampMs(if range.to_ms >= last_ms { last_ms + DAY_MS } else { range.to_ms }).last_ns();
         let own = all.series().find(|first| type_of(*first) == type_of(series));
@@ -98,7 +99,7 @@ impl BlockReader {
     }
 }
 
-fn decode(row: [i64; 9], pushers: Pushers, known: &Range<i64>) -> Option<PushRow> {
+fn decode(row: [i64; 9], pushers: PushSectionKind, known: &Range<i64>) -> Option<PushRow> {
     let [series, owner, first_ms, spread_ms, tail_ms, pushes, timed_pushes, duration_ns, total] = row;
     let last_ms = first_ms.checked_add(spread_ms)?;
     let pushes = pushes.try_into().ok()?;
@@ -108,6 +109,6 @@ fn decode(row: [i64; 9], pushers: Pushers, known: &Range<i64>) -> Option<PushRow
     let is_valid = pushes > 0
         && known.contains(&series)
         && known.contains(&owner)
-        && (pushers != Pushers::Members || known.contains(&total));
+        && (pushers != PushSectionKind::Members || known.contains(&total));
     is_valid.then_some(PushRow { series: series as u32, owner: owner as u32, summary, total })
 }

@@ -11,9 +11,9 @@ use super::ReadError;
 use super::table_reader::Columns;
 use crate::table::mapping_flag;
 
-/// The function tree with its names, and the node of each stack. A flame graph needs nothing else.
+/// The function tree with its names, and the tree node in which each stack ends. This is enough to build a flame graph.
 #[derive(Debug)]
-pub(super) struct Trees {
+pub(super) struct FunctionTree {
     stack_nodes: Vec<u32>,
     trie: Arc<CallTrie>,
     /// For each function, the index of its name.
@@ -42,7 +42,7 @@ struct Location {
 
 #[derive(Debug)]
 struct Function {
-    /// `None` if it equals the name.
+    /// The id of the mangled name, or `None` if it equals the function's name.
     system_name: Option<u32>,
     filename: u32,
     start_line: i64,
@@ -109,10 +109,10 @@ impl TextSet {
     }
 }
 
-const NO_ROOT: &str = "a tree without root";
-const TOO_MUCH_TEXT: &str = "more than 4 GiB of text";
+const NO_ROOT: &str = "the call tree has no root node";
+const TOO_MUCH_TEXT: &str = "the symbol names of a partition exceed 4 GiB";
 
-impl Trees {
+impl FunctionTree {
     /// Decodes the columns `stacks(fnstack)`, `fnstacks(up, function)` and `functions(name)`.
     pub(super) fn decode(
         stacks: &Columns<'_>,
@@ -123,9 +123,9 @@ impl Trees {
         let node_parents = parents(nodes)?;
         let mut node_names = nodes.numbers::<UInt32Type>("function")?;
         for (node, name) in node_names.iter_mut().enumerate().skip(1) {
-            *name = *function_names
-                .get(*name as usize)
-                .ok_or_else(|| nodes.damaged(format!("node {node} has the unknown function {name}")))?;
+            *name = *function_names.get(*name as usize).ok_or_else(|| {
+                nodes.damaged(format!("call tree node {node} refers to function {name}, which does not exist"))
+            })?;
         }
         // The root has no name, so its stored value is meaningless. Use 0.
         if let Some(root) = node_names.first_mut() {
@@ -136,11 +136,11 @@ impl Trees {
             return Err(stacks.damaged(NO_ROOT));
         }
         if let Some(bad) = stack_nodes.iter().position(|node| *node as usize >= node_parents.len()) {
-            return Err(stacks.damaged(format!("stack {bad} has an unknown function node")));
+            return Err(stacks.damaged(format!("stack {bad} refers to a call tree node that does not exist")));
         }
         let name_ends = names.ends.into_iter().map(|end| end as usize).collect();
         let trie = CallTrie::in_preorder(node_parents, node_names, names.text, name_ends);
-        let trie = Arc::new(trie.ok_or_else(|| nodes.damaged("nodes are not in preorder"))?);
+        let trie = Arc::new(trie.ok_or_else(|| nodes.damaged("the nodes of the call tree are not in preorder"))?);
         Ok(Self { stack_nodes, trie, function_names })
     }
 
@@ -188,7 +188,7 @@ fn parents(columns: &Columns<'_>) -> Result<Vec<u32>, ReadError> {
     for (node, up) in parents.iter_mut().enumerate() {
         let is_good = if node == 0 { *up == 0 } else { *up > 0 && *up as usize <= node };
         if !is_good {
-            return Err(columns.damaged(format!("node {node} lies {up} above itself")));
+            return Err(columns.damaged(format!("call tree node {node} has the invalid parent offset {up}")));
         }
         *up = node as u32 - *up;
     }
@@ -221,7 +221,7 @@ impl LocationTable {
         if let Some(bad) =
             out.stack_locations.iter().skip(1).position(|location| *location as usize >= out.locations.len())
         {
-            return Err(stacks.damaged(format!("stack {} has an unknown location", bad + 1)));
+            return Err(stacks.damaged(format!("stack {} refers to a location that does not exist", bad + 1)));
         }
         Ok(out)
     }
@@ -259,7 +259,8 @@ impl LocationTable {
             }
             if let Some(function) = function {
                 if function as usize >= self.functions.len() {
-                    return Err(frames.damaged(format!("location {location} has the unknown function {function}")));
+                    return Err(frames
+                        .damaged(format!("location {location} refers to function {function}, which does not exist")));
                 }
                 self.lines.push(LineView { function, line: line.unwrap_or_default() });
                 let last = self.locations.last_mut().expect("pushed or found above");
@@ -301,7 +302,7 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
     let flags = frames.numbers::<UInt8Type>("mapping_flags")?;
     let mut ids = |name| -> Result<Vec<u32>, ReadError> {
         let parts = frames.parts::<StringArray>(name)?;
-        // Long runs of rows have the same binary.
+        // Consecutive rows usually refer to the same binary, so reuse the last id instead of hashing the text again.
         let mut last: Option<(&str, u32)> = None;
         let texts = parts.into_iter().flat_map(|part| part.iter()).map(Option::unwrap_or_default).map(|text| {
             if last.is_none_or(|(known, _)| known != text) {
@@ -324,21 +325,21 @@ fn decode_mappings(frames: &Columns<'_>, texts: &mut TextSet) -> Result<Vec<Mapp
     Ok((0..frames.rows()).map(row).collect())
 }
 
-/// The symbols of one partition, with the detail that was read.
+/// The decoded symbols of one partition. The location table is present only if it was requested.
 #[derive(Debug)]
 pub(super) struct BlockSymbols {
     id: TableId,
-    trees: Arc<Trees>,
+    trees: Arc<FunctionTree>,
     pub(super) location_table: Option<LocationTable>,
 }
 
 impl BlockSymbols {
-    pub(super) fn new(trees: Arc<Trees>, location_table: Option<LocationTable>) -> Self {
+    pub(super) fn new(trees: Arc<FunctionTree>, location_table: Option<LocationTable>) -> Self {
         Self { id: TableId::default(), trees, location_table }
     }
 
     fn location_table(&self) -> &LocationTable {
-        self.location_table.as_ref().expect("ask for SymbolDetail::Locations")
+        self.location_table.as_ref().expect("the symbols must be read with SymbolDetail::Locations")
     }
 }
 

@@ -22,9 +22,9 @@ use super::windows::{Window, Windows};
 
 /// A file up to this size is read whole, once, and stays in memory.
 const KEPT_FILE_BYTES_MAX: u64 = 256 * 1024;
-/// Rows decoded at once.
+/// Number of rows that the Parquet reader decodes per batch.
 const BATCH_ROWS: usize = 64 * 1024;
-/// Up to this many rows are decoded on the caller's thread. More go to the blocking pool.
+/// Maximum number of rows that are decoded on the caller's thread. Larger reads run on the blocking thread pool.
 const INLINE_ROWS_MAX: u64 = 128 * 1024;
 
 /// A table whose footer has been read.
@@ -35,7 +35,7 @@ pub(super) struct TableReader {
     /// The first row of each row group, followed by the total number of rows.
     group_starts: Vec<u64>,
     whole: Option<FetchedBytes>,
-    /// The decoding windows of prefetched rows.
+    /// The caches of decoded rows, one for each prefetch that is in use. See [`Windows`].
     windows: Mutex<Vec<Weak<Windows>>>,
 }
 
@@ -56,13 +56,13 @@ impl TableReader {
         let metadata = catch_panic(|| parse_footer(&fetched)).map_err(|reason| file.damaged(reason))?;
         let mut group_starts = vec![0_u64];
         for group in metadata.metadata().row_groups() {
-            let rows =
-                u64::try_from(group.num_rows()).map_err(|_| file.damaged("a row group of negative size".to_owned()))?;
+            let rows = u64::try_from(group.num_rows())
+                .map_err(|_| file.damaged("a row group has a negative number of rows".to_owned()))?;
             group_starts.push(group_starts[group_starts.len() - 1].saturating_add(rows));
         }
         if group_starts.last() != Some(&file.meta.rows) {
             return Err(file.damaged(format!(
-                "block.json promises {} rows, the footer {:?}",
+                "block.json lists {} rows, but the Parquet footer lists {:?}",
                 file.meta.rows,
                 group_starts.last()
             )));
@@ -98,7 +98,8 @@ impl TableReader {
         self.file.bytes_to_fetch(plan.bytes)
     }
 
-    /// Enables windows for prefetched rows. While the result is held, a read of a few of these rows also decodes the following ones.
+    /// Registers prefetched rows for decoding in [windows](Windows). While the result is held, a read of a few of these
+    /// rows also decodes and caches the following rows.
     pub(super) fn hold_windows(&self, columns: &[&'static str], rows: &[Range<u64>]) -> Arc<Windows> {
         let windows = Arc::new(Windows::new(columns.to_vec(), rows.to_vec()));
         let mut known = self.windows.lock();
@@ -128,12 +129,13 @@ impl TableReader {
         };
         let got: u64 = batches.iter().map(|batch| batch.num_rows() as u64).sum();
         if got != wanted {
-            return Err(self.damaged(format!("{got} rows came out of {wanted}")));
+            return Err(self.damaged(format!("expected to decode {wanted} rows, but got {got}")));
         }
         Ok(Columns { reader: self, names, batches })
     }
 
-    /// Reads rows through a window. Returns `None` unless they are a small part of a prefetched range.
+    /// Reads rows from a cached window, or decodes a new window that begins with them. Returns `None` unless the rows
+    /// are a small part of a prefetched range.
     async fn read_in_window(
         &self,
         columns: &[&str],
@@ -164,7 +166,7 @@ impl TableReader {
             catch_panic(|| decode(bytes, metadata, plan))
         } else {
             let decoding = flamelake_runtime::spawn_blocking(move || catch_panic(|| decode(bytes, metadata, plan)));
-            decoding.await.map_err(|_| self.damaged("the decoder was stopped"))?
+            decoding.await.map_err(|_| self.damaged("the task that decodes the file was cancelled"))?
         };
         batches.map_err(|reason| self.damaged(reason))
     }
@@ -191,6 +193,7 @@ impl TableReader {
         })
     }
 
+    /// Determines the row groups, rows and byte ranges that a read of these columns and rows needs.
     fn plan(&self, columns: &[&str], rows: &[Range<u64>]) -> Result<Plan, ParquetError> {
         let metadata = self.metadata.metadata();
         let schema = self.metadata.parquet_schema();
@@ -199,7 +202,7 @@ impl TableReader {
             roots
                 .iter()
                 .position(|field| field.name() == *name)
-                .ok_or_else(|| ParquetError::General(format!("no column {name}")))
+                .ok_or_else(|| ParquetError::General(format!("column {name} is missing")))
         });
         let mask = ProjectionMask::roots(schema, indexes.collect::<Result<Vec<_>, _>>()?);
         let mut plan =
@@ -278,7 +281,7 @@ fn decode(bytes: FetchedBytes, metadata: ArrowReaderMetadata, plan: Plan) -> Res
 fn catch_panic<T>(act: impl FnOnce() -> Result<T, ParquetError>) -> Result<T, String> {
     match catch_unwind(AssertUnwindSafe(act)) {
         Ok(result) => result.map_err(|error| error.to_string()),
-        Err(panic) => Err(format!("the decoder panicked: {}", panic_text(&*panic))),
+        Err(panic) => Err(format!("the Parquet decoder panicked: {}", panic_text(&*panic))),
     }
 }
 
@@ -287,7 +290,7 @@ fn panic_text(panic: &(dyn Any + Send)) -> &str {
         .downcast_ref::<String>()
         .map(String::as_str)
         .or_else(|| panic.downcast_ref::<&str>().copied())
-        .unwrap_or("no text")
+        .unwrap_or("no message")
 }
 
 /// The decoded columns that a read returns.
@@ -305,10 +308,10 @@ impl Columns<'_> {
 
     /// Returns the arrays of one column, one per batch. Fails unless the column has the type `A`.
     pub(super) fn parts<A: Array + 'static>(&self, name: &str) -> Result<Vec<&A>, ReadError> {
-        debug_assert!(self.names.iter().any(|each| each == name), "{name} was not asked for");
+        debug_assert!(self.names.iter().any(|each| each == name), "column {name} was not read");
         let part = |batch| -> Option<&A> { RecordBatch::column_by_name(batch, name)?.as_any().downcast_ref() };
         let parts: Option<Vec<&A>> = self.batches.iter().map(part).collect();
-        parts.ok_or_else(|| self.reader.damaged(format!("column {name} has another type")))
+        parts.ok_or_else(|| self.reader.damaged(format!("column {name} has an unexpected data type")))
     }
 
     /// Returns a numeric column as one vector. Fails if it contains nulls.
@@ -317,7 +320,7 @@ impl Columns<'_> {
         let mut out = Vec::with_capacity(self.rows());
         for part in parts {
             if part.null_count() > 0 {
-                return Err(self.reader.damaged(format!("column {name} has nulls")));
+                return Err(self.reader.damaged(format!("column {name} contains unexpected null values")));
             }
             out.extend_from_slice(part.values());
         }

@@ -10,9 +10,9 @@ use std::ops::Range;
 use arrow_array::RecordBatch;
 use parking_lot::Mutex;
 
-/// Rows decoded at once.
+/// Maximum number of rows in one decoded window.
 const WINDOW_ROWS: u64 = 4096;
-/// A read of more rows than this is decoded directly, without a window.
+/// Maximum number of rows in a read that uses a window. Larger reads are decoded directly.
 const NARROW_ROWS_MAX: u64 = 512;
 /// Number of windows that are cached per table and core. Each core reads different partitions, and must not evict the window of another
 /// core.
@@ -22,12 +22,12 @@ const WINDOWS_PER_CORE: usize = 2;
 #[derive(Debug)]
 pub(super) struct Windows {
     columns: Vec<&'static str>,
-    /// Ascending and disjoint.
+    /// The prefetched ranges of rows, ascending and disjoint.
     rows: Vec<Range<u64>>,
     decoded: Mutex<VecDeque<Window>>,
 }
 
-/// Decoded rows of some columns.
+/// Consecutive rows of some columns, which were decoded together for reuse by later reads.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     pub(super) columns: Vec<String>,
@@ -81,7 +81,8 @@ impl Window {
             if length > 0 {
                 found.push(batch.slice(start, length));
             }
-            (skip, rest) = (skip - start, rest - length);
+            skip -= start;
+            rest -= length;
         }
         found
     }

@@ -15,11 +15,11 @@ pub(super) enum Column {
     Values(ArrayRef),
     /// Runs of equal values, for a `UInt16` or `UInt32` column.
     Runs(Vec<Run>),
-    /// This number of null rows.
+    /// The given number of rows, all of which are null.
     Nulls(usize),
 }
 
-/// A value and how many rows have it.
+/// A run of consecutive rows with the same value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Run {
     pub(super) value: u32,
@@ -41,14 +41,14 @@ pub(super) fn part_column(part: u16, rows: usize) -> Column {
     repeated(u32::from(part), rows)
 }
 
-/// Starts the column `labels`.
+/// Creates a builder for the column `labels`.
 pub(super) fn labels_builder() -> MapBuilder<StringBuilder, StringBuilder> {
     let [entry, key, value] = MAP_NAMES.map(str::to_owned);
     MapBuilder::new(Some(MapFieldNames { entry, key, value }), StringBuilder::new(), StringBuilder::new())
 }
 
 impl Column {
-    /// The allocated memory, including unused capacity.
+    /// Returns the allocated memory of the column in bytes, including unused capacity.
     pub(super) fn memory_bytes(&self) -> usize {
         match self {
             Self::Values(array) => array.get_array_memory_size(),

@@ -12,7 +12,7 @@ pub(super) struct ExactDivisor {
 }
 
 impl ExactDivisor {
-    /// `divisor` must be positive.
+    /// Prepares a divisor, which must be positive.
     pub(super) fn new(divisor: i64) -> Self {
         let shift = divisor.trailing_zeros();
         let odd = divisor >> shift;

@@ -46,7 +46,7 @@ pub(super) fn encode_numbers(
             }
             writer.close()?
         }
-        _ => return Err(ParquetError::General("not a column of integers".to_owned())),
+        _ => return Err(ParquetError::General("the integer encoder was given a column of another type".to_owned())),
     };
     Ok(PageChunk { bytes: sink.into_inner()?.into(), close })
 }
@@ -54,6 +54,8 @@ pub(super) fn encode_numbers(
 /// Reinterprets the values as signed without copying. Parquet stores unsigned integers as signed ones, with an annotation on the column.
 fn as_signed<From: ArrowPrimitiveType, To: ArrowNativeType>(array: &ArrayRef) -> Result<ScalarBuffer<To>> {
     let numbers = array.as_primitive_opt::<From>();
-    let numbers = numbers.ok_or_else(|| ParquetError::General(format!("an array of {}", array.data_type())))?;
+    let numbers = numbers.ok_or_else(|| {
+        ParquetError::General(format!("the integer encoder was given an array of type {}", array.data_type()))
+    })?;
     Ok(ScalarBuffer::from(numbers.values().inner().clone()))
 }

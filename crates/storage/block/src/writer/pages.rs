@@ -116,7 +116,7 @@ impl ChunkWriter {
 }
 
 /// Returns the number of bits that an index into a dictionary of this size needs.
-pub(super) fn width_of(entries: usize) -> u32 {
+pub(super) fn dictionary_index_bits(entries: usize) -> u32 {
     usize::BITS - entries.saturating_sub(1).leading_zeros()
 }
 

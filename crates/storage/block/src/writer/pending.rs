@@ -1,7 +1,7 @@
-//! Holds the rows of a row group until it is encoded.
+//! Buffers the rows of a row group until it is encoded.
 //!
-//! Each partition adds a batch, and a batch costs several kilobytes however few rows it has. Batches are therefore joined as they arrive,
-//! so that memory follows the bytes of the rows and not the number of services.
+//! Each partition adds a batch, and even a tiny batch costs several kilobytes. Batches are therefore concatenated as
+//! they arrive, so that memory use depends on the size of the rows and not on the number of services.
 
 use std::sync::Arc;
 
@@ -14,14 +14,15 @@ use parquet::errors::{ParquetError, Result};
 
 use super::column::{Column, labels_builder};
 
-/// Number of batches that are joined into one. A single large partition fills its row group with fewer, so its rows are not copied.
+/// Number of small batches that are concatenated into one. A single large partition fills its row group with fewer
+/// batches, so its rows are not copied.
 const LOOSE_BATCHES_MAX: usize = 64;
 
 /// The batches of one row group. Each batch has all columns.
 #[derive(Debug, Default)]
 pub(super) struct PendingRows {
     joined: Vec<Vec<Column>>,
-    /// The batches that arrived after the last join.
+    /// The batches that have not been concatenated yet.
     loose: Vec<Vec<Column>>,
     rows: u64,
     bytes: usize,
@@ -32,7 +33,7 @@ impl PendingRows {
         self.rows
     }
 
-    /// The memory of all batches.
+    /// Returns the memory of all batches in bytes.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

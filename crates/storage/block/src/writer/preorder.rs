@@ -12,7 +12,7 @@ pub(super) struct Preorder {
     pub(super) old_of_new: Vec<u32>,
     /// Size of each new node's subtree, including the node itself.
     pub(super) size: Vec<u32>,
-    /// New parent of each new node. The root is its own parent.
+    /// For each new node id, the new id of its parent. The root is its own parent.
     pub(super) parent: Vec<u32>,
 }
 

@@ -13,12 +13,13 @@ use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, MINUTE_MS, TimestampNs, empty_profile, hourly, is_state_series, label_name};
 
 use super::column::{Column, part_column, values};
-use crate::sums::{POOL_MS_MIN, PushRow, Pushers, SECTIONS};
+use crate::sums::{POOL_MS_MIN, PushRow, PushSectionKind, SECTIONS};
 use crate::table::PUSH_COLUMNS;
 
-/// A step is stored only if it reduces the number of rows by at least this factor.
+/// The sums of a time step are stored only if they reduce the number of rows by at least this factor.
 const REDUCTION_MIN: usize = 6;
-/// The weights that a steady process can have. A higher weight means that profiles are missing, and they could be in another block.
+/// The range of weights (elapsed time divided by profiled time) in which a process counts as steady. A higher weight
+/// means that profiles are missing, and they could be in another block.
 const STEADY_WEIGHTS: std::ops::RangeInclusive<f64> = 0.95..=1.15;
 /// The weights within a pool differ by at most this much. Queries use the same tolerance when they group processes by weight.
 const WEIGHT_TOLERANCE: f64 = 0.02;
@@ -26,12 +27,12 @@ const WEIGHT_TOLERANCE: f64 = 0.02;
 /// The profiles of one series, in the order of time.
 pub(super) type SeriesProfiles<'a> = (&'a Labels, &'a [ProfileRow]);
 
-/// Processes with the same type, label names and weight.
+/// A group of steady processes with the same profile type, the same label names and about the same weight.
 #[derive(Default)]
 struct Pool {
-    /// The series of each process.
+    /// For each process in the pool, the indexes of its series.
     processes: Vec<Vec<u32>>,
-    /// The sum of the totals of all its profiles, plus 1 per process so that it is never 0.
+    /// The sum of the absolute totals of the pool's profiles, plus 1 per process so that the cost is never 0.
     cost: f64,
     /// The sum of each process's cost times its weight. Divided by `cost`, it gives the weight of the pool.
     weighted_cost: f64,
@@ -39,11 +40,12 @@ struct Pool {
 
 struct Pushes<'a> {
     series: &'a [SeriesProfiles<'a>],
-    /// For each profile of each series, see [`PushRow::owner`].
+    /// For each profile of each series, the series in which its push is counted. See [`PushRow::owner`].
     owners: Vec<Vec<u32>>,
 }
 
-/// Returns the columns, and the number of rows in each section. Returns `None` if the table would save too little.
+/// Builds the columns of the table `pushes`, and counts the rows in each section. Returns `None` if the table would not
+/// reduce the number of rows enough.
 pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Option<(Vec<Column>, [u32; 8])> {
     // An empty partition, or one that is already reduced to hourly profiles, gets no table.
     series.first().filter(|(labels, _)| !hourly::is_hourly(labels))?;
@@ -75,16 +77,18 @@ pub(super) fn summarise_pushes(part: u16, series: &[SeriesProfiles<'_>]) -> Opti
         (0..series.len() as u32).flat_map(|at| join(pushes.rows_of(at).collect(), 5 * MINUTE_MS)).collect();
     let long = Some(join(short.clone(), HOUR_MS)).filter(|rows| rows.len() * REDUCTION_MIN <= all)?;
     let sections = SECTIONS.map(|(pushers, step_ms)| match pushers {
-        Pushers::Members => members.clone(),
-        Pushers::Pools => Some(join(of_pools.clone(), step_ms))
+        PushSectionKind::Members => members.clone(),
+        PushSectionKind::Pools => Some(join(of_pools.clone(), step_ms))
             .filter(|joined| joined.len() * REDUCTION_MIN <= pooled)
             .unwrap_or_default(),
-        Pushers::Unpooled | Pushers::Pooled => {
+        PushSectionKind::Unpooled | PushSectionKind::Pooled => {
             let rows = if step_ms == HOUR_MS { &long } else { &short };
             let is_pooled = |row: &PushRow| members.binary_search_by_key(&row.series, |member| member.series).is_ok();
             rows.iter()
                 .copied()
-                .filter(|row| rows.len() * REDUCTION_MIN <= all && is_pooled(row) == (pushers == Pushers::Pooled))
+                .filter(|row| {
+                    rows.len() * REDUCTION_MIN <= all && is_pooled(row) == (pushers == PushSectionKind::Pooled)
+                })
                 .collect()
         }
     });
@@ -145,7 +149,7 @@ fn find_owners(series: &[SeriesProfiles<'_>]) -> Vec<Vec<u32>> {
 }
 
 impl Pushes<'_> {
-    /// One row for each profile.
+    /// Returns one unmerged row for each profile of a series.
     fn rows_of(&self, series: u32) -> impl Iterator<Item = PushRow> {
         self.series[series as usize].1.iter().zip(&self.owners[series as usize]).map(move |(row, &owner)| {
             let summary = PushSummary::of_push(TimestampNs(row.time_ns).to_ms().0, row.duration_ns);
@@ -228,7 +232,8 @@ impl Pushes<'_> {
         let mut all = Vec::new();
         let mut joined = 0;
         let to_pool = |row: PushRow| {
-            // A push that was split into several series adds all their totals, but is counted only once, in its owner.
+            // If a push was split into several series, each series adds its total, but only the owner series counts the
+            // push.
             let uncounted = PushSummary { pushes: 0, timed_pushes: 0, duration_ns: 0, ..row.summary };
             PushRow {
                 series: first,
@@ -239,7 +244,8 @@ impl Pushes<'_> {
         };
         for series in pool.processes.iter().flatten() {
             all.extend(self.rows_of(*series).map(to_pool));
-            // Joining after each of many small series would take quadratic time.
+            // Merge the rows only when their number has doubled. Merging after each of many small series would take
+            // quadratic time.
             if all.len() > 2 * joined {
                 all = join(all, MINUTE_MS);
                 joined = all.len();

@@ -16,8 +16,8 @@ pub(super) struct RollupWriter {
     first_sample: u64,
     /// The rollups of all finished series.
     done: Rows,
-    /// For each length, the shortest first: the current period, and the earlier rollups of the current series. A period is computed from
-    /// the sums of the next shorter ones.
+    /// One entry per rollup length, the shortest first. Each has the running sums of the current period, and the
+    /// finished rollups of the current series. A period is computed from the sums of the next shorter length.
     levels: Vec<(PeriodSums, Rows)>,
 }
 
@@ -38,7 +38,7 @@ pub(super) struct Rows {
 #[derive(Default)]
 struct PeriodSums {
     step_s: u32,
-    /// Number of shorter periods that it sums.
+    /// Number of shorter periods that have been added to this period.
     parts: u32,
     /// The period's start time divided by its length.
     number: i64,
@@ -53,7 +53,7 @@ struct PeriodSums {
 }
 
 impl RollupWriter {
-    /// Without `has_long`, no rollup is longer than an hour.
+    /// Creates a writer for one partition. Unless `has_long` is set, no rollup is longer than an hour.
     pub(super) fn new(first_sample: u64, has_long: bool) -> Self {
         let steps = ROLLUP_STEPS_S.into_iter().rev().filter(|step_s| has_long || *step_s <= SHORT_ROLLUP_S_MAX);
         let levels = steps.map(|step_s| (PeriodSums { step_s, ..PeriodSums::default() }, Rows::default())).collect();

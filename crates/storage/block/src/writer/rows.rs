@@ -20,7 +20,7 @@ pub(super) struct SeriesWriter {
     part: u16,
     /// Row number in the file of the partition's first sample.
     first_sample: u64,
-    /// Number of samples in the partition.
+    /// Expected number of samples in the partition, which is used to size buffers.
     samples_total: u64,
     samples_done: u64,
     samples: Samples,
@@ -40,9 +40,9 @@ struct Samples {
     profile: Vec<Run>,
     stack: Vec<u32>,
     value: Vec<i64>,
-    /// 0 means no span. Stays empty until a series has spans.
+    /// The span id of each sample, where 0 means no span. The vector stays empty until a series has spans.
     span: Vec<u64>,
-    /// All zeros means no trace. Stays empty until a series has traces.
+    /// The trace id of each sample, where all zeros mean no trace. The vector stays empty until a series has traces.
     trace: Vec<[u8; 16]>,
 }
 
@@ -74,7 +74,7 @@ pub(super) struct FinishedProfiles {
     pub(super) max_time_ns: i64,
 }
 
-/// The columns of `series`.
+/// The finished columns of the table `series`, with the values for the partition's metadata.
 pub(super) struct FinishedSeries {
     pub(super) columns: Vec<Column>,
     pub(super) count: u64,
@@ -121,12 +121,12 @@ impl SeriesWriter {
         }
     }
 
-    /// Takes the rollups of all series so far.
+    /// Takes the rollups of all series that have been written.
     pub(super) fn take_rollups(&mut self) -> Option<RollupWriter> {
         self.rollups.take()
     }
 
-    /// Lists the profiles so far.
+    /// Returns the labels and profiles of each series that has been written.
     pub(super) fn profiles(&self) -> Vec<SeriesProfiles<'_>> {
         let Series { labels, first_profile, profiles, .. } = &self.series;
         let rows = first_profile
@@ -196,7 +196,8 @@ impl Samples {
         Self { stack: Vec::with_capacity(rows), value: Vec::with_capacity(rows), ..Self::default() }
     }
 
-    /// Must be called before the stacks of the same samples are added.
+    /// Appends the span ids and trace ids of a profile's samples. Call this before appending the stacks of the same
+    /// samples.
     fn add_spans(&mut self, order: &[u64], rows: &SeriesRows) {
         let before = self.stack.len();
         if !rows.spans.is_empty() || !self.span.is_empty() {

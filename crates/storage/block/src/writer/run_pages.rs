@@ -9,7 +9,7 @@ use parquet::file::statistics::Statistics;
 use parquet::schema::types::ColumnDescPtr;
 
 use super::column::Run;
-use super::pages::{ChunkWriter, PageChunk, put_run, width_of};
+use super::pages::{ChunkWriter, PageChunk, dictionary_index_bits, put_run};
 
 /// Maximum number of rows per page. Pages can be large, because skipping rows within a run is free.
 const PAGE_ROWS_MAX: u32 = 128 * 1024;
@@ -30,7 +30,7 @@ pub(super) fn encode_runs(column: &ColumnDescPtr, runs: impl Iterator<Item = Run
     }
     let mut chunk = ChunkWriter::new(Type::INT32);
     chunk.write_dictionary(dictionary, entries.len() as u32)?;
-    let width = width_of(entries.len());
+    let width = dictionary_index_bits(entries.len());
     let mut least = u32::MAX;
     let mut greatest = 0;
     for page in pages(runs) {
@@ -42,7 +42,8 @@ pub(super) fn encode_runs(column: &ColumnDescPtr, runs: impl Iterator<Item = Run
         let high = page.iter().map(|run| run.value).max();
         let low = low.unwrap_or_default();
         let high = high.unwrap_or_default();
-        (least, greatest) = (least.min(low), greatest.max(high));
+        least = least.min(low);
+        greatest = greatest.max(high);
         chunk.index_values(low.to_le_bytes(), high.to_le_bytes());
         chunk.write_data(body, rows_of(&page), Encoding::RLE_DICTIONARY)?;
     }

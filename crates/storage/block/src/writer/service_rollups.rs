@@ -10,12 +10,14 @@ use flamelake_model::{Labels, SECOND_NS, label_name};
 use super::rollups::Rows;
 
 const STEPS_S: [u32; 4] = [86_400, 21_600, 3600, 300];
-/// The number of *long* steps at the start of `STEPS_S`: a day and 6 hours. The step of 6 hours is stored only if no shorter step is.
+/// The number of *long* steps at the start of `STEPS_S`, which are a day and 6 hours. The 6-hour step is stored only if
+/// no shorter step is stored.
 const LONG_STEPS: usize = 2;
-/// All steps together have at most one row for this many samples. The shortest steps are left out first.
+/// The rollups of all steps together may have at most one row per `REDUCTION_MIN` samples. If they have more, the
+/// shortest steps are dropped first.
 const REDUCTION_MIN: usize = 16;
-/// Replaces `REDUCTION_MIN` if only long steps are left. They matter most, because they save a query over a long range from reading the
-/// profiles of every partition. So they only have to reduce the rows as much as the rollups of a single series do.
+/// The required reduction if only the long steps are left. It is lower than `REDUCTION_MIN`, because long steps matter
+/// most: they save a query over a long range from reading the profiles of every partition.
 const LONG_REDUCTION_MIN: usize = 4;
 
 /// The sums of each period. The key is the first series of the profile type and the number of the period. The value is the number of
@@ -29,7 +31,8 @@ pub(super) struct ServiceRollups {
     /// samples.
     steps_s: &'static [u32],
     first_of_type: BTreeMap<String, u32>,
-    /// The first series with the same profile type as the current one. `None` if queries leave the current series out.
+    /// The first series with the same profile type as the current series. `None` if the current series is not included
+    /// in the rollups.
     current: Option<u32>,
     periods: Periods,
     rows: usize,
@@ -68,7 +71,7 @@ impl ServiceRollups {
         }
     }
 
-    /// Returns the rollups with their shortest step, if there are any.
+    /// Returns the rollups and the length of their shortest step in seconds, or `None` if no step is worth storing.
     pub(super) fn finish(mut self) -> Option<(Rows, u32)> {
         self.add_up();
         let mut levels = Vec::new();
@@ -98,7 +101,7 @@ impl ServiceRollups {
         Some((rows, shortest_s))
     }
 
-    /// The maximum number of rows in the rollups of the longest `steps`.
+    /// Returns the maximum number of rows that the rollups may have if the `steps` longest steps are stored.
     fn rows_max(&self, steps: usize) -> usize {
         self.samples / if steps > LONG_STEPS { REDUCTION_MIN } else { LONG_REDUCTION_MIN }
     }
@@ -114,7 +117,7 @@ impl ServiceRollups {
             });
             sums.iter_mut().for_each(|(stack, sum)| *sum = std::mem::take(&mut self.dense[*stack as usize]));
             sums.shrink_to_fit();
-            // A saturated sum is not exact, so give up all rollups of this partition.
+            // A saturated sum is not exact, so discard all service rollups of this partition.
             if sums.iter().any(|(_, sum)| *sum == i64::MAX) {
                 self.steps_s = &[];
             }
@@ -141,7 +144,8 @@ impl ServiceRollups {
 mod tests {
     use super::*;
 
-    /// The shortest step of a day whose profiles have 100 stacks each, out of `stacks` different ones.
+    /// Returns the shortest step that is stored for one day of profiles. Each profile has 100 stacks, chosen from
+    /// `stacks` different ones.
     fn shortest_step(stacks: u32, profiles_per_hour: i64) -> Option<u32> {
         let mut rollups = ServiceRollups::new(24 * 100 * profiles_per_hour as u64);
         rollups.start_series(0, &Labels::from_pairs([(label_name::PROFILE_TYPE, "cpu")]));

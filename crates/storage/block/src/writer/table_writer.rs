@@ -22,7 +22,7 @@ use super::run_pages::{encode_nulls, encode_runs};
 use super::spool::Spool;
 use crate::checksum::CHUNK_BYTES;
 use crate::meta::FileMeta;
-use crate::table::{Coding, Table};
+use crate::table::{ColumnEncoding, Table};
 
 /// A partition with fewer rows shares its row group with its neighbours, so that footers stay small.
 const GROUP_ROWS_MIN: u64 = 64 * 1024;
@@ -30,22 +30,24 @@ const GROUP_ROWS_MIN: u64 = 64 * 1024;
 const GROUP_ROWS_MAX: u64 = 1024 * 1024;
 /// Small partitions stop sharing a row group when it holds this much memory, because names and labels can be long.
 const GROUP_BYTES_MAX: usize = 16 << 20;
-/// Small enough to read a series without its neighbours, and large enough to compress well.
+/// Maximum number of rows per page. It is small enough to read a series without its neighbours, and large enough to
+/// compress well.
 const PAGE_ROWS_MAX: usize = 8192;
 /// The tree of a partition is always read whole, so in a row group of its own it gets larger pages, which compress better.
 const TREE_PAGE_ROWS_MAX: usize = 65_536;
-/// A column whose runs are shorter than this on average is encoded like any other integer column.
+/// Minimum average length of runs for a column to be run-length encoded. A column with shorter runs is encoded like any
+/// other integer column.
 const RUN_ROWS_MIN: usize = 16;
 /// Number of rows on which the candidate encodings are tried.
 const TRIAL_ROWS: usize = 8192;
-/// The encodings to try for a [`Coding::Measured`] column. `None` means dictionary encoding. `BYTE_STREAM_SPLIT` is often smaller, but
+/// The encodings to try for a [`ColumnEncoding::Measured`] column. `None` means dictionary encoding. `BYTE_STREAM_SPLIT` is often smaller, but
 /// Spark, Trino and DuckDB 1 do not read it for integers.
 const CANDIDATES: [Option<Encoding>; 3] = [Some(Encoding::DELTA_BINARY_PACKED), Some(Encoding::PLAIN), None];
 
 pub(super) struct TableWriter {
     table: Table,
     schema: SchemaRef,
-    columns: Vec<(String, Coding)>,
+    columns: Vec<(String, ColumnEncoding)>,
     parquet_schema: TypePtr,
     file: SerializedFileWriter<Spool>,
     /// The rows of the current row group.
@@ -78,12 +80,12 @@ impl TableWriter {
         self.table
     }
 
-    /// Rows appended so far.
+    /// Returns the number of rows that have been appended.
     pub(super) fn rows(&self) -> u64 {
         self.rows
     }
 
-    /// Announces a partition with this many rows. A large partition gets row groups of its own.
+    /// Begins a partition with the given number of rows. A large partition gets row groups of its own.
     pub(super) fn start_partition(&mut self, rows: u64) -> Result<()> {
         if rows >= GROUP_ROWS_MIN {
             self.flush()?;
@@ -98,7 +100,7 @@ impl TableWriter {
         let fields = self.schema.fields();
         let fit = |(column, field): (&Column, &Arc<Field>)| column.rows() == rows && column.matches_field(field);
         if columns.len() != fields.len() || !columns.iter().zip(fields).all(fit) {
-            return Err(ParquetError::General("columns that the table has not".to_owned()));
+            return Err(ParquetError::General("the appended columns do not match the schema of the table".to_owned()));
         }
         if rows == 0 {
             return Ok(());
@@ -150,7 +152,7 @@ impl TableWriter {
     /// Chooses the encoding of a column. `None` means dictionary encoding.
     fn choose_encoding(&self, at: usize, pieces: &[ArrayRef]) -> Result<Option<Encoding>> {
         let (name, coding) = &self.columns[at];
-        if *coding != Coding::Measured {
+        if *coding != ColumnEncoding::Measured {
             return Ok(fixed_encoding(*coding));
         }
         let sample = middle_rows(pieces);
@@ -159,7 +161,8 @@ impl TableWriter {
         for candidate in CANDIDATES {
             let size = self.trial_size(at, name, candidate, &sample)?;
             if size < best {
-                (chosen, best) = (candidate, size);
+                chosen = candidate;
+                best = size;
             }
         }
         Ok(chosen)
@@ -195,7 +198,7 @@ impl TableWriter {
             if let Pieces::Arrays(arrays) = &pieces {
                 let (name, coding) = &self.columns[at];
                 let encoding = self.choose_encoding(at, arrays)?;
-                if *coding != Coding::Dictionary {
+                if *coding != ColumnEncoding::Dictionary {
                     properties = with_encoding(properties, name, encoding);
                 }
             }
@@ -249,7 +252,7 @@ enum Chunk {
     Pages(PageChunk),
 }
 
-/// A column of a row group.
+/// The unencoded data of one column in a row group.
 enum Pieces {
     Arrays(Vec<ArrayRef>),
     Runs(Vec<Run>),
@@ -285,7 +288,7 @@ fn base_properties() -> WriterPropertiesBuilder {
     let zstd = |level| Compression::ZSTD(ZstdLevel::try_new(level).expect("a zstd level"));
     WriterProperties::builder()
         .set_compression(zstd(1))
-        // Only the values of samples gain from a higher level: about a quarter.
+        // Only the column `value` benefits from a higher compression level, which saves about a quarter of its size.
         .set_column_compression(ColumnPath::from("value"), zstd(4))
         .set_data_page_row_count_limit(PAGE_ROWS_MAX)
         .set_write_batch_size(PAGE_ROWS_MAX)
@@ -306,12 +309,12 @@ fn with_encoding(
     }
 }
 
-fn fixed_encoding(coding: Coding) -> Option<Encoding> {
+fn fixed_encoding(coding: ColumnEncoding) -> Option<Encoding> {
     match coding {
-        Coding::Dictionary | Coding::Measured => None,
-        Coding::Delta => Some(Encoding::DELTA_BINARY_PACKED),
-        Coding::DeltaText => Some(Encoding::DELTA_BYTE_ARRAY),
-        Coding::Plain => Some(Encoding::PLAIN),
+        ColumnEncoding::Dictionary | ColumnEncoding::Measured => None,
+        ColumnEncoding::Delta => Some(Encoding::DELTA_BINARY_PACKED),
+        ColumnEncoding::DeltaText => Some(Encoding::DELTA_BYTE_ARRAY),
+        ColumnEncoding::Plain => Some(Encoding::PLAIN),
     }
 }
 

@@ -84,7 +84,8 @@ async fn an_unknown_version_and_a_foreign_block_are_refused() {
         [(4, "team-a", "upgrade"), (1, "team-b", "team-b"), (1, "team-a", ""), (2, "team-a", ""), (3, "team-a", "")]
     {
         let mut meta = block.meta.clone();
-        (meta.version, meta.tenant) = (version, owner.to_owned());
+        meta.version = version;
+        meta.tenant = owner.to_owned();
         bucket.put(&key, Bytes::from(meta.to_json())).await.unwrap();
         match open(&bucket).await {
             Ok(_) => assert_eq!(expected, ""),

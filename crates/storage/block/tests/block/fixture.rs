@@ -1,4 +1,5 @@
-//! Blocks of version 1 must stay readable forever. Release 0.1.0 wrote this one, so nothing rewrites it or its rows.
+//! Checks that blocks of version 1 stay readable. The fixture was written by release 0.1.0, and must never be
+//! regenerated.
 
 use std::fs;
 

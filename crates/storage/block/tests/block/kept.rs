@@ -11,7 +11,7 @@ use crate::support::{Shape, open, partition, store, write};
 
 const SHAPE: Shape = Shape { series: 8, profiles: 40, samples: 700, spans: false };
 
-/// Values by series and stack.
+/// The sum of the values for each pair of series and stack.
 type Sums = BTreeMap<(u32, u32), i64>;
 
 async fn sums(reader: &BlockReader, series: &[u32], rolled: bool) -> Sums {

@@ -27,11 +27,12 @@ fn finish(mut writer: BlockWriter, rows: Vec<PartitionRows>) -> FinishedBlock {
 /// Returns the sums by series and stack, and the number of rows that were read.
 async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeMap<(u32, u32), i64>, usize) {
     let series: Vec<u32> = (0..reader.series(0).await.unwrap().len() as u32).collect();
-    let (mut sums, mut rows): (BTreeMap<(u32, u32), i64>, usize) = Default::default();
+    let mut sums: BTreeMap<(u32, u32), i64> = BTreeMap::new();
+    let mut rows = 0_usize;
     let mut sink = |batch: SampleBatch<'_>| {
         rows += batch.stacks.len();
         for (stack, value) in batch.stacks.iter().zip(batch.values) {
-            // Trees also ignore values that are not positive.
+            // Skip values that are not positive, as flame graphs do.
             if *value > 0 {
                 let sum = sums.entry((batch.series, *stack)).or_default();
                 *sum = sum.wrapping_add(*value);
@@ -48,7 +49,7 @@ async fn sums(reader: &BlockReader, from: i64, to: i64, rolled: bool) -> (BTreeM
     (sums, rows)
 }
 
-/// Profiles over about five hours.
+/// Generates a partition whose profiles span about five hours.
 fn rows(seed: u64, shape: Shape, odd: bool) -> PartitionRows {
     rows_times(seed, shape, odd, 1)
 }
@@ -84,7 +85,7 @@ proptest! {
         runtime.block_on(async {
             let bucket = store(&block.files).await;
             for (from, length, shift) in ranges {
-                // Covers a fresh reader, and a reader that has already cached decoded data.
+                // Test both a fresh reader and a reader that has already cached decoded data.
                 let rolled = open(&bucket).await.unwrap();
                 let single = open(&bucket).await.unwrap();
                 let to = (from + length) * MINUTE + shift - 1;

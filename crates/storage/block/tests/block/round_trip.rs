@@ -123,7 +123,8 @@ fn names_are_distinct_and_only_used_symbols_are_kept() {
     let mut depth = 1;
     let mut stack = leaf;
     while stack != 0 {
-        (stack, depth) = (rows.symbols.stack_parent(stack), depth + 1);
+        stack = rows.symbols.stack_parent(stack);
+        depth += 1;
     }
     let block = write(vec![rows]);
     runtime().block_on(async {

@@ -32,7 +32,8 @@ pub(crate) struct Shape {
     pub(crate) spans: bool,
 }
 
-/// A partition from a seed; its series have up to `shape.profiles` profiles of up to `shape.samples` samples.
+/// Generates a random partition from a seed. Each series has up to `shape.profiles` profiles with up to `shape.samples`
+/// samples each.
 pub(crate) fn partition(service: &str, seed: u64, shape: Shape) -> PartitionRows {
     let mut random = StdRng::seed_from_u64(seed);
     let (symbols, stacks) = symbols(service, &mut random);
@@ -64,15 +65,22 @@ fn symbols(service: &str, random: &mut StdRng) -> (Arc<dyn SymbolSource>, Vec<u3
         has_inline_frames: true,
     });
     for function in frame.functions.iter_mut().step_by(4) {
-        (function.system_name, function.start_line) = (mangled, -1);
+        function.system_name = mangled;
+        function.start_line = -1;
     }
     let lines = frame.lines.len() as u32;
     for (at, location) in frame.locations.iter_mut().enumerate() {
         match at % 5 {
             // Vary the locations: two inlined frames, an address without lines, or another mapping.
             1 if location.lines_end < lines => location.lines_end += 1,
-            2 => (location.lines_end, location.address) = (location.lines_start, 0xffff_ffff_0000_0000 + at as u64),
-            3 => (location.mapping, location.is_folded) = (1, true),
+            2 => {
+                location.lines_end = location.lines_start;
+                location.address = 0xffff_ffff_0000_0000 + at as u64;
+            }
+            3 => {
+                location.mapping = 1;
+                location.is_folded = true;
+            }
             _ => {}
         }
     }
