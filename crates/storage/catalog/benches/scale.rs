@@ -1,5 +1,5 @@
-//! Measures catalogs with anything from a few blocks to years of them: the size of a commit and of the whole catalog, and the time to
-//! commit and to load. Uses the real formats and an in-memory bucket.
+//! Benchmarks catalogs of different sizes, from a few blocks to years of blocks. Measures the size of a commit and of
+//! the whole catalog, and the time to commit and to load. Uses the real formats and an in-memory bucket.
 #![expect(clippy::print_stdout, reason = "a table is what it is for")]
 #![expect(clippy::disallowed_methods, reason = "it measures")]
 
@@ -59,7 +59,7 @@ fn block(number: u64, services: usize) -> BlockMeta {
 
 fn main() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime");
-    // Each size needs a process of its own, because freed memory would hide what the next one uses.
+    // Measure only one size per process. Memory that one measurement has freed would hide the memory use of the next.
     let ingesters = std::env::var("INGESTERS").map_or(30, |text| text.parse().expect("INGESTERS is a number"));
     println!("| ingesters | blocks | checkpoint | load from scratch | memory |\n|---|---|---|---|---|");
     runtime.block_on(measure_shards(ingesters));
@@ -79,7 +79,7 @@ async fn measure_shards(ingesters: u64) {
     let writer = open();
     let all = block(0, 10_000);
     let of_shard = |shard: Shard| {
-        let own = all.partitions.iter().filter(|part| shard.contains(Shard::of_service(&part.service_name)));
+        let own = all.partitions.iter().filter(|part| shard.contains(Shard::for_service(&part.service_name)));
         BlockMeta { version: 2, shard, partitions: own.cloned().collect(), ..block(0, 0) }.abridged(0)
     };
     let shards: Vec<BlockMeta> = Shard::WHOLE.split(6).map(of_shard).collect();
@@ -95,7 +95,7 @@ async fn measure_shards(ingesters: u64) {
         writer.commit(&tenant, commit).await.expect("valid");
     }
     writer.checkpoint(&tenant).await.expect("memory");
-    // The writer stays, so that the reader cannot use memory that the writer has freed.
+    // Keep the writer alive. Otherwise the reader would reuse its freed memory, and the measurement would be too low.
     let objects = bucket.list("tenants/").await.expect("memory");
     let checkpoint = objects.iter().map(|object| object.bytes).max().unwrap_or(0);
     let started = Instant::now();
@@ -108,7 +108,7 @@ async fn measure_shards(ingesters: u64) {
     println!("| {ingesters} | {blocks} | {checkpoint} MB | {load:.0?} | {memory} MB |");
 }
 
-/// The resident memory of this process on Linux, or 0.
+/// Returns the resident memory of this process in bytes on Linux, and 0 on other systems.
 fn resident_bytes() -> u64 {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:"));

@@ -1,5 +1,5 @@
-//! Makes unlisted blocks live. The block of an interrupted flush gets the commit that its writer would have made, so a healthy cluster
-//! needs no repair.
+//! Adds stored blocks that the catalog does not list to the catalog. If a flush uploaded its block but did not commit
+//! it, this module makes the missing commit, so a healthy cluster needs no full repair.
 
 use std::sync::Arc;
 
@@ -13,11 +13,13 @@ use crate::load::ListingPolicy;
 use crate::repair::RepairOutcome;
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, CommitOutcome};
 
-/// Maximum number of audits of a catalog that looks different each time.
+/// Maximum number of audits in one rebuild. Another audit is needed if the previous one found a new sign of lost
+/// commits.
 const AUDITS_MAX: u32 = 8;
 
 impl CatalogStore {
-    /// Makes every adoptable block live without waiting for its commit. Returns these blocks and the new state.
+    /// Adds every complete, unlisted block whose rows are missing to the catalog, without waiting for its writer to
+    /// commit it. Returns the added blocks and the new state.
     pub fn rebuild<'a>(&'a self, tenant: &'a TenantId) -> BoxFuture<'a, Result<RepairOutcome, CatalogError>> {
         Box::pin(async move {
             let (mut adopted, _) = self.repair_if_damaged(tenant, None).await?;
@@ -42,11 +44,12 @@ impl CatalogStore {
         })
     }
 
-    /// Audits the newest state. The state is checked against a listing, so that nothing is destroyed on the basis of a chain that the
-    /// bucket has lost. It is loaded again after the files are listed, so that a block committed meanwhile does not look unlisted.
+    /// Audits the newest state of a tenant's catalog. The state is first checked against a listing, so that no block is
+    /// deleted on the basis of commits that the bucket has lost. It is loaded again after the files are listed, so that
+    /// a block that was committed meanwhile does not look unlisted.
     pub(crate) async fn audit_newest(&self, tenant: &TenantId) -> Result<(Arc<CatalogState>, Audit), CatalogError> {
         let before = self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?;
-        if let Some(error) = before.unstored {
+        if let Some(error) = before.store_error {
             return Err(error);
         }
         let mut inventory = self.take_inventory(tenant).await?;
@@ -56,7 +59,7 @@ impl CatalogStore {
         Ok((state, audit))
     }
 
-    /// Makes the commits that the writers of these blocks did not make. Returns the blocks that became live through them.
+    /// Commits blocks that ingesters uploaded but never committed. Returns the blocks that became live.
     async fn commit_flushes(
         &self,
         tenant: &TenantId,
@@ -67,7 +70,7 @@ impl CatalogStore {
             // Blocks with the same log ranges come from one flush, and must become live together.
             let add: Vec<_> = blocks.extract_if(.., |meta| meta.log_ranges == ranges).collect();
             let ids: Vec<Ulid> = add.iter().map(|meta| meta.ulid).collect();
-            if let CommitOutcome::Committed(_) = self.commit(tenant, Commit::of_flush(add)).await? {
+            if let CommitOutcome::Committed(_) = self.commit(tenant, Commit::for_flush(add)).await? {
                 ids.iter().for_each(|block| self.report_adoption(tenant, *block));
                 adopted.extend(ids);
             }

@@ -25,26 +25,27 @@ use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_model::TenantId;
 use futures::future::BoxFuture;
 
-use self::classify::Evidence;
+use self::classify::AuditInput;
 pub use self::classify::KeepReason;
 pub(crate) use self::classify::{Audit, GarbageReason};
 use crate::inventory::{Inventory, StoredMeta};
 use crate::ranges::{is_part_of_a_flush, share_rows};
 use crate::{CatalogError, CatalogState, CatalogStore, RemovalReason};
 
-/// What the caller knows about the chain of commits from which a state was read.
+/// The known condition of the chain of commits from which a state was read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChainHealth {
-    /// Nothing suggests damage.
+    /// The chain shows no sign of damage.
     Intact,
-    /// It is valid, but its newest commits may be lost.
+    /// The chain is valid, but its newest commits may be lost.
     Behind,
-    /// Commits within it are lost, so even live blocks can share rows.
+    /// Commits in the middle of the chain are lost, so even live blocks may contain the same rows.
     Damaged,
 }
 
 impl CatalogStore {
-    /// Classifies the blocks. The inventory must be recent enough to contain the files of all blocks in `state`.
+    /// Compares `state` with the stored blocks, and classifies each block. The inventory must be recent enough to
+    /// contain the files of all blocks in `state`.
     pub(crate) fn audit<'a>(
         &'a self,
         tenant: &'a TenantId,
@@ -53,18 +54,19 @@ impl CatalogStore {
         health: ChainHealth,
     ) -> BoxFuture<'a, Result<Audit, CatalogError>> {
         Box::pin(async move {
-            let unlisted: Vec<Ulid> = inventory.blocks().filter(|block| !state.lists(*block)).collect();
+            let unlisted: Vec<Ulid> = inventory.blocks().filter(|block| !state.lists_block(*block)).collect();
             let is_whole = state.blocks.values().all(|meta| inventory.is_complete(meta));
             // In the usual case, the catalog and the files agree, and nothing more needs to be read.
             if unlisted.is_empty() && is_whole && health == ChainHealth::Intact {
                 return Ok(Audit { inventory, ..Audit::default() });
             }
-            // 1. Read what the unlisted blocks and the deletes say about themselves.
-            let (found, erasures) = futures::try_join!(self.read_metas(tenant, unlisted), self.read_erasures(tenant))?;
+            // 1. Read the metadata of the unlisted blocks, and the stored deletes.
+            let (found, erasures) =
+                futures::try_join!(self.read_metas(tenant, unlisted), self.read_stored_deletes(tenant))?;
             let state = &*self.with_services_of_flushes(tenant, state, &found).await?;
             let mut evidence =
-                Evidence { state, inventory, found, erasures, trusts_live: health != ChainHealth::Damaged };
-            // 2. Leave out the flushes that a healthy cluster will repeat.
+                AuditInput { state, inventory, found, erasures, trusts_live: health != ChainHealth::Damaged };
+            // 2. Ignore the blocks of late flushes, because an ingester will flush their rows again.
             if health == ChainHealth::Intact {
                 self.leave_out_late_flushes(&mut evidence).await?;
             }
@@ -72,14 +74,15 @@ impl CatalogStore {
             self.check_deletes(tenant, &mut evidence).await?;
             // 4. Select blocks so that each row counts once.
             let audit = Audit::new(&evidence, &[]);
-            // 5. If that leaves rows out, try again with the sources of merges.
+            // 5. If some rows are in no selected block, try again with the source blocks of merges as further
+            // candidates.
             self.undo_merges(tenant, evidence, audit).await
         })
     }
 
     /// Finds out which unlisted blocks hold deleted rows. A live block is checked only if it shares rows with an unlisted one, or if the
     /// chain is damaged.
-    async fn check_deletes(&self, tenant: &TenantId, evidence: &mut Evidence<'_>) -> Result<(), CatalogError> {
+    async fn check_deletes(&self, tenant: &TenantId, evidence: &mut AuditInput<'_>) -> Result<(), CatalogError> {
         if evidence.erasures.deletes.is_empty() {
             return Ok(());
         }
@@ -96,13 +99,13 @@ impl CatalogStore {
     async fn undo_merges(
         &self,
         tenant: &TenantId,
-        mut evidence: Evidence<'_>,
+        mut evidence: AuditInput<'_>,
         audit: Audit,
     ) -> Result<Audit, CatalogError> {
         let state = evidence.state;
         let has_all_rows = audit.incomplete.is_empty() && audit.left_out.is_empty();
         let unusable = if has_all_rows {
-            audit.merges_in_the_way(state, &evidence.found)
+            audit.overlapping_merged_blocks(state, &evidence.found)
         } else if audit.incomplete.is_empty() {
             audit.displaced.clone()
         } else {
@@ -113,15 +116,15 @@ impl CatalogStore {
         }
         let mut sources: Vec<Ulid> =
             evidence.inventory.blocks().filter(|block| state.removed.contains_key(block)).collect();
-        sources.retain(|block| matches!(state.reason_of(*block), RemovalReason::Merged | RemovalReason::Unknown));
+        sources.retain(|block| matches!(state.removal_reason(*block), RemovalReason::Merged | RemovalReason::Unknown));
         evidence.found.extend(self.read_metas(tenant, sources).await?);
         self.check_deletes(tenant, &mut evidence).await?;
         let unmerged = Audit::new(&evidence, &unusable);
         Ok(if !has_all_rows || unmerged.rescues_more_than(&audit) { unmerged } else { audit })
     }
 
-    /// Returns the state with full metadata for the blocks that may belong to a flush of several blocks. Such blocks have the same log
-    /// ranges, so only their lists of services show that they are not duplicates.
+    /// Returns the state with the full metadata of the blocks that may come from a flush that wrote several blocks.
+    /// Such blocks have the same log ranges, so only their lists of services show that they are not duplicates.
     async fn with_services_of_flushes<'a>(
         &self,
         tenant: &TenantId,

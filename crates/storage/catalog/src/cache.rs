@@ -1,8 +1,9 @@
-//! A cache of each tenant's last confirmed state, limited in bytes, tenants and blocks (docs/design/catalog.md#the-cache).
+//! A cache of each tenant's last confirmed state, limited in bytes, tenants and blocks
+//! (docs/design/catalog.md#the-cache).
 //!
-//! Background work visits all tenants in turn. If they do not all fit, evicting the least recently used one would evict each tenant just
-//! before it is needed. So a tenant is first a *newcomer*, in a small part of the cache. It *settles* in the rest only if there is room, or
-//! if it was used twice since a settled tenant was last used.
+//! Background work visits all tenants in turn. If they do not all fit, plain LRU would evict each tenant just before it
+//! is needed. The cache is therefore segmented: a tenant starts as a *newcomer* in a small segment. It becomes
+//! *settled*, in the main segment, only if there is room or if it was used twice since a settled tenant was last used.
 
 mod traces;
 
@@ -13,36 +14,39 @@ use std::time::Duration;
 use flamelake_model::TenantId;
 use flamelake_runtime::clock::Moment;
 
-use self::traces::Traces;
+use self::traces::EvictedCatalogs;
 use crate::footprint::{state_bytes, state_bytes_after};
 use crate::{CatalogConfig, CatalogError, CatalogState};
 
-/// Newcomers get `1 / NEWCOMERS_SHARE` of each limit.
+/// The segment for newly cached tenants gets `1 / NEWCOMERS_SHARE` of each cache limit.
 const NEWCOMERS_SHARE: usize = 32;
-/// What is remembered of evicted catalogs (see `traces`) may use `1 / TRACES_SHARE` of the bytes.
+/// The records of evicted catalogs (see `traces`) may use `1 / TRACES_SHARE` of the cache's bytes.
 const TRACES_SHARE: usize = 8;
-/// A settled tenant whose state was not confirmed for this long gives way to any newcomer.
+/// If the state of a tenant in the main segment has not been confirmed for this duration, any newly cached tenant may
+/// evict it.
 const IDLE: Duration = Duration::from_secs(3600);
 
-/// A state, and when it was last known to be the newest. That time is taken just before the confirming request is sent.
+/// A catalog state, with the time at which it was last known to be the newest. That time is taken just before the
+/// confirming request is sent.
 #[derive(Clone, Debug)]
 pub(crate) struct ConfirmedState {
     pub(crate) state: Arc<CatalogState>,
     pub(crate) at: Moment,
-    /// When a listing last showed that the chain in the bucket still ends where this one does.
+    /// When a listing of the bucket last confirmed that the stored chain of commits ends at this state.
     pub(crate) listed_at: Moment,
-    /// Set if this is the result of a repair that could not be stored. Queries can use the state, but commits cannot.
-    pub(crate) unstored: Option<CatalogError>,
+    /// The error that prevented a repaired state from being stored. If it is set, queries can use the state, but
+    /// commits cannot build on it.
+    pub(crate) store_error: Option<CatalogError>,
 }
 
 impl ConfirmedState {
     /// Wraps a state that was read after a listing at the time `at`.
     pub(crate) fn listed(state: CatalogState, at: Moment) -> Self {
-        Self { state: Arc::new(state), at, listed_at: at, unstored: None }
+        Self { state: Arc::new(state), at, listed_at: at, store_error: None }
     }
 }
 
-/// An amount in each of the units in which the cache is limited.
+/// The size of cache content, in each of the three units in which the cache is limited.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct Size {
     tenants: usize,
@@ -59,13 +63,13 @@ impl Size {
         }
     }
 
-    /// Whether any unit is above `1 / share` of `max`.
+    /// Whether the size exceeds `1 / share` of `max` in any unit.
     fn exceeds(self, max: Self, share: usize) -> bool {
         self.tenants > max.tenants / share || self.blocks > max.blocks / share || self.bytes > max.bytes / share
     }
 }
 
-/// The tenants of one part of the cache, by the tick of their last use.
+/// The tenants in one segment of the cache, ordered by the logical time of their last use.
 #[derive(Debug, Default)]
 struct Queue {
     tenants: BTreeMap<u64, TenantId>,
@@ -77,18 +81,20 @@ struct Entry {
     confirmed: ConfirmedState,
     bytes: usize,
     used: u64,
-    /// The last use before the tenant was evicted, or 0 if none is known.
+    /// The logical time of the tenant's last use before it was evicted, or 0 if that is unknown.
     used_before: u64,
     is_settled: bool,
 }
 
 impl Entry {
-    /// A huge catalog counts as three quarters of the limit. One such catalog thus stays cached, and leaves room for small ones.
+    /// Returns the size that counts against the limits. It is capped at three quarters of the byte limit, so that one
+    /// huge catalog stays cached and still leaves room for small catalogs.
     fn size(&self, max: Size) -> Size {
         Size { tenants: 1, blocks: self.confirmed.state.blocks.len(), bytes: self.bytes.min(max.bytes / 4 * 3) }
     }
 
-    /// Whether this newcomer may evict a settled tenant: it was used twice since that one was last used, or that one has long been idle.
+    /// Whether this newly cached tenant may evict `settled`. It may if it was used twice since `settled` was last used,
+    /// or if `settled` has been idle for a long time.
     fn displaces(&self, settled: &Self) -> bool {
         self.used_before > settled.used || self.confirmed.at.monotonic > settled.confirmed.at.monotonic + IDLE
     }
@@ -99,8 +105,9 @@ pub(crate) struct Cache {
     entries: HashMap<TenantId, Entry>,
     newcomers: Queue,
     settled: Queue,
-    traces: Traces,
-    /// For each name, how many of its lives had ended when its state was last used. A higher count means that the tenant was erased since.
+    traces: EvictedCatalogs,
+    /// For each tenant name, how often a tenant of that name had been erased when its state was last used. A higher
+    /// count now means that the cached state belongs to an erased tenant.
     endings: HashMap<TenantId, u64>,
     max: Size,
     tick: u64,
@@ -114,8 +121,15 @@ impl Cache {
             blocks: config.cached_blocks_max,
             bytes: bytes - bytes / TRACES_SHARE,
         };
-        let (entries, newcomers, settled, endings) = Default::default();
-        Self { entries, newcomers, settled, endings, traces: Traces::new(bytes / TRACES_SHARE), max, tick: 0 }
+        Self {
+            entries: HashMap::new(),
+            newcomers: Queue::default(),
+            settled: Queue::default(),
+            endings: HashMap::new(),
+            traces: EvictedCatalogs::new(bytes / TRACES_SHARE),
+            max,
+            tick: 0,
+        }
     }
 
     pub(crate) fn get(&mut self, tenant: &TenantId) -> Option<ConfirmedState> {
@@ -131,10 +145,11 @@ impl Cache {
         self.entries.get(tenant).map(|entry| Arc::clone(&entry.confirmed.state))
     }
 
-    /// Returns the newest stored state that this process has seen. Of an evicted state, only the version and the watermarks are left.
+    /// Returns the newest stored state that this process has seen. If the state was evicted, the result has only the
+    /// version and the watermarks.
     pub(crate) fn last_seen(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
         match self.entries.get(tenant) {
-            Some(Entry { confirmed, .. }) => confirmed.unstored.is_none().then(|| Arc::clone(&confirmed.state)),
+            Some(Entry { confirmed, .. }) => confirmed.store_error.is_none().then(|| Arc::clone(&confirmed.state)),
             None => self.traces.get(tenant).map(|trace| Arc::new(trace.to_state())),
         }
     }
@@ -144,7 +159,7 @@ impl Cache {
         let is_outdated = match self.entries.get(tenant) {
             Some(Entry { confirmed: old, .. }) => {
                 let age = |of: &ConfirmedState| (of.state.version, of.at.monotonic);
-                age(old) > age(&confirmed) && old.unstored.is_none()
+                age(old) > age(&confirmed) && old.store_error.is_none()
             }
             None => self.traces.get(tenant).is_some_and(|trace| trace.version > confirmed.state.version),
         };
@@ -176,14 +191,16 @@ impl Cache {
         self.traces.remove(tenant);
     }
 
-    /// Forgets the state of an earlier life, which would otherwise be evidence that the new catalog has lost commits.
-    pub(crate) fn forget_ended(&mut self, tenant: &TenantId, endings: u64) {
+    /// Drops the cached state if the tenant has been erased since it was cached. The old state would make the catalog
+    /// of a new tenant with the same name look as if it had lost commits.
+    pub(crate) fn forget_if_erased(&mut self, tenant: &TenantId, endings: u64) {
         if endings > 0 && self.endings.insert(tenant.clone(), endings) != Some(endings) {
             self.forget(tenant);
         }
     }
 
-    /// Settles or evicts the oldest newcomers until the others fit their share. The newest one always stays.
+    /// Moves the oldest newly cached tenants to the main segment, or evicts them, until the rest fit in their segment.
+    /// The newest tenant always stays.
     fn settle_newcomers(&mut self) {
         while self.newcomers.tenants.len() > 1
             && self.newcomers.size.exceeds(self.max, NEWCOMERS_SHARE)
@@ -218,8 +235,9 @@ impl Cache {
     }
 
     fn evict(&mut self, tenant: &TenantId) {
-        // The version of an unstored repair was never in the bucket, so it is not evidence of a loss.
-        if let Some(entry) = self.remove(tenant).filter(|entry| entry.confirmed.unstored.is_none()) {
+        // A repaired state that could not be stored has a version that never existed in the bucket. Do not record that
+        // version, or it would look like a lost commit.
+        if let Some(entry) = self.remove(tenant).filter(|entry| entry.confirmed.store_error.is_none()) {
             self.traces.insert(tenant, &entry.confirmed.state, entry.used);
         }
     }

@@ -15,48 +15,52 @@ use crate::keys::{self, CatalogListing};
 use crate::{CatalogError, CatalogState, CatalogStore};
 
 /// Number of commits that are fetched at once: the default distance between two checkpoints, plus one to confirm the end of the chain.
-pub(crate) const FETCH_AHEAD: u64 = 65;
+pub(crate) const PREFETCH_COMMITS: u64 = 65;
 
-/// Ids of the commits that were read. A writer looks for its own among them.
+/// The ids of the commits that a load has read. After a lost response, a writer checks whether its own commit is among
+/// them.
 pub(crate) type CommitIds = Vec<Ulid>;
 
-/// What was found under the key of one version. A seal is written by a repair, and ends a damaged chain.
+/// The object that is stored under the key of one catalog version. A seal is a marker that a repair writes to end a
+/// damaged chain.
 #[derive(Debug)]
-pub(crate) enum Link {
+pub(crate) enum ChainObject {
     Commit(Box<StoredCommit>),
     Seal(Seal),
     Absent,
-    /// The object cannot be parsed, for this reason.
+    /// The object cannot be parsed. The string gives the reason.
     Unreadable(String),
 }
 
-/// Objects that were fetched before it was clear whether they are needed.
-type Prefetched = BTreeMap<u64, Result<Link, CatalogError>>;
+/// Catalog objects, by version, that were fetched speculatively to save a round trip.
+type Prefetched = BTreeMap<u64, Result<ChainObject, CatalogError>>;
 
 /// The result of reading a catalog's objects.
 #[derive(Debug)]
 pub(crate) struct Chain {
-    /// The state's version is that of the last object, even if that object is unreadable.
+    /// The state after all readable commits. Its version is that of the last object, even if that object is unreadable.
     pub(crate) state: CatalogState,
     pub(crate) damage: Damage,
     /// Set if the last object is a seal: a repair has begun, and its checkpoint does not exist yet.
     pub(crate) seal: Option<Seal>,
     /// When the listing was requested.
     pub(crate) listed_at: Moment,
-    /// When the version after the last one was requested, if it was absent.
+    /// When the request was sent that confirmed that no later version exists. `None` if that was not confirmed.
     pub(crate) confirmed_at: Option<Moment>,
 }
 
-/// What is wrong with a chain.
+/// The damage that was found in a chain of commits.
 #[derive(Debug, Default)]
 pub(crate) struct Damage {
     /// The key of each damaged object, and what is wrong with it.
     pub(crate) objects: Vec<(String, String)>,
-    /// The start of the chain is missing entirely, so a gap below a watermark does not prove that rows are lost.
+    /// Whether the start of the chain is missing entirely. If so, a gap below a watermark does not prove that rows are
+    /// lost.
     pub(crate) base_lost: bool,
 }
 
 impl Damage {
+    /// Records that the object `key` is damaged.
     pub(crate) fn note(&mut self, key: String, reason: impl Into<String>) {
         self.objects.push((key, reason.into()));
     }
@@ -70,7 +74,7 @@ impl CatalogStore {
     pub(crate) async fn list_catalog(&self, tenant: &TenantId) -> Result<CatalogListing, CatalogError> {
         let entries = self.inner.bucket.list(&keys::catalog_folder(tenant)).await?;
         self.inner.store_time.observe(&entries);
-        Ok(CatalogListing::of(tenant, entries))
+        Ok(CatalogListing::from_entries(tenant, entries))
     }
 
     /// Lists and reads the chain. This takes two rounds of requests if nothing is damaged.
@@ -87,7 +91,8 @@ impl CatalogStore {
         let (state, mut prefetched) =
             futures::join!(self.newest_checkpoint(tenant, &listed), self.prefetch(tenant, &listed));
         // If the version after the last listed one is absent, the state is confirmed without a further request.
-        let is_newest = matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(Link::Absent)));
+        let is_newest =
+            matches!(prefetched.remove(&listed.last_version().saturating_add(1)), Some(Ok(ChainObject::Absent)));
         let confirmed_at = is_newest.then_some(requested_at);
         let mut chain = Chain { state: state?, damage: Damage::default(), seal: None, listed_at, confirmed_at };
         let read = |version| {
@@ -95,13 +100,13 @@ impl CatalogStore {
             async move {
                 match prefetched {
                     Some(link) => (version, link),
-                    None => (version, self.read_link(tenant, version).await),
+                    None => (version, self.read_chain_object(tenant, version).await),
                 }
             }
         };
         let versions = versions_above(chain.state.version, &listed);
         chain.damage.base_lost = chain.state.version == 0 && listed.commits.first().is_none_or(|(first, _)| *first > 1);
-        let mut links = stream::iter(versions).map(read).buffered(FETCH_AHEAD as usize);
+        let mut links = stream::iter(versions).map(read).buffered(PREFETCH_COMMITS as usize);
         while let Some((version, link)) = links.next().await {
             chain.follow(tenant, version, link?, listed.last_version(), commit_ids);
         }
@@ -112,10 +117,11 @@ impl CatalogStore {
     /// commit.
     async fn prefetch(&self, tenant: &TenantId, listed: &CatalogListing) -> Prefetched {
         let versions = listed.last_checkpoint().saturating_add(1)..=listed.last_version().saturating_add(1);
-        let read = |version| async move { (version, self.read_link(tenant, version).await) };
-        join_all(versions.take(FETCH_AHEAD as usize).map(read)).await.into_iter().collect()
+        let read = |version| async move { (version, self.read_chain_object(tenant, version).await) };
+        join_all(versions.take(PREFETCH_COMMITS as usize).map(read)).await.into_iter().collect()
     }
 
+    /// Returns the state in the newest readable checkpoint, or the empty state if no checkpoint is readable.
     async fn newest_checkpoint(
         &self,
         tenant: &TenantId,
@@ -127,30 +133,36 @@ impl CatalogStore {
                     Err(_) if is_newer(&bytes) => return Err(newer(&entry.key)),
                     read => read,
                 },
-                Err(StorageError::NotFound { .. }) => Err("it is gone".to_owned()),
+                Err(StorageError::NotFound { .. }) => Err("the checkpoint was deleted after it was listed".to_owned()),
                 Err(error) => return Err(error.into()),
             };
             let reason = match read {
                 Ok(state) if state.version == *version => return Ok(state),
-                Ok(state) => format!("it says version {}", state.version),
+                Ok(state) => {
+                    format!("the checkpoint contains version {}, which does not match its name", state.version)
+                }
                 Err(reason) => reason,
             };
             self.inner.metrics.damaged_objects.inc();
-            tracing::error!(%tenant, key = entry.key, reason, "a checkpoint of the catalog is damaged; the one before it is used");
+            tracing::error!(%tenant, key = entry.key, reason, "a checkpoint of the catalog is damaged; using the previous checkpoint");
         }
         Ok(CatalogState::default())
     }
 
-    pub(crate) async fn read_link(&self, tenant: &TenantId, version: u64) -> Result<Link, CatalogError> {
+    /// Reads the object that is stored under one version of the catalog.
+    pub(crate) async fn read_chain_object(&self, tenant: &TenantId, version: u64) -> Result<ChainObject, CatalogError> {
         let key = keys::commit(tenant, version);
         match self.inner.bucket.get(&key).await {
             Ok(bytes) if is_newer(&bytes) => Err(newer(&key)),
             Ok(bytes) => Ok(match StoredCommit::parse(&bytes) {
-                Ok(commit) if commit.version == version => Link::Commit(Box::new(commit)),
-                Ok(commit) => Link::Unreadable(format!("it says version {}", commit.version)),
-                Err(reason) => Seal::parse(&bytes).map_or(Link::Unreadable(reason), Link::Seal),
+                Ok(commit) if commit.version == version => ChainObject::Commit(Box::new(commit)),
+                Ok(commit) => ChainObject::Unreadable(format!(
+                    "the commit contains version {}, which does not match its name",
+                    commit.version
+                )),
+                Err(reason) => Seal::parse(&bytes).map_or(ChainObject::Unreadable(reason), ChainObject::Seal),
             }),
-            Err(StorageError::NotFound { .. }) => Ok(Link::Absent),
+            Err(StorageError::NotFound { .. }) => Ok(ChainObject::Absent),
             Err(error) => Err(error.into()),
         }
     }
@@ -159,43 +171,50 @@ impl CatalogStore {
 impl Chain {
     /// Advances the chain to `version`, and records damage if the object is not a valid commit. `last` is the highest version in the
     /// listing.
-    fn follow(&mut self, tenant: &TenantId, version: u64, link: Link, last: u64, commit_ids: &mut CommitIds) {
+    fn follow(&mut self, tenant: &TenantId, version: u64, link: ChainObject, last: u64, commit_ids: &mut CommitIds) {
         let key = keys::commit(tenant, version);
         let next = self.state.version + 1;
         if version > next {
-            let reason =
-                format!("it and all versions up to {} are missing, and no checkpoint covers them", version - 1);
+            let reason = format!(
+                "this commit and all commits up to version {} are missing, and no checkpoint covers them",
+                version - 1
+            );
             self.damage.note(keys::commit(tenant, next), reason);
             self.state.version = version - 1;
         }
         match link {
-            Link::Commit(commit) => {
+            ChainObject::Commit(commit) => {
                 commit_ids.push(commit.id);
                 if let Err(reason) = self.state.apply(&commit) {
-                    self.damage.note(key, format!("it does not fit what is left before it: {reason}"));
+                    self.damage
+                        .note(key, format!("the commit conflicts with the readable commits before it: {reason}"));
                     self.state.apply_after_damage(&commit);
                 }
             }
-            Link::Seal(seal) if version == last && seal.continues_at > last => self.seal = Some(seal),
-            Link::Seal(seal) => {
-                self.damage.note(keys::checkpoint(tenant, seal.continues_at), "it is missing or unreadable");
+            ChainObject::Seal(seal) if version == last && seal.continues_at > last => self.seal = Some(seal),
+            ChainObject::Seal(seal) => {
+                self.damage.note(
+                    keys::checkpoint(tenant, seal.continues_at),
+                    "the checkpoint of an earlier repair is missing or unreadable",
+                );
             }
-            Link::Absent => self.damage.note(key, "it is missing"),
-            Link::Unreadable(reason) => self.damage.note(key, reason),
+            ChainObject::Absent => self.damage.note(key, "the commit is missing"),
+            ChainObject::Unreadable(reason) => self.damage.note(key, reason),
         }
         self.state.version = version;
     }
 }
 
-/// The versions to read above `base`, ascending. Small gaps are read too, because a listing can miss a commit that is written meanwhile.
+/// Returns the versions to read above `base`, ascending. Small gaps in the listing are included, because a listing can
+/// miss a commit that is written concurrently.
 fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
-    // Even an unreadable checkpoint shows how far the chain went.
+    // Include the highest listed version, because even an unreadable checkpoint shows how long the chain was.
     let ends = listed.commits.iter().map(|(version, _)| *version).chain([listed.last_version()]);
     let mut versions = Vec::new();
     let mut previous = base;
     for version in ends {
         if version > previous {
-            let first = if version - previous <= FETCH_AHEAD && previous > 0 { previous + 1 } else { version };
+            let first = if version - previous <= PREFETCH_COMMITS && previous > 0 { previous + 1 } else { version };
             versions.extend(first..=version);
             previous = version;
         }
@@ -204,5 +223,8 @@ fn versions_above(base: u64, listed: &CatalogListing) -> Vec<u64> {
 }
 
 fn newer(key: &str) -> CatalogError {
-    CatalogError::Newer { key: key.to_owned(), reason: format!("this binary reads formats up to {FORMAT_MAX}") }
+    CatalogError::Newer {
+        key: key.to_owned(),
+        reason: format!("this release reads catalog formats up to {FORMAT_MAX}"),
+    }
 }

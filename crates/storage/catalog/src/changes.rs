@@ -1,4 +1,5 @@
-//! Cheap checks that tell background work whether a tenant needs attention. They are hints: nothing is destroyed on their basis.
+//! Cheap checks with which background jobs decide whether a tenant needs work. The results are only hints, and no data
+//! is deleted on their basis.
 
 use std::sync::Arc;
 
@@ -12,12 +13,14 @@ impl CatalogStore {
         self.cache_for(tenant).peek(tenant)
     }
 
-    /// Whether the chain continues after `version`. This is one small request, and does not need a cached state.
+    /// Whether the catalog has a commit after `version`. This takes one small request, and does not need a cached
+    /// state.
     pub async fn has_version_after(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         Ok(self.inner.bucket.head(&keys::commit(tenant, version.saturating_add(1))).await?.is_some())
     }
 
-    /// Whether `version` is still stored. If the newest version is not, the catalog was lost or replaced with an older copy.
+    /// Whether `version` is still stored. If the newest known version is missing, the catalog was lost or replaced with
+    /// an older copy.
     pub async fn has_version(&self, tenant: &TenantId, version: u64) -> Result<bool, CatalogError> {
         let bucket = &self.inner.bucket;
         // The result of a repair is a checkpoint without a commit.

@@ -1,4 +1,5 @@
-//! Decides who writes checkpoints: the writer of a commit while they are small, and the compactor once they would delay a flush.
+//! Decides which process writes checkpoints. The process that commits writes them while they are small. The compactor
+//! writes them once they are large enough to delay a flush.
 
 use std::sync::Arc;
 
@@ -9,11 +10,12 @@ use flamelake_runtime::boxed;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
-/// The writers of commits still write every 16th checkpoint of a large catalog, in case no compactor runs.
+/// For a large catalog, the committing process still writes every 16th checkpoint, in case no compactor is running.
 const FALLBACK_EVERY: u64 = 16;
 
 impl CatalogStore {
-    /// Whether a catalog of format 2 with this many blocks needs a [`checkpoint`](Self::checkpoint) after this many commits.
+    /// Whether the compactor should write a [`checkpoint`](Self::checkpoint) for a catalog of format 2. `blocks` is its
+    /// number of blocks, and `commits` the number of commits since the last checkpoint.
     pub fn needs_checkpoint(&self, blocks: usize, commits: u64) -> bool {
         self.is_large(blocks) && commits >= self.inner.config.checkpoint_every
     }
@@ -21,9 +23,9 @@ impl CatalogStore {
     /// Writes a checkpoint of the newest state, and returns its version.
     #[boxed]
     pub async fn checkpoint(&self, tenant: &TenantId) -> Result<u64, CatalogError> {
-        // Without the listing, the state could belong to a chain that was lost.
+        // Check the state against a listing, so that no checkpoint is written for a chain that the bucket has lost.
         let confirmed = self.load_confirmed(tenant, &mut Vec::new(), ListingPolicy::Now).await?;
-        if let Some(error) = confirmed.unstored {
+        if let Some(error) = confirmed.store_error {
             return Err(error);
         }
         if confirmed.state.version > 0 {
@@ -32,7 +34,7 @@ impl CatalogStore {
         Ok(confirmed.state.version)
     }
 
-    /// Whether the writer of the commit that made this state writes a checkpoint.
+    /// Whether the process that committed this state should also write a checkpoint of it.
     pub(crate) fn is_checkpoint_due(&self, state: &CatalogState) -> bool {
         let factor = if state.is_format_2() && self.is_large(state.blocks.len()) { FALLBACK_EVERY } else { 1 };
         state.version.is_multiple_of(self.inner.config.checkpoint_every.max(1).saturating_mul(factor))
@@ -48,12 +50,12 @@ impl CatalogStore {
         let Some(bytes) = bytes else { return };
         if let Err(error) = self.inner.bucket.put_if_absent(&key, Bytes::from(bytes)).await {
             // This is not fatal: readers use the previous checkpoint until the next one is written.
-            tracing::warn!(%tenant, key, error = &error as &dyn std::error::Error, "a checkpoint of the catalog was not written");
+            tracing::warn!(%tenant, key, error = &error as &dyn std::error::Error, "cannot write a checkpoint of the catalog; readers use the previous checkpoint");
         }
     }
 
-    /// Whether checkpoints are too costly for the writer of a commit. By default, that is above 1,024 blocks. The limit falls with
-    /// `catalog.checkpoint-every`, because they are then written more often.
+    /// Whether a catalog has too many blocks for the committing process to write its checkpoints. The default limit is
+    /// 1,024 blocks. It decreases with `catalog.checkpoint-every`, because checkpoints are then written more often.
     fn is_large(&self, blocks: usize) -> bool {
         blocks as u64 > self.inner.config.checkpoint_every.saturating_pow(2) / 4
     }

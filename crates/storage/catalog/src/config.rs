@@ -1,4 +1,4 @@
-//! The keys `catalog.*`.
+//! The configuration keys `catalog.*`.
 
 use std::time::Duration;
 

@@ -1,4 +1,5 @@
-//! Reads a catalog without changing it, and stores it in another place as a single checkpoint (docs/design/backup.md).
+//! Copies catalogs for backups: reads a catalog without changing it, and stores it in another bucket as a single
+//! checkpoint (docs/design/backup.md).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -8,31 +9,33 @@ use flamelake_model::TenantId;
 use flamelake_runtime::boxed;
 
 use crate::audit::ChainHealth;
-use crate::chain::{Chain, CommitIds, Link};
-use crate::ranges::Rows;
+use crate::chain::{Chain, ChainObject, CommitIds};
+use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, KeepReason, keys};
 
-/// More commits than this never happen between two backups. If the version has risen by more, a repair has made it jump.
+/// An upper bound on the number of commits between two backups. If the version has increased by more, the catalog was
+/// repaired, because a repair skips many versions.
 const COMMITS_MAX: u64 = 1 << 30;
 /// Maximum number of attempts to read a catalog that looks damaged and keeps changing.
 const ATTEMPTS_MAX: u32 = 16;
 
-/// Why a catalog does not seem to continue an earlier copy of it.
+/// Why a catalog does not look like a continuation of its copy in an earlier backup.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum CatalogBreak {
-    /// Its version is lower.
-    #[error("its catalog is older than the one in the backup")]
+pub enum CatalogDiscontinuity {
+    /// The catalog's version is lower than the version of the copy.
+    #[error("the tenant's catalog is older than the catalog in the backup")]
     Older,
-    /// It knows none of the copy's logs.
-    #[error("it has no profile in common with the backup")]
+    /// The catalog refers to none of the write-ahead logs that the copy refers to.
+    #[error("the tenant has no profile in common with the backup")]
     Unrelated,
-    /// A repair has not found all rows.
-    #[error("its catalog was repaired, and lacks profiles that the backup has")]
+    /// The catalog was repaired, and the repair did not find all rows that the copy has.
+    #[error("the tenant's catalog was repaired, and lacks profiles that the backup has")]
     LostRows,
 }
 
 impl CatalogStore {
-    /// Returns the state that a server would use, and the blocks that it would keep for an operator. Damage is repaired in memory only.
+    /// Returns the catalog state that a server would use, and the blocks that it would keep for an operator to inspect.
+    /// Damage is repaired in memory only.
     #[boxed]
     pub async fn read_repaired(
         &self,
@@ -42,7 +45,8 @@ impl CatalogStore {
             let Chain { mut state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
             let health = if damage.is_empty() { ChainHealth::Intact } else { ChainHealth::Damaged };
             let audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
-            // Commits since the chain was read would look like a loss.
+            // Use the audit only if the catalog has not changed since it was read. New commits would look like lost
+            // ones.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 self.apply_audit(&mut state, &audit, &damage, &CatalogState::default());
                 return Ok((state, audit.kept));
@@ -53,14 +57,16 @@ impl CatalogStore {
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
     }
 
-    /// Returns what [`write_copy`](Self::write_copy) has stored, or `None` if that is damaged. Version 0 means that nothing was stored.
+    /// Reads a catalog that [`write_copy`](Self::write_copy) has stored. Returns `None` if the copy is damaged, and a
+    /// state of version 0 if no copy exists.
     #[boxed]
     pub async fn read_copy(&self, tenant: &TenantId) -> Result<Option<CatalogState>, CatalogError> {
         let Chain { state, damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
         Ok(damage.is_empty().then_some(state))
     }
 
-    /// Says why `state` seems to have lost rows of an `earlier` copy by accident. `is_logged` says whether a log has rows of the tenant.
+    /// Checks whether `state` has accidentally lost rows that its `earlier` copy has, and returns the reason to suspect
+    /// that. `is_logged` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
     pub async fn find_break(
         &self,
@@ -68,16 +74,17 @@ impl CatalogStore {
         state: &CatalogState,
         earlier: &CatalogState,
         is_logged: &(dyn Fn(&str) -> bool + Sync),
-    ) -> Result<Option<CatalogBreak>, CatalogError> {
+    ) -> Result<Option<CatalogDiscontinuity>, CatalogError> {
         let found = state.break_from(earlier, is_logged);
-        if found == Some(CatalogBreak::Unrelated) && self.may_have_dropped_logs(tenant, state, earlier).await? {
+        if found == Some(CatalogDiscontinuity::Unrelated) && self.may_have_dropped_logs(tenant, state, earlier).await? {
             return Ok(None);
         }
         Ok(found)
     }
 
-    /// Whether the catalog may have dropped the logs of the `earlier` copy in the normal way, after all their rows expired or were deleted.
-    /// The commits that did so name such a log or its blocks. A catalog that was lost and began again has no such commit.
+    /// Whether the catalog may have dropped the logs of the `earlier` copy normally, after all their rows expired or
+    /// were deleted. In that case, a later commit names one of those logs or their blocks. A catalog that was lost and
+    /// recreated has no such commit.
     async fn may_have_dropped_logs(
         &self,
         tenant: &TenantId,
@@ -85,12 +92,12 @@ impl CatalogStore {
         earlier: &CatalogState,
     ) -> Result<bool, CatalogError> {
         for version in earlier.version + 1..=state.version {
-            let commit = match self.read_link(tenant, version).await? {
-                Link::Commit(stored) => stored.commit,
+            let commit = match self.read_chain_object(tenant, version).await? {
+                ChainObject::Commit(stored) => stored.commit,
                 // The old commits have been swept, so this cannot be checked. The version has risen normally, so assume that nothing was
                 // lost.
-                Link::Absent => return Ok(true),
-                Link::Seal(_) | Link::Unreadable(_) => return Ok(false),
+                ChainObject::Absent => return Ok(true),
+                ChainObject::Seal(_) | ChainObject::Unreadable(_) => return Ok(false),
             };
             let drops_known_log = commit.drop_logs.iter().any(|log| earlier.covered.contains_key(log));
             let removes_known_block = commit.remove.iter().any(|block| earlier.blocks.contains_key(block));
@@ -101,12 +108,14 @@ impl CatalogStore {
         Ok(false)
     }
 
-    /// Whether a server has written to the catalog. A copy has no commits.
+    /// Whether the catalog has any commit, which shows that a server has written to it. A backup copy consists of a
+    /// checkpoint only.
     pub async fn has_commits(&self, tenant: &TenantId) -> Result<bool, CatalogError> {
         Ok(!self.list_catalog(tenant).await?.commits.is_empty())
     }
 
-    /// Makes `state` the whole catalog. No server may use this storage, and the files of all blocks must be there.
+    /// Stores `state` as the tenant's only checkpoint. No server may be using this bucket, and the files of all blocks
+    /// must already be stored.
     #[boxed]
     pub async fn write_copy(&self, tenant: &TenantId, state: &CatalogState) -> Result<(), CatalogError> {
         self.inner.bucket.put(&keys::checkpoint(tenant, state.version), state.to_checkpoint().into()).await?;
@@ -117,7 +126,8 @@ impl CatalogStore {
 }
 
 impl CatalogState {
-    /// Returns the state without what only concerns its own storage: marks, and blocks that are not live.
+    /// Converts the state for a backup. Drops the parts that apply only to the original bucket: open marks, and blocks
+    /// that are not live.
     #[must_use]
     pub fn into_copy(self) -> Self {
         let covered = self.log_ends();
@@ -125,23 +135,26 @@ impl CatalogState {
         Self { format, version: version.max(1), blocks, covered, lost, ..Self::default() }
     }
 
-    /// Makes the block of a flush live in a copy, and moves the watermarks over it.
+    /// Adds the block of a flush to a backup copy of the catalog, and advances the watermarks to the end of its log
+    /// ranges.
     pub fn add_flush(&mut self, meta: &Arc<BlockMeta>) {
         self.insert(meta);
         self.covered.extend(meta.log_ranges.iter().map(|range| (range.log.clone(), range.to)));
     }
 
-    /// Replaces a block of a copy with what a delete has left of it.
+    /// Replaces a block in a backup copy of the catalog with `rest`, the block that remains after a delete. With
+    /// `None`, the block is only removed.
     pub fn replace_block(&mut self, block: Ulid, rest: Option<&Arc<BlockMeta>>) {
         self.blocks.remove(&block);
         rest.into_iter().for_each(|meta| self.insert(meta));
     }
 
-    /// Like [`CatalogStore::find_break`], but judges by the two states alone, and so also suspects a tenant whose old rows have all gone.
-    pub fn break_from(&self, earlier: &Self, is_logged: &dyn Fn(&str) -> bool) -> Option<CatalogBreak> {
+    /// Like [`CatalogStore::find_break`], but compares only the two states and reads no commits. It can therefore also
+    /// report a tenant whose old rows have all expired or been deleted.
+    pub fn break_from(&self, earlier: &Self, is_logged: &dyn Fn(&str) -> bool) -> Option<CatalogDiscontinuity> {
         let is_known = |log: &String| self.covered.contains_key(log) || is_logged(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
-            let rows = Rows::of(meta).without_blocks(self.blocks.values().map(Arc::as_ref));
+            let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));
             rows.ranges().any(|range| !is_logged(&range.log) || range.to <= self.watermark(&range.log))
         };
         let mut replaced = earlier.blocks.values().filter(|meta| !self.blocks.contains_key(&meta.ulid));
@@ -149,11 +162,12 @@ impl CatalogState {
         if earlier.blocks.is_empty() {
             None
         } else if self.version < earlier.version {
-            Some(CatalogBreak::Older)
+            Some(CatalogDiscontinuity::Older)
         } else if !has_expired && !earlier.covered.keys().any(is_known) {
-            Some(CatalogBreak::Unrelated)
+            Some(CatalogDiscontinuity::Unrelated)
         } else {
-            (self.version - earlier.version > COMMITS_MAX && replaced.any(is_missing)).then_some(CatalogBreak::LostRows)
+            (self.version - earlier.version > COMMITS_MAX && replaced.any(is_missing))
+                .then_some(CatalogDiscontinuity::LostRows)
         }
     }
 }

@@ -1,4 +1,5 @@
-//! The objects that the compactor writes for a delete, as far as repairs and backups read them (docs/design/deletes.md#format-version-1).
+//! The stored objects that record a delete. The compactor writes them, and repairs and backups read those defined here
+//! (docs/design/deletes.md#format-version-1).
 
 use std::collections::BTreeMap;
 
@@ -12,21 +13,22 @@ use crate::DeletePredicate;
 use crate::commit::check_format;
 use crate::ranges::is_part_of_a_flush;
 
-/// The format that this code writes and reads.
+/// The format version of the objects that record a delete.
 pub const FORMAT: u32 = 1;
-/// The name of the [`Request`].
+/// Name of the object that holds the [`Request`].
 pub const REQUEST: &str = "request.json";
-/// The name of the [`Fence`].
+/// Name of the object that holds the [`Fence`].
 pub const FENCE: &str = "fence.json";
-/// Exists once no live block holds rows that match the delete.
+/// Name of the object that is written once no live block contains rows that match the delete.
 pub const REWRITTEN: &str = "rewritten.json";
-/// Exists once no stored byte of these rows is left, apart from what it names.
+/// Name of the delete's receipt. It is written once the deleted rows are gone from all stored files, except for those
+/// that the receipt lists.
 pub const RECEIPT: &str = "receipt.json";
-/// Followed by `<block>.json`. One exists for each block that held matching rows.
+/// Prefix of the objects `removed-<block>.json`. There is one for each block that contained matching rows.
 pub const REMOVED: &str = "removed-";
-/// The name of the [`Undone`].
+/// Name of the object that holds the [`UndoRecord`].
 pub const UNDONE: &str = "undone.json";
-/// Followed by `<block>.json`. One exists for each block that had no rows left after the delete.
+/// Prefix of the objects `emptied-<block>.json`. There is one for each block that had no rows left after the delete.
 pub const EMPTIED: &str = "emptied-";
 
 /// Returns the folder that has one subfolder per delete of the tenant.
@@ -34,34 +36,34 @@ pub fn folder(tenant: &TenantId) -> String {
     format!("tenants/{tenant}/deletes/")
 }
 
-/// The accepted request.
+/// A request to delete profiles, as it is stored after it was accepted.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Request {
     format: u32,
     /// The id of the delete.
     pub id: Ulid,
-    /// When it was accepted, in Unix milliseconds.
+    /// When the request was accepted, in Unix milliseconds.
     pub at_ms: i64,
     /// The selector, as the client wrote it.
     pub selector: String,
-    /// The only profile type to delete, if there is one.
+    /// The profile type to delete. `None` means all profile types.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
-    /// The inclusive start, in Unix milliseconds.
+    /// Start of the time range to delete, inclusive, in Unix milliseconds.
     pub start_ms: i64,
-    /// The inclusive end, in Unix milliseconds.
+    /// End of the time range to delete, inclusive, in Unix milliseconds.
     pub end_ms: i64,
 }
 
 impl Request {
-    /// `selector` is the text from which the predicate was parsed.
+    /// Creates a request in the current format. `selector` is the text from which the predicate was parsed.
     pub fn new(id: Ulid, at_ms: i64, selector: String, predicate: &DeletePredicate) -> Self {
         let range = predicate.range;
         let profile_type = predicate.profile_type.clone();
         Self { format: FORMAT, id, at_ms, selector, profile_type, start_ms: range.start().0, end_ms: range.end().0 }
     }
 
-    /// The predicate for the rows to delete.
+    /// Parses the request into the predicate that selects the rows to delete.
     pub fn predicate(&self) -> Result<DeletePredicate, StatusError> {
         let start = TimestampMs(self.start_ms);
         let end = TimestampMs(self.end_ms);
@@ -69,53 +71,56 @@ impl Request {
     }
 }
 
-/// Separates older rows from later ones. Rows at or below the fence existed when the delete began.
+/// The position in each write-ahead log at which a delete began. The delete applies to the rows at or below the fence,
+/// and not to rows that were pushed later.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fence {
     format: u32,
-    /// When it was set, in Unix milliseconds.
+    /// When the fence was set, in Unix milliseconds.
     pub at_ms: i64,
     pub(crate) version: u64,
     pub(crate) logs: BTreeMap<String, u64>,
 }
 
 impl Fence {
-    /// `logs` has the last segment of each log that is in the blocks of the catalog's `version`.
+    /// Creates a fence. For each log, `logs` has the last segment that blocks cover in the catalog's `version`.
     pub fn new(at_ms: i64, version: u64, logs: BTreeMap<String, u64>) -> Self {
         Self { format: FORMAT, at_ms, version, logs }
     }
 
-    /// Whether a block with these log ranges may contain rows from before the fence. A block without ranges may.
-    pub fn holds(&self, ranges: &[LogRange]) -> bool {
-        // An older version may have merged blocks across the fence. Such a block counts as entirely before it, because every older row must
-        // be deleted.
+    /// Whether a block with these log ranges may contain rows from before the fence. This is assumed for a block
+    /// without log ranges.
+    pub fn includes_any_of(&self, ranges: &[LogRange]) -> bool {
+        // An older release may have merged blocks from both sides of the fence. Such a block counts as entirely before
+        // the fence, because every older row must be deleted.
         let starts_before = |range: &LogRange| self.logs.get(&range.log).is_some_and(|through| range.from < *through);
         ranges.is_empty() || ranges.iter().any(starts_before)
     }
 
     /// Whether a block with these log ranges contains only rows from before the fence.
-    pub fn holds_all(&self, ranges: &[LogRange]) -> bool {
+    pub fn includes_all_of(&self, ranges: &[LogRange]) -> bool {
         ranges.iter().all(|range| self.logs.get(&range.log).is_some_and(|through| range.to <= *through))
     }
 
-    /// Whether a match in this block is a row to delete. Blocks from both sides of the fence are merged only after the rewrite, so the
-    /// matches in such a result were pushed later.
+    /// Whether matching rows in this block must be deleted. Blocks from both sides of the fence are merged only after
+    /// the delete has rewritten them, so matching rows in such a merged block were pushed after the delete.
     pub fn applies_to(&self, meta: &BlockMeta) -> bool {
-        if meta.level == 0 { self.holds(&meta.log_ranges) } else { self.holds_all(&meta.log_ranges) }
+        if meta.level == 0 { self.includes_any_of(&meta.log_ranges) } else { self.includes_all_of(&meta.log_ranges) }
     }
 }
 
-/// Says that every row of a block is deleted. That is true whether or not the commit that removes the block succeeds.
+/// A stored record that a delete has removed every row of a block. The record is valid even if the commit that removes
+/// the block fails.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EmptiedBlock {
     format: u32,
-    /// The block in which all rows matched.
+    /// The id of the block whose rows all matched the delete.
     pub block: Ulid,
-    /// The id that the result would have had.
+    /// The id that the rewritten block would have had.
     pub result: Ulid,
-    /// The rows that the block held.
+    /// The ranges of write-ahead logs that the block covered.
     pub log_ranges: Vec<LogRange>,
-    /// The services whose rows of these ranges the block held.
+    /// The subset of the tenant's services that the block held.
     #[serde(default, skip_serializing_if = "Shard::is_whole")]
     pub shard: Shard,
 }
@@ -136,18 +141,18 @@ impl EmptiedBlock {
     }
 }
 
-/// Says that an operator has restored the rows of the delete from a backup.
+/// A stored record that an operator has undone a delete by restoring its rows from a backup.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Undone {
+pub struct UndoRecord {
     format: u32,
-    /// When the rows were back, in Unix milliseconds.
+    /// When the rows were restored, in Unix milliseconds.
     pub at_ms: i64,
-    /// The time of the snapshot from which they came.
+    /// The time of the snapshot from which the rows were restored, in Unix milliseconds.
     pub snapshot_at_ms: i64,
 }
 
-impl Undone {
-    /// Both times are in Unix milliseconds.
+impl UndoRecord {
+    /// Creates a record in the current format. Both times are in Unix milliseconds.
     pub fn new(at_ms: i64, snapshot_at_ms: i64) -> Self {
         Self { format: FORMAT, at_ms, snapshot_at_ms }
     }
@@ -165,11 +170,11 @@ pub fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, String> {
         format: u32,
     }
     if check_checksum(bytes) != Some(true) {
-        return Err("its checksum differs".to_owned());
+        return Err("the object is truncated or was modified: its checksum differs".to_owned());
     }
     let Format { format } = serde_json::from_slice(bytes).map_err(|error| error.to_string())?;
     if format != FORMAT {
-        return Err(format!("format is {format}, this binary reads {FORMAT}"));
+        return Err(format!("the object has format {format}, but this release reads only format {FORMAT}"));
     }
     serde_json::from_slice(bytes).map_err(|error| error.to_string())
 }

@@ -13,11 +13,12 @@ use flamelake_model::{TenantId, TimestampNs};
 use crate::audit::{Audit, GarbageReason, KeepReason};
 use crate::{CatalogError, CatalogStore};
 
-/// The ids of profiles.
+/// A set of profile ids.
 type Profiles = HashSet<[u8; 16]>;
 
 impl CatalogStore {
-    /// Moves each duplicate that `is_due` selects from the garbage to the kept blocks, unless all of its profiles are found elsewhere.
+    /// Verifies each duplicate block that `is_due` selects. If some of its profiles are not found in the other blocks,
+    /// the block is kept instead of being treated as garbage.
     pub(crate) async fn confirm_duplicates(
         &self,
         tenant: &TenantId,
@@ -32,7 +33,7 @@ impl CatalogStore {
             let reason = match Box::pin(self.is_held(tenant, &meta, &live_blocks)).await {
                 Ok(true) => continue,
                 Ok(false) => KeepReason::PartlyHeld,
-                Err(error) => KeepReason::NotComparable(CatalogError::unless_lasting(error)?),
+                Err(error) => KeepReason::NotComparable(CatalogError::message_if_permanent(error)?),
             };
             debug_assert_eq!(audit.garbage.get(&meta.ulid), Some(&GarbageReason::Duplicate));
             audit.garbage.remove(&meta.ulid);

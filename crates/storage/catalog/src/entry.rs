@@ -10,14 +10,15 @@ use flamelake_model::selector::{MatchOp, Matcher, Selector};
 
 use crate::ranges::is_part_of_a_flush;
 
-/// An entry lists the partitions of a block that is not a shard and has at most this many. So small tenants are planned without any further request.
+/// Maximum number of partitions that a catalog entry lists in full, unless the block is a shard. Queries of small
+/// tenants can thus be planned without reading `block.json`.
 const LISTED_PARTITIONS_MAX: usize = 16;
 
 /// Returns the catalog entry for a block: its metadata without the list of files, and without a long list of partitions. Metadata that is
 /// already in this form is returned unchanged.
-pub(crate) fn entry_of(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
+pub(crate) fn to_catalog_entry(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
     let partitions_max = match meta.shard.is_whole() {
-        // A repair tells the blocks of one flush apart by their services.
+        // Keep all partitions, because a repair can distinguish the blocks of one flush only by their services.
         true if is_part_of_a_flush(meta) => usize::MAX,
         true => LISTED_PARTITIONS_MAX,
         false => 0,
@@ -28,13 +29,14 @@ pub(crate) fn entry_of(meta: &Arc<BlockMeta>) -> Arc<BlockMeta> {
     Arc::new(meta.abridged(partitions_max))
 }
 
-/// The only services that a selector can match, with their shards. It holds `None` if the selector does not list them by name.
+/// The services to which a selector is restricted, each with its shard. The list is `None` if the selector does not
+/// name its services literally.
 #[derive(Debug)]
 pub struct NamedServices<'a>(Option<Vec<(&'a str, Shard)>>);
 
 impl<'a> NamedServices<'a> {
-    /// Finds a matcher such as `service_name="a"` or `service_name=~"a|b"`.
-    pub fn of(selector: &'a Selector) -> Self {
+    /// Extracts the service names from a matcher such as `service_name="a"` or `service_name=~"a|b"`.
+    pub fn from_selector(selector: &'a Selector) -> Self {
         let is_literal = |c: char| c.is_alphanumeric() || "|_-/:".contains(c);
         let names = |matcher: &'a Matcher| match matcher.op() {
             MatchOp::Equal => Some(vec![matcher.value()]),
@@ -43,10 +45,10 @@ impl<'a> NamedServices<'a> {
         };
         let on_service = selector.matchers().iter().filter(|matcher| matcher.name() == label_name::SERVICE_NAME);
         let fewest = on_service.filter_map(names).min_by_key(Vec::len);
-        Self(fewest.map(|names| names.into_iter().map(|name| (name, Shard::of_service(name))).collect()))
+        Self(fewest.map(|names| names.into_iter().map(|name| (name, Shard::for_service(name))).collect()))
     }
 
-    /// Whether one of the services can be in the block, judged by its shard and its summary.
+    /// Whether the block may contain one of the services, according to its shard and its Bloom filter.
     pub fn may_be_in(&self, meta: &BlockMeta) -> bool {
         let may_hold = |(name, shard): &(&str, Shard)| {
             meta.shard.contains(*shard)

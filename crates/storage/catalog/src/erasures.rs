@@ -1,6 +1,7 @@
-//! Finds the blocks that hold rows of deletes (promise P10; docs/design/deletes.md#a-delete-is-final).
+//! Finds the blocks that contain deleted rows (promise P10; docs/design/deletes.md#a-delete-is-final).
 //!
-//! It compares the rows of a block with the stored requests. So the answer depends neither on the catalog nor on how the block came to be.
+//! The rows of a block are compared with the stored delete requests. The result therefore depends neither on the
+//! catalog nor on how the block was created.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -12,33 +13,33 @@ use flamelake_object_storage::StorageError;
 use futures::future::{join_all, try_join_all};
 
 use crate::delete_objects::{self, EMPTIED, EmptiedBlock, FENCE, Fence, REMOVED, REQUEST, REWRITTEN, Request, decode};
-use crate::ranges::Rows;
+use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, DeletePredicate};
 
 /// Maximum number of objects or blocks that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// A delete that has a fence.
+/// A delete whose [`Fence`] has been stored, so that it is known which rows it applies to.
 #[derive(Debug)]
 pub(crate) struct FencedDelete {
     id: Ulid,
     predicate: DeletePredicate,
     pub(crate) fence: Fence,
-    /// Whether it has rewritten all blocks, so that its rows must never be shown again.
+    /// Whether the delete has rewritten all blocks. From then on, its rows must never become visible again.
     is_final: bool,
 }
 
-/// The deletes of a tenant, and what they mean for the blocks that were [checked](CatalogStore::find_deleted_rows).
+/// The stored deletes of a tenant, and their effect on the blocks that were [checked](CatalogStore::find_deleted_rows).
 #[derive(Debug, Default)]
-pub(crate) struct Erasures {
+pub(crate) struct StoredDeletes {
     pub(crate) deletes: Vec<FencedDelete>,
-    /// The rows of blocks that deletes have emptied. No block needs to hold them.
-    pub(crate) emptied: Rows,
-    /// For each log, when a block with its rows was last emptied, in Unix milliseconds.
+    /// The rows of blocks that deletes have emptied completely. These rows do not count as lost.
+    pub(crate) emptied: RowSet,
+    /// For each log, the last time that a delete emptied a block with rows from that log, in Unix milliseconds.
     pub(crate) emptied_at_ms: BTreeMap<String, i64>,
     /// Whether the record of an emptied block is damaged, so that `emptied` lacks its rows.
-    pub(crate) lacks_emptied: bool,
-    /// The blocks with rows of a final delete, each with the id of that delete.
+    pub(crate) is_emptied_incomplete: bool,
+    /// The blocks that contain rows of a finished delete, each with the id of that delete.
     pub(crate) deleted: BTreeMap<Ulid, Ulid>,
     /// For each checked block, the number of deletes that still have to rewrite it.
     pub(crate) pending: BTreeMap<Ulid, usize>,
@@ -46,13 +47,13 @@ pub(crate) struct Erasures {
     pub(crate) unreadable: BTreeMap<Ulid, String>,
 }
 
-impl Erasures {
-    /// Returns a log whose watermark is below the rows of a block that a delete has emptied. That proves that commits were lost. No other
-    /// evidence exists in this case, because an emptied block leaves no block behind.
+impl StoredDeletes {
+    /// Returns a log whose watermark is below the rows of a block that a delete has emptied, which proves that commits
+    /// were lost. This is the only evidence in that case, because an emptied block is not replaced by another block.
     pub(crate) fn uncovered_log(&self, state: &CatalogState) -> Option<String> {
         let is_behind = self.deletes.iter().any(|delete| delete.fence.version > state.version);
         let uncovered = self.emptied.ranges().find(|range| match state.watermark(&range.log) {
-            // A healthy catalog drops the watermarks of logs that are gone.
+            // A missing watermark alone proves nothing, because a healthy catalog drops the watermarks of deleted logs.
             0 => is_behind,
             watermark => watermark < range.to,
         });
@@ -61,12 +62,13 @@ impl Erasures {
 }
 
 impl CatalogStore {
-    pub(crate) async fn read_erasures(&self, tenant: &TenantId) -> Result<Erasures, CatalogError> {
+    /// Reads the stored deletes of a tenant.
+    pub(crate) async fn read_stored_deletes(&self, tenant: &TenantId) -> Result<StoredDeletes, CatalogError> {
         let folder = delete_objects::folder(tenant);
         let entries = self.inner.bucket.list(&folder).await?;
         let paths = entries.iter().filter_map(|entry| entry.key.strip_prefix(&folder)?.split_once('/'));
         let objects: BTreeSet<(Ulid, &str)> = paths.filter_map(|(id, name)| Some((id.parse().ok()?, name))).collect();
-        let mut erasures = Erasures::default();
+        let mut erasures = StoredDeletes::default();
         let mut fenced = Vec::new();
         let mut emptied = Vec::new();
         for &(id, name) in &objects {
@@ -85,9 +87,9 @@ impl CatalogStore {
         }
         for some in emptied.chunks(CONCURRENT_READS) {
             let read = try_join_all(some.iter().map(|key| self.read_object(key, EmptiedBlock::parse))).await?;
-            erasures.lacks_emptied |= read.iter().any(Option::is_none);
+            erasures.is_emptied_incomplete |= read.iter().any(Option::is_none);
             for block in read.iter().flatten() {
-                erasures.emptied.add(Rows::new(block.shard, &block.log_ranges));
+                erasures.emptied.add(RowSet::new(block.shard, &block.log_ranges));
                 for range in &block.log_ranges {
                     let at_ms = erasures.emptied_at_ms.entry(range.log.clone()).or_default();
                     *at_ms = (*at_ms).max(block.result.timestamp_ms() as i64);
@@ -104,8 +106,8 @@ impl CatalogStore {
         Ok(predicate.zip(fence).map(|(predicate, fence)| FencedDelete { id, predicate, fence, is_final }))
     }
 
-    /// Returns `None` if the object is gone or damaged. A repair must not depend on one small object, and `removed-<block>.json` still
-    /// names the blocks that were rewritten.
+    /// Reads and parses one object of a delete. Returns `None` if the object is missing or damaged. A repair must not
+    /// depend on one small object, and `removed-<block>.json` still names the blocks that were rewritten.
     async fn read_object<T>(
         &self,
         key: &str,
@@ -113,8 +115,9 @@ impl CatalogStore {
     ) -> Result<Option<T>, CatalogError> {
         match self.inner.bucket.get(key).await {
             Ok(bytes) => {
-                let report =
-                    |reason: &String| tracing::error!(key, reason, "an object of a delete is damaged and left out");
+                let report = |reason: &String| {
+                    tracing::error!(key, reason, "a stored record of a delete request is damaged and is ignored")
+                };
                 Ok(parse(&bytes).inspect_err(report).ok())
             }
             Err(StorageError::NotFound { .. }) => Ok(None),
@@ -122,11 +125,12 @@ impl CatalogStore {
         }
     }
 
-    /// Checks the blocks that `erasures` does not know yet. Only those that a delete may match by their metadata are read.
+    /// Checks which blocks contain deleted rows, and records the result in `erasures`. A block is read only if it has
+    /// not been checked yet and a delete may match it according to its metadata.
     pub(crate) async fn find_deleted_rows(
         &self,
         tenant: &TenantId,
-        erasures: &mut Erasures,
+        erasures: &mut StoredDeletes,
         mut blocks: Vec<Arc<BlockMeta>>,
     ) -> Result<(), CatalogError> {
         blocks.retain(|meta| !erasures.deleted.contains_key(&meta.ulid) && !erasures.pending.contains_key(&meta.ulid));
@@ -138,7 +142,9 @@ impl CatalogStore {
                         Some(delete) => drop(erasures.deleted.insert(meta.ulid, delete.id)),
                         None => drop(erasures.pending.insert(meta.ulid, deletes.len())),
                     },
-                    Err(error) => drop(erasures.unreadable.insert(meta.ulid, CatalogError::unless_lasting(error)?)),
+                    Err(error) => {
+                        drop(erasures.unreadable.insert(meta.ulid, CatalogError::message_if_permanent(error)?))
+                    }
                 }
             }
         }

@@ -10,23 +10,23 @@ use flamelake_object_storage::StorageError;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum CatalogError {
     /// An object in the chain is invalid. The next load repairs the chain.
-    #[error("catalog object {key} is broken: {reason}")]
+    #[error("catalog object {key} is invalid: {reason}")]
     Broken {
         /// Key of the object.
         key: String,
-        /// What is wrong.
+        /// What is wrong with the object.
         reason: String,
     },
     /// A newer version of Flamelake wrote the object.
-    #[error("catalog object {key} is of a later version: {reason}: upgrade this binary")]
+    #[error("catalog object {key} was written by a newer release ({reason}): upgrade Flamelake")]
     Newer {
         /// Key of the object.
         key: String,
-        /// The format that this binary can read.
+        /// A description of the formats that this release can read.
         reason: String,
     },
-    /// Other writers kept committing first.
-    #[error("catalog of tenant {tenant} changed {attempts} times during a commit: try again")]
+    /// Every attempt failed because other writers changed the catalog at the same time.
+    #[error("the catalog of tenant {tenant} was changed by other writers during all {attempts} attempts: try again")]
     Contention {
         /// The tenant that owns the catalog.
         tenant: TenantId,
@@ -34,13 +34,14 @@ pub enum CatalogError {
         attempts: u32,
     },
     /// A request to the object store failed. A commit may or may not have been stored, and it is safe to repeat it.
-    #[error("object store of the catalog")]
+    #[error("cannot access the catalog in the object store")]
     Storage(#[source] Arc<StorageError>),
 }
 
 impl CatalogError {
-    /// Returns the text of a permanent error, which means that the block is damaged or missing. A transient error is returned as `Err`.
-    pub(crate) fn unless_lasting(error: ReadError) -> Result<String, Self> {
+    /// Sorts out errors from reading a block. Returns the message of a permanent error, which means that the block is
+    /// damaged or missing. A transient error is returned as `Err`.
+    pub(crate) fn message_if_permanent(error: ReadError) -> Result<String, Self> {
         match error {
             ReadError::Storage { source, .. } if !matches!(source, StorageError::NotFound { .. }) => Err(source.into()),
             error => Ok(error.to_string()),

@@ -4,19 +4,20 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 
 use crate::CatalogState;
 
-/// What the allocator adds to an allocation, on average.
+/// The average overhead of one heap allocation, in bytes.
 const ALLOCATION_BYTES: usize = 8;
-/// One entry of a B-tree with small keys and values, whose nodes are about half full.
+/// Estimated size of one entry in a B-tree with small keys and values, whose nodes are about half full.
 const MAP_ENTRY_BYTES: usize = 64;
-/// The state itself, the first nodes of its maps, and its entry in the cache.
+/// Estimated size of an empty state, including the first nodes of its maps and its entry in the cache.
 const STATE_BYTES: usize = 1024;
 
-/// Returns the bytes of a state.
+/// Estimates the memory of a catalog state in bytes.
 pub(crate) fn state_bytes(state: &CatalogState) -> usize {
     bytes_without_blocks(state) + state.blocks.values().map(|meta| block_bytes(meta)).sum::<usize>()
 }
 
-/// Returns the bytes of `state`, given those of an `earlier` state. It visits only the services of blocks that were added or removed.
+/// Estimates the memory of `state` from the estimate for an `earlier` state. This is faster than [`state_bytes`],
+/// because it measures only the blocks that were added or removed.
 pub(crate) fn state_bytes_after(state: &CatalogState, earlier: &CatalogState, earlier_bytes: usize) -> usize {
     let only_in = |one: &CatalogState, other: &CatalogState| {
         let blocks = one.blocks.values().filter(|meta| !other.blocks.contains_key(&meta.ulid));
@@ -25,7 +26,7 @@ pub(crate) fn state_bytes_after(state: &CatalogState, earlier: &CatalogState, ea
     (earlier_bytes + only_in(state, earlier)).saturating_sub(only_in(earlier, state))
 }
 
-/// Returns the bytes that a string has allocated.
+/// Estimates the heap memory of a string in bytes.
 pub(crate) fn text_bytes(text: &str) -> usize {
     text.len() + ALLOCATION_BYTES
 }
@@ -43,7 +44,7 @@ fn block_bytes(meta: &BlockMeta) -> usize {
         text_bytes(&partition.service_name) + texts(&partition.profile_types) + texts(&partition.native_build_ids)
     });
     let files = list_bytes(&meta.files, |file| text_bytes(&file.name) + text_bytes(&file.crc32c));
-    // The shards of a window share their ranges.
+    // All shards of a time window share one list of log ranges, so each shard is charged only its share.
     let ranges = ranges_bytes(&meta.log_ranges) >> meta.shard.bits();
     let origin = text_bytes(&meta.tenant) + ranges + list_bytes(&meta.sources, |_| 0);
     let summary = meta.summary.as_ref().map_or(0, |summary| text_bytes(&summary.digest) + summary.filter.bytes());
@@ -60,7 +61,8 @@ fn ranges_bytes(ranges: &[LogRange]) -> usize {
     size_of_val(ranges) + ranges.iter().map(|range| text_bytes(&range.log)).sum::<usize>()
 }
 
-/// Counts the capacity, because the lists of a parsed block have room for up to four times their items.
+/// Estimates the heap memory of a vector and its items. It counts the capacity, because a parsed vector can have room
+/// for up to four times its items.
 fn list_bytes<T>(list: &Vec<T>, allocated: impl Fn(&T) -> usize) -> usize {
     list.capacity() * size_of::<T>() + list.iter().map(allocated).sum::<usize>()
 }

@@ -1,6 +1,7 @@
-//! Measures grace periods: how long this and earlier processes have seen a block in a condition (docs/design/catalog.md#grace-periods).
+//! Measures grace periods: how long a block has been observed in a condition such as "expired", by this and earlier
+//! processes (docs/design/catalog.md#grace-periods).
 //!
-//! Only the monotonic clock counts, and every failure errs towards a longer wait.
+//! Only the monotonic clock is used, and any failure can only make the wait longer.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::Duration;
@@ -15,19 +16,20 @@ use tracing::warn;
 use crate::commit::{FORMAT, check_format};
 use crate::{CatalogError, CatalogStore, keys};
 
-/// A restart loses at most this share of a grace period.
+/// Progress is saved at least this number of times per grace period, so a restart loses at most `1 / SAVES_PER_PERIOD`
+/// of the period.
 const SAVES_PER_PERIOD: u32 = 8;
 
 /// The condition that a block must stay in throughout its grace period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum GraceCondition {
-    /// Live, and past the retention.
+    /// The block is live, and older than the retention.
     Expired,
-    /// Live, and old enough to be replaced by hourly sums.
+    /// The block is live, and old enough to be replaced by hourly sums.
     Summable,
-    /// An uploaded file that is past the retention.
+    /// The item is not a block but an uploaded file, and is older than the retention.
     ExpiredUpload,
-    /// Stored, but not live.
+    /// The block's files are stored, but the block is not live.
     Unlisted,
 }
 
@@ -43,12 +45,12 @@ impl GraceCondition {
     }
 }
 
-/// How far one block is into its grace period.
+/// The progress of one block through its grace period.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct GraceProgress {
     waited_ms: u64,
-    /// A flag that the caller set when it first saw the block in the condition. The compactor sets it for a block that was already long
-    /// overdue.
+    /// Whether the block entered the condition unexpectedly. The compactor sets this for a block that was already long
+    /// past its retention when it was first observed.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_sudden: bool,
 }
@@ -60,16 +62,16 @@ impl GraceProgress {
     }
 }
 
-/// This process's observations, for the tenants that it cleans up.
-pub(crate) type Countdowns = HashMap<(TenantId, GraceCondition), Countdown>;
+/// The running grace periods of the tenants that this process cleans up, by tenant and condition.
+pub(crate) type GraceTimers = HashMap<(TenantId, GraceCondition), GraceTimer>;
 
-/// The waiting blocks of one tenant. Times are monotonic.
+/// The grace periods of one tenant's blocks in one condition. All times are from the monotonic clock.
 #[derive(Clone, Debug)]
-pub(crate) struct Countdown {
+pub(crate) struct GraceTimer {
     blocks: BTreeMap<Ulid, GraceProgress>,
     began_at: Duration,
     seen_at: Duration,
-    /// When these blocks were last saved. `None` if the stored object has a different set of blocks.
+    /// When the progress was last saved. `None` if the stored object lists a different set of blocks.
     saved_at: Option<Duration>,
 }
 
@@ -80,10 +82,11 @@ struct StoredWaits {
 }
 
 impl CatalogStore {
-    /// Records that exactly the blocks in `seen` are in the condition now, and returns how long each has been in it. Any other block starts
-    /// from zero the next time. For a newly seen block, its value in `seen` becomes [`GraceProgress::is_sudden`].
+    /// Records that exactly the blocks in `seen` are in the condition now, and returns how long each block has been in
+    /// it. The grace period of any other block is reset. For a newly seen block, its value in `seen` becomes
+    /// [`GraceProgress::is_sudden`].
     #[boxed]
-    pub async fn observe(
+    pub async fn observe_condition(
         &self,
         tenant: &TenantId,
         condition: GraceCondition,
@@ -103,7 +106,11 @@ impl CatalogStore {
                 Ok(()) => countdown.saved_at = Some(now),
                 // Only warn, because cleanup must continue on a full disk.
                 Err(error) => {
-                    warn!(key, error = &error as &dyn std::error::Error, "the progress of grace periods was not stored")
+                    warn!(
+                        key,
+                        error = &error as &dyn std::error::Error,
+                        "cannot save the progress of grace periods; a restart would delay the deletion of blocks"
+                    )
                 }
             }
         }
@@ -112,7 +119,8 @@ impl CatalogStore {
         Ok(waits)
     }
 
-    /// Returns the blocks that have reached a retention by ageing, and not because it was lowered or the clock has jumped.
+    /// Returns the blocks that are in a grace period because they aged normally, and not because the retention was
+    /// lowered or the clock jumped.
     #[boxed]
     pub async fn list_expiring_blocks(&self, tenant: &TenantId) -> Result<BTreeSet<Ulid>, CatalogError> {
         let mut blocks = BTreeSet::new();
@@ -123,14 +131,16 @@ impl CatalogStore {
         Ok(blocks)
     }
 
-    /// Whether the condition must be observed again soon: a block is waiting in it, or the stored progress is outdated.
+    /// Whether the caller should observe the condition again soon, because a block is in its grace period or the stored
+    /// progress is outdated.
     pub fn is_observing(&self, tenant: &TenantId, condition: GraceCondition) -> bool {
         let countdowns = self.inner.countdowns.lock();
         let countdown = countdowns.get(&(tenant.clone(), condition));
         countdown.is_some_and(|countdown| !countdown.blocks.is_empty() || countdown.saved_at.is_none())
     }
 
-    /// Call this when another process takes over the tenant's cleanup. The time until this process resumes must not count as observed.
+    /// Stops measuring the tenant's grace periods. Call this when another process takes over the tenant's cleanup, so
+    /// that the time until this process resumes does not count as observed.
     pub fn stop_observing(&self, tenant: &TenantId) {
         let mut countdowns = self.inner.countdowns.lock();
         for condition in
@@ -140,7 +150,7 @@ impl CatalogStore {
         }
     }
 
-    async fn read_countdown(&self, key: &str) -> Result<Countdown, CatalogError> {
+    async fn read_countdown(&self, key: &str) -> Result<GraceTimer, CatalogError> {
         let parse = |bytes: &[u8]| {
             check_format(bytes).ok()?;
             serde_json::from_slice::<StoredWaits>(bytes).ok().map(|stored| stored.blocks)
@@ -152,7 +162,7 @@ impl CatalogStore {
         };
         let now = self.inner.clock.monotonic();
         let saved_at = blocks.is_some().then_some(now);
-        Ok(Countdown { blocks: blocks.unwrap_or_default(), began_at: now, seen_at: now, saved_at })
+        Ok(GraceTimer { blocks: blocks.unwrap_or_default(), began_at: now, seen_at: now, saved_at })
     }
 
     async fn save_countdown(&self, key: &str, blocks: &BTreeMap<Ulid, GraceProgress>) -> Result<(), StorageError> {
@@ -164,7 +174,7 @@ impl CatalogStore {
     }
 }
 
-impl Countdown {
+impl GraceTimer {
     fn advance(&mut self, seen: BTreeMap<Ulid, bool>, now: Duration) {
         if !self.blocks.keys().eq(seen.keys()) {
             self.saved_at = None;
@@ -178,7 +188,8 @@ impl Countdown {
         self.seen_at = now;
     }
 
-    /// A process saves more often soon after its start, so that even a server that restarts every hour makes progress.
+    /// Whether the progress should be saved now. It is saved more often soon after the start, so that even a server
+    /// that restarts every hour makes progress.
     fn is_save_due(&self, now: Duration, period: Duration) -> bool {
         let Some(saved_at) = self.saved_at else { return true };
         let every = (period / SAVES_PER_PERIOD).min(now.saturating_sub(self.began_at) / 2);

@@ -14,11 +14,12 @@ use crate::{CatalogError, CatalogState, CatalogStore, keys};
 /// Maximum number of `block.json` files that are read concurrently.
 const CONCURRENT_READS: usize = 16;
 
-/// The size of each file, by block and name.
+/// The block files that exist in the bucket, with their sizes, by block id and file name.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Inventory {
     files: BTreeMap<Ulid, BTreeMap<String, u64>>,
-    /// Blocks that became live during the listing. They are complete, whichever of their files it shows.
+    /// Blocks that became live during the listing. They count as complete, even if the listing missed some of their
+    /// files.
     fresh: BTreeSet<Ulid>,
 }
 
@@ -27,7 +28,7 @@ pub(crate) struct Inventory {
 pub(crate) enum StoredMeta {
     Read(Arc<BlockMeta>),
     Absent,
-    /// The file exists but cannot be used, for this reason.
+    /// The file exists but cannot be used. The string gives the reason.
     Unreadable(String),
 }
 
@@ -41,8 +42,8 @@ impl StoredMeta {
 }
 
 impl Inventory {
-    /// The tables of blocks that this process has written.
-    pub(crate) fn of(blocks: &[Arc<BlockMeta>]) -> Self {
+    /// Builds an inventory from the metadata of blocks that this process has written, without listing the bucket.
+    pub(crate) fn from_blocks(blocks: &[Arc<BlockMeta>]) -> Self {
         let files = |meta: &BlockMeta| meta.files.iter().map(|file| (file.name.clone(), file.bytes)).collect();
         Self { files: blocks.iter().map(|meta| (meta.ulid, files(meta))).collect(), ..Self::default() }
     }
@@ -60,10 +61,10 @@ impl Inventory {
         self.files.get(&block).map_or(0, |files| files.values().sum())
     }
 
-    /// Corrects a listing that was taken between two states. It may have missed files of the blocks that became live meanwhile, and
-    /// may show files that another sweeper has destroyed.
+    /// Corrects a listing that was taken between the states `before` and `after`. The listing may have missed files of
+    /// blocks that became live meanwhile, and may show files that another sweeper has deleted.
     pub(crate) fn catch_up(&mut self, before: &CatalogState, after: &CatalogState) {
-        self.files.retain(|block, _| after.lists(*block) || !before.removed.contains_key(block));
+        self.files.retain(|block, _| after.lists_block(*block) || !before.removed.contains_key(block));
         for meta in after.blocks.values().filter(|meta| !before.blocks.contains_key(&meta.ulid)) {
             self.files.entry(meta.ulid).or_default();
             self.fresh.insert(meta.ulid);
@@ -74,7 +75,7 @@ impl Inventory {
     /// may have started with it.
     pub(crate) fn is_complete(&self, meta: &BlockMeta) -> bool {
         let is_listed = |files: &BTreeMap<String, u64>| {
-            // An abridged entry names no files, but has the sum of their sizes.
+            // An abridged catalog entry does not list the files, so compare their total size instead.
             let tables = files.iter().filter(|(name, _)| name.ends_with(".parquet"));
             let has_all_bytes = !meta.files.is_empty() || tables.map(|(_, bytes)| bytes).sum::<u64>() >= meta.bytes;
             let has_file = |file: &FileMeta| files.get(&file.name) == Some(&file.bytes);
@@ -91,7 +92,7 @@ impl CatalogStore {
         Ok(self.take_inventory(tenant).await?.blocks().collect())
     }
 
-    /// Returns the blocks of `state` of which this storage lacks a file.
+    /// Returns the live blocks of `state` that have a missing or truncated file in this bucket.
     pub async fn incomplete_blocks(
         &self,
         tenant: &TenantId,
@@ -101,6 +102,7 @@ impl CatalogStore {
         Ok(state.blocks.values().filter(|meta| !inventory.is_complete(meta)).map(|meta| meta.ulid).collect())
     }
 
+    /// Lists all block files of a tenant.
     pub(crate) async fn take_inventory(&self, tenant: &TenantId) -> Result<Inventory, CatalogError> {
         let folder = keys::blocks_folder(tenant);
         let mut inventory = Inventory::default();
@@ -116,6 +118,7 @@ impl CatalogStore {
         Ok(inventory)
     }
 
+    /// Reads the `block.json` files of several blocks concurrently.
     pub(crate) async fn read_metas(
         &self,
         tenant: &TenantId,
@@ -133,7 +136,10 @@ impl CatalogStore {
         };
         Ok(match BlockMeta::from_json(&bytes) {
             Ok(meta) if meta.ulid == block && meta.tenant == tenant.as_str() => StoredMeta::Read(Arc::new(meta)),
-            Ok(meta) => StoredMeta::Unreadable(format!("it describes block {} of tenant {:?}", meta.ulid, meta.tenant)),
+            Ok(meta) => StoredMeta::Unreadable(format!(
+                "the metadata belongs to block {} of tenant {:?}",
+                meta.ulid, meta.tenant
+            )),
             Err(error) => StoredMeta::Unreadable(error.to_string()),
         })
     }

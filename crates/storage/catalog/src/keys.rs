@@ -13,7 +13,7 @@ pub(crate) fn segment(log: &str, seq: u64) -> String {
     format!("{LOGS}{log}/{seq:020}")
 }
 
-/// Whether the key is that of a segment or a file of a log. The first segment in a bucket is always empty.
+/// Whether an object below `log/` may contain rows. The first segment of a log in a bucket is always empty.
 pub(crate) fn may_hold_rows(key: &str) -> bool {
     key.split('/').nth(3).is_some_and(|name| name.parse() != Ok(1_u64))
 }
@@ -46,7 +46,7 @@ pub(crate) struct CatalogListing {
 }
 
 impl CatalogListing {
-    pub(crate) fn of(tenant: &TenantId, entries: Vec<ObjectEntry>) -> Self {
+    pub(crate) fn from_entries(tenant: &TenantId, entries: Vec<ObjectEntry>) -> Self {
         let folder = catalog_folder(tenant);
         let mut listed = Self::default();
         for entry in entries {

@@ -59,7 +59,7 @@ mod fuzz;
 pub use audit::KeepReason;
 pub use commit::{Commit, FORMAT_MAX, FORMAT_SHARDS, RemovalReason, StoredCommit};
 pub use config::CatalogConfig;
-pub use copy::CatalogBreak;
+pub use copy::CatalogDiscontinuity;
 pub use entry::NamedServices;
 pub use error::CatalogError;
 pub use flamelake_block::meta::{BlockMeta, LogRange, Ulid};

@@ -9,12 +9,12 @@ use flamelake_runtime::clock::Moment;
 use futures::future::{BoxFuture, join_all};
 
 use crate::cache::ConfirmedState;
-use crate::chain::{CommitIds, FETCH_AHEAD, Link};
+use crate::chain::{ChainObject, CommitIds, PREFETCH_COMMITS};
 use crate::repair::RepairContext;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
-/// How long a process relies on its state without a listing. A missing next version does not show that the catalog was lost; only a listing
-/// does.
+/// How often a cached state is checked against a listing of the bucket. Requesting the next version cannot reveal that
+/// the whole catalog was lost; only a listing can.
 const LIST_EVERY: Duration = Duration::from_secs(60);
 
 /// Maximum number of attempts to load a chain that changes each time it is listed.
@@ -23,10 +23,11 @@ const LOAD_ATTEMPTS_MAX: u32 = 16;
 /// Whether a load compares its state with a listing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ListingPolicy {
-    /// Only if the last listing is older than [`LIST_EVERY`].
+    /// List only if the last listing is older than [`LIST_EVERY`].
     IfDue,
+    /// Always list.
     Now,
-    /// Only if the cached state cannot be continued.
+    /// List only if the cached state cannot be updated from the following commits.
     IfNeeded,
 }
 
@@ -44,8 +45,8 @@ impl CatalogStore {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::Now).await?.state)
     }
 
-    /// Like [`load`](Self::load), but continues a cached state without the periodic listing, and so does not notice a lost catalog. It is
-    /// for polling, where the listings would cause most of the cost.
+    /// Like [`load`](Self::load), but updates a cached state without the periodic listing, and so does not detect a
+    /// lost catalog. Use it for polling, where listings would cause most of the cost.
     #[boxed]
     pub async fn load_unlisted(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         Ok(self.load_confirmed(tenant, &mut CommitIds::new(), ListingPolicy::IfNeeded).await?.state)
@@ -55,15 +56,16 @@ impl CatalogStore {
     #[boxed]
     pub async fn load_checked(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let state = self.load_unlisted(tenant).await?;
-        let is_stored = match self.read_link(tenant, state.version).await? {
-            Link::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
-            Link::Absent => self.inner.bucket.head(&keys::checkpoint(tenant, state.version)).await?.is_some(),
-            Link::Seal(_) | Link::Unreadable(_) => false,
+        let is_stored = match self.read_chain_object(tenant, state.version).await? {
+            ChainObject::Commit(commit) => state.id.is_none_or(|id| id == commit.id),
+            ChainObject::Absent => self.inner.bucket.head(&keys::checkpoint(tenant, state.version)).await?.is_some(),
+            ChainObject::Seal(_) | ChainObject::Unreadable(_) => false,
         };
         if is_stored { Ok(state) } else { self.load_listed(tenant).await }
     }
 
-    /// Returns a boxed future, so that its code is not compiled again into each caller.
+    /// Loads the newest state, updates the cache, and adds the ids of the commits that it reads to `commit_ids`. The
+    /// future is boxed, so that its code is not compiled again into each caller.
     pub(crate) fn load_confirmed<'a>(
         &'a self,
         tenant: &'a TenantId,
@@ -75,14 +77,14 @@ impl CatalogStore {
             let started = clock.monotonic();
             let cached = self.cache_for(tenant).get(tenant);
             let caught_up = match cached {
-                Some(known) if listing == ListingPolicy::IfNeeded && known.unstored.is_none() => {
+                Some(known) if listing == ListingPolicy::IfNeeded && known.store_error.is_none() => {
                     self.catch_up(tenant, known, commit_ids).await?
                 }
                 Some(known) if listing == ListingPolicy::Now || self.is_listing_due(&known) => {
                     self.catch_up_and_compare(tenant, known, commit_ids).await?
                 }
                 // This state was repaired only in memory, so the bucket has no commits with which to confirm it.
-                Some(known) if known.unstored.is_some() => Some(known),
+                Some(known) if known.store_error.is_some() => Some(known),
                 Some(known) => self.catch_up(tenant, known, commit_ids).await?,
                 None => None,
             };
@@ -90,7 +92,7 @@ impl CatalogStore {
                 Some(confirmed) => confirmed,
                 None => self.load_from_checkpoint(tenant, commit_ids, &mut RepairContext::default()).await?,
             };
-            self.inner.upgrade.note_stored(confirmed.state.format);
+            self.inner.upgrade.record_stored_format(confirmed.state.format);
             self.cache_for(tenant).put(tenant, confirmed.clone());
 
             self.inner.metrics.load_seconds.observe(clock.monotonic().saturating_sub(started).as_secs_f64());
@@ -100,20 +102,21 @@ impl CatalogStore {
 
     fn is_listing_due(&self, known: &ConfirmedState) -> bool {
         // After a repair that could not be stored, list more often, because each listing tries to store it again.
-        let every = if known.unstored.is_some() { LIST_EVERY / 12 } else { LIST_EVERY };
+        let every = if known.store_error.is_some() { LIST_EVERY / 12 } else { LIST_EVERY };
         known.listed_at.elapsed(&self.inner.clock) >= every
     }
 
-    /// Catches up and lists the catalog concurrently, so that the listing adds no round trip. Returns `None` if the two disagree about the
-    /// last version.
+    /// Updates a cached state and lists the catalog concurrently, so that the listing adds no round trip. Returns
+    /// `None` if the listing and the updated state disagree about the last version.
     async fn catch_up_and_compare(
         &self,
         tenant: &TenantId,
         known: ConfirmedState,
         commit_ids: &mut CommitIds,
     ) -> Result<Option<ConfirmedState>, CatalogError> {
-        // Only a load from scratch compares an absent catalog with the blocks, or stores a repair.
-        if known.state.version == 0 || known.unstored.is_some() {
+        // Fall back to a full load, because only a full load compares a missing catalog with the blocks, or stores a
+        // repair.
+        if known.state.version == 0 || known.store_error.is_some() {
             return Ok(None);
         }
         let known_version = known.state.version;
@@ -121,11 +124,11 @@ impl CatalogStore {
         let known_id = known.state.id;
         let (listed, stored, read) = futures::try_join!(
             self.list_catalog(tenant),
-            self.read_link(tenant, known_version),
+            self.read_chain_object(tenant, known_version),
             self.catch_up(tenant, known, commit_ids)
         )?;
-        // The version was lost, and another commit has taken its number.
-        if matches!(stored, Link::Commit(commit) if known_id.is_some_and(|id| id != commit.id)) {
+        // The cached version was lost from the bucket, and another commit has reused its number.
+        if matches!(stored, ChainObject::Commit(commit) if known_id.is_some_and(|id| id != commit.id)) {
             return Ok(None);
         }
         let last = listed.last_version();
@@ -151,25 +154,27 @@ impl CatalogStore {
             let requested_at = Moment::now(&self.inner.clock);
             let version = known.state.version;
             // Usually the next version does not exist. If it does, more are likely, so the number of parallel requests doubles.
-            let links = join_all((1..=ahead).map(|next| self.read_link(tenant, version.saturating_add(next)))).await;
+            let links =
+                join_all((1..=ahead).map(|next| self.read_chain_object(tenant, version.saturating_add(next)))).await;
             // Check this after the requests, because the process may have been suspended while they ran.
             if self.is_stale(known.at) {
                 return Ok(None);
             }
             for link in links {
                 match link? {
-                    Link::Absent => return Ok(Some(ConfirmedState { at: requested_at, ..known })),
-                    Link::Commit(commit) if Arc::make_mut(&mut known.state).apply(&commit).is_ok() => {
+                    ChainObject::Absent => return Ok(Some(ConfirmedState { at: requested_at, ..known })),
+                    ChainObject::Commit(commit) if Arc::make_mut(&mut known.state).apply(&commit).is_ok() => {
                         commit_ids.push(commit.id)
                     }
-                    Link::Commit(_) | Link::Seal(_) | Link::Unreadable(_) => return Ok(None),
+                    ChainObject::Commit(_) | ChainObject::Seal(_) | ChainObject::Unreadable(_) => return Ok(None),
                 }
             }
-            ahead = (2 * ahead).min(FETCH_AHEAD);
+            ahead = (2 * ahead).min(PREFETCH_COMMITS);
         }
     }
 
-    /// Whether half of `catalog.delete-delay` has passed since `at`.
+    /// Whether a confirmation from the time `at` is too old to rely on, because half of `catalog.delete-delay` has
+    /// passed.
     pub(crate) fn is_stale(&self, at: Moment) -> bool {
         let kept = self.inner.config.delete_delay;
         // With a delay of 0, every read would be stale before it ends.
@@ -184,12 +189,13 @@ impl CatalogStore {
         commit_ids: &mut CommitIds,
         repairing: &mut RepairContext,
     ) -> Result<ConfirmedState, CatalogError> {
-        // Read this before the listing, so that the listing must contain this version unless it was lost.
+        // Read the last seen state before listing the catalog. The listing must then contain its version, unless that
+        // version was lost.
         repairing.known = self.cache_for(tenant).last_seen(tenant);
         let mut has_read_twice = false;
         for _ in 0..LOAD_ATTEMPTS_MAX {
             let mut chain = self.read_chain(tenant, commit_ids).await?;
-            self.note_losses(tenant, &mut chain, repairing).await?;
+            self.detect_lost_commits(tenant, &mut chain, repairing).await?;
             // A listing is not a snapshot, and a sweeper may be running. Real damage is still there on a second read.
             if !chain.damage.is_empty() && !std::mem::replace(&mut has_read_twice, true) {
                 continue;

@@ -28,13 +28,14 @@ impl CatalogStore {
             let state = match state {
                 Ok(state) => state,
                 Err(error) => {
-                    tracing::debug!(%tenant, error = &error as &dyn std::error::Error, "catalog is not read ahead");
+                    tracing::debug!(%tenant, error = &error as &dyn std::error::Error, "cannot load the tenant's catalog; its blocks are not preloaded");
                     continue;
                 }
             };
             let wanted = state.blocks.iter().filter(|(block, _)| is_wanted(**block));
             newest.extend(wanted.map(|(block, meta)| (Reverse(meta.max_time_ns), tenant.clone(), *block)));
-            // Sorting after each tenant would take too long with many tenants.
+            // Truncate only when the list has doubled, because sorting after each tenant would be too slow with many
+            // tenants.
             if newest.len() / 2 > blocks_max {
                 newest.sort_unstable();
                 newest.truncate(blocks_max);

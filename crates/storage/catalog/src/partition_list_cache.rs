@@ -1,4 +1,5 @@
-//! The partitions of a block in a compact form, and their cache. A service that is in many blocks is stored once.
+//! Compact lists of the partitions of blocks, and a cache for these lists. A service that occurs in many blocks is
+//! stored only once.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -12,18 +13,19 @@ use crate::footprint::text_bytes;
 
 /// Partition lists may use `1 / CACHE_SHARE` of `catalog.cache-bytes-max`.
 const CACHE_SHARE: usize = 4;
-/// What a map and an allocation add to a partition list or a service.
+/// Estimated overhead of one cached partition list or service: its map entry and its allocation.
 const OVERHEAD_BYTES: usize = 128;
-/// A full cache is emptied at most this often. Evicting single partition lists would leave none for a query that needs more than fit.
+/// Minimum time between two clearings of a full cache. The cache is cleared as a whole, because with LRU eviction a
+/// query that needs more lists than fit would get no cache hits.
 const FULL_FOR: Duration = Duration::from_secs(15 * 60);
 
 /// The partitions of a block.
 pub type PartitionList = Arc<[ListedPartition]>;
 
-/// What planning needs to know of one partition.
+/// The metadata of one partition that is needed to plan a query.
 #[derive(Clone, Debug)]
 pub struct ListedPartition {
-    /// Equal services of cached partition lists share one allocation.
+    /// The partition's service. Cached lists share one allocation for equal services.
     pub service: Arc<Service>,
     /// Time of the earliest profile, in nanoseconds.
     pub min_time_ns: i64,
@@ -69,7 +71,8 @@ impl PartitionListCache {
         self.partition_lists.get(&(tenant.clone(), block)).cloned()
     }
 
-    /// Returns the partition list of these partitions, and keeps it if there is room. `now` is a time on the monotonic clock.
+    /// Converts a block's partitions to a compact list, and caches the list if there is room. `now` is a time on the
+    /// monotonic clock.
     pub(crate) fn add(
         &mut self,
         tenant: &TenantId,

@@ -1,4 +1,4 @@
-//! Reads the partitions of blocks whose entries have only a summary (docs/design/shards.md#queries).
+//! Reads the list of partitions for a block whose catalog entry has only a summary (docs/design/shards.md#queries).
 
 use std::sync::Arc;
 

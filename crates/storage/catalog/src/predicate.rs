@@ -1,7 +1,7 @@
 //! Decides which rows a delete matches, and finds them in a block.
 
 use flamelake_block::meta::{BlockMeta, LABELS_OF_ALL_SUMS, Ulid};
-use flamelake_block::reader::{BlockReader, Needs, ReadError};
+use flamelake_block::reader::{BlockReader, ReadError, ReadRequirements};
 use flamelake_model::selector::Selector;
 use flamelake_model::{
     HOUR_MS, Labels, ProfileType, StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, empty_profile, hourly,
@@ -14,10 +14,10 @@ use crate::{CatalogStore, NamedServices};
 /// Decides whether a row is to be deleted.
 #[derive(Clone, Debug)]
 pub struct DeletePredicate {
-    /// Selects the series.
+    /// The label selector of the series to delete from.
     pub selector: Selector,
     pub(crate) profile_type: Option<String>,
-    /// Selects the rows of these series.
+    /// The time range of the rows to delete.
     pub range: TimeRange,
 }
 
@@ -32,13 +32,15 @@ impl DeletePredicate {
         if let Some(profile_type) = profile_type {
             ProfileType::parse(profile_type).map_err(|error| StatusError::invalid_argument(error.to_string()))?;
         }
-        let range = TimeRange::new(start, end)
-            .map_err(|_| StatusError::invalid_argument(format!("start {start} lies after end {end}")))?;
+        let range = TimeRange::new(start, end).map_err(|_| {
+            StatusError::invalid_argument(format!("the start of the time range ({start}) is after its end ({end})"))
+        })?;
         Ok(Self { selector: Selector::parse(selector)?, profile_type: profile_type.map(str::to_owned), range })
     }
 
-    /// Returns the times at which the rows of a series are deleted. An hourly sum goes only if all of its profiles are known to match.
-    pub fn range_of(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
+    /// Returns the time range in which the rows of a series are deleted, or `None` if the series is not affected. An
+    /// hourly sum is deleted only if all of its profiles are known to match.
+    pub fn deleted_range(&self, block: &BlockMeta, labels: &Labels) -> Option<TimeRange> {
         let range = self.lost_labels(block, labels)?.is_empty().then_some(self.range)?;
         if hourly::is_hourly(labels) { self.whole_hours() } else { Some(range) }
     }
@@ -51,8 +53,8 @@ impl DeletePredicate {
         TimeRange::new(TimestampMs(start), TimestampMs(end)).ok()
     }
 
-    /// Returns `None` if the selector or the type rejects a series. Otherwise returns the labels of the selector that the series has lost
-    /// in an hourly sum. If the list is empty, the series matches.
+    /// Returns the labels in the selector that a series may have lost when it became an hourly sum. An empty list means
+    /// that the series matches. Returns `None` if the selector or the profile type rejects the series.
     pub fn lost_labels(&self, block: &BlockMeta, labels: &Labels) -> Option<Vec<&str>> {
         // Empty profiles have the labels of their process too, so a delete must find them.
         let labels = empty_profile::unmark(labels);
@@ -68,8 +70,9 @@ impl DeletePredicate {
         self.profile_type.as_deref().is_none_or(is_type).then_some(lost)
     }
 
-    /// Returns the part of the delete that removes rows whether or not they have become hourly sums, if it has such a part.
-    pub fn certain_in_sums(&self) -> Option<Self> {
+    /// Returns the part of the delete that also applies to hourly sums: the whole hours of its range. Returns `None` if
+    /// there are no whole hours, or if the selector uses a label that hourly sums may drop.
+    pub fn restricted_to_hourly_sums(&self) -> Option<Self> {
         let is_kept = self.selector.matchers().iter().all(|matcher| LABELS_OF_ALL_SUMS.contains(&matcher.name()));
         Some(Self { range: self.whole_hours().filter(|_| is_kept)?, ..self.clone() })
     }
@@ -79,7 +82,7 @@ impl DeletePredicate {
     pub fn may_match(&self, meta: &BlockMeta) -> bool {
         if meta.summary.is_some() {
             return self.range.overlaps(TimestampNs(meta.min_time_ns), TimestampNs(meta.max_time_ns))
-                && NamedServices::of(&self.selector).may_be_in(meta);
+                && NamedServices::from_selector(&self.selector).may_be_in(meta);
         }
         meta.partitions.iter().any(|part| {
             self.range.overlaps(TimestampNs(part.min_time_ns), TimestampNs(part.max_time_ns))
@@ -89,7 +92,7 @@ impl DeletePredicate {
 }
 
 impl CatalogStore {
-    /// Returns for each predicate whether it matches a row of the block. It reads series and profiles, but no samples.
+    /// Returns, for each predicate, whether it matches any row of the block. Reads series and profiles, but no samples.
     pub fn find_matches<'a>(
         &'a self,
         tenant: &'a TenantId,
@@ -99,7 +102,7 @@ impl CatalogStore {
         Box::pin(async move {
             let mut reader = BlockReader::open(self.inner.bucket.clone(), tenant, block).await?;
             let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
-            let needs = Needs { profiles: true, ..Needs::default() };
+            let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
             let mut found = vec![false; predicates.len()];
             for run in reader.runs_to_read_ahead(&parts, needs)? {
                 let _ahead = reader.read_ahead(run, needs).await?;
@@ -107,11 +110,11 @@ impl CatalogStore {
                     let entries = reader.series(part).await?;
                     for (predicate, found) in predicates.iter().zip(&mut found) {
                         let mut series: Vec<u32> = (0..entries.len() as u32).collect();
-                        // All matching series of a block have the same range.
+                        // All matching series of a block have the same time range to delete, so one variable is enough.
                         let mut range = predicate.range;
                         series.retain(|at| {
                             predicate
-                                .range_of(reader.meta(), &entries[*at as usize].labels)
+                                .deleted_range(reader.meta(), &entries[*at as usize].labels)
                                 .inspect(|own| range = *own)
                                 .is_some()
                         });

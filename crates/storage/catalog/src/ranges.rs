@@ -6,22 +6,24 @@ use flamelake_block::meta::{BlockMeta, LogRange};
 use flamelake_block::shard::Shard;
 use flamelake_block::writer::PARTITIONS_MAX;
 
-/// Whether the block is one of several blocks of a single flush, other than the last. Such a block is never merged. It starts with
-/// `PARTITIONS_MAX` partitions, but a delete can remove some, hence the lower threshold.
+/// Whether the block comes from a flush that wrote several blocks, and is not the last of them. Such a block is never
+/// merged. It is written with `PARTITIONS_MAX` partitions, but the threshold is lower because a delete can remove some
+/// partitions.
 pub fn is_part_of_a_flush(meta: &BlockMeta) -> bool {
     meta.level == 0 && meta.partition_count() > PARTITIONS_MAX / 2
 }
 
-/// A set of rows: for some shards, the ranges of logs whose rows of that shard belong to it.
+/// A set of rows, described by pairs of a shard and ranges of write-ahead logs. A row belongs to the set if its service
+/// is in the shard and it is in one of the ranges.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Rows(Vec<(Shard, Vec<LogRange>)>);
+pub(crate) struct RowSet(Vec<(Shard, Vec<LogRange>)>);
 
-impl Rows {
+impl RowSet {
     pub(crate) fn new(shard: Shard, ranges: &[LogRange]) -> Self {
         Self(if ranges.is_empty() { Vec::new() } else { vec![(shard, ranges.to_vec())] })
     }
 
-    pub(crate) fn of(meta: &BlockMeta) -> Self {
+    pub(crate) fn from_block(meta: &BlockMeta) -> Self {
         Self::new(meta.shard, &meta.log_ranges)
     }
 
@@ -29,7 +31,7 @@ impl Rows {
         self.0.is_empty()
     }
 
-    /// The ranges that have rows of any shard.
+    /// Returns the log ranges of all shards in the set.
     pub(crate) fn ranges(&self) -> impl Iterator<Item = &LogRange> {
         self.0.iter().flat_map(|(_, ranges)| ranges)
     }
@@ -38,10 +40,12 @@ impl Rows {
         self.0.extend(other.0);
     }
 
+    /// Returns the rows that are not in `other`.
     pub(crate) fn without(self, other: &Self) -> Self {
         other.0.iter().fold(self, |rest, (shard, ranges)| rest.without_shard(*shard, ranges))
     }
 
+    /// Returns the rows that are in none of the blocks.
     pub(crate) fn without_blocks<'a>(self, blocks: impl IntoIterator<Item = &'a BlockMeta>) -> Self {
         blocks.into_iter().fold(self, |rest, meta| rest.without_shard(meta.shard, &meta.log_ranges))
     }
@@ -66,14 +70,15 @@ pub(crate) fn any_overlap(a: &[LogRange], b: &[LogRange]) -> bool {
     a.iter().any(|a| b.iter().any(|b| a.overlaps(b)))
 }
 
-/// Whether the two blocks claim some of the same rows.
+/// Whether the shards and log ranges of two blocks overlap, so that the blocks may contain the same rows.
 pub(crate) fn share_rows(a: &BlockMeta, b: &BlockMeta) -> bool {
     a.shard.overlaps(b.shard) && any_overlap(&a.log_ranges, &b.log_ranges)
 }
 
-/// Returns the positions of all pairs of blocks that [share rows](share_rows). A pair can occur more than once. Each shard is compared
-/// only with itself and the larger ones that contain it, because all shards of a window have the same ranges.
-pub(crate) fn sharing_rows(blocks: &[&BlockMeta]) -> Vec<(usize, usize)> {
+/// Returns the indexes of all pairs of blocks that [share rows](share_rows). A pair can occur more than once. Blocks
+/// are compared only within a shard and with the larger shards that contain it, because all shards of a time window
+/// have the same log ranges.
+pub(crate) fn overlapping_block_pairs(blocks: &[&BlockMeta]) -> Vec<(usize, usize)> {
     let mut by_shard: BTreeMap<Shard, Vec<usize>> = BTreeMap::new();
     for (at, meta) in blocks.iter().enumerate() {
         by_shard.entry(meta.shard).or_default().push(at);
@@ -98,8 +103,8 @@ pub(crate) fn subtract<'a>(ranges: &[LogRange], holes: impl IntoIterator<Item = 
     rest
 }
 
-/// Returns all pairs of owners whose ranges overlap. A pair can occur more than once. After sorting, the scan is nearly linear, because few
-/// blocks overlap.
+/// Takes log ranges with the index of their block, and returns all pairs of blocks whose ranges overlap. A pair can
+/// occur more than once. After sorting, the scan is nearly linear, because few blocks overlap.
 fn overlapping<'a>(ranges: impl Iterator<Item = (usize, &'a LogRange)>) -> Vec<(usize, usize)> {
     let mut sorted: Vec<(usize, &LogRange)> = ranges.collect();
     sorted.sort_by_key(|(_, range)| (&range.log, range.from));

@@ -21,30 +21,33 @@ use crate::audit::{Audit, ChainHealth, KeepReason};
 use crate::cache::ConfirmedState;
 use crate::chain::{Chain, CommitIds, Damage};
 use crate::commit::Seal;
-use crate::ranges::Rows;
+use crate::ranges::RowSet;
 use crate::{CatalogError, CatalogState, CatalogStore, keys};
 
 /// The blocks that a repair made live, and the state after it.
 pub(crate) type RepairOutcome = (Vec<Ulid>, Arc<CatalogState>);
 
-/// A block that has waited this long for its commit is adopted. Adopting is always safe; waiting only avoids needless commits.
+/// How long a writer has to commit an uploaded block before another process adopts the block. Adopting earlier would be
+/// safe too, but would cause needless commits.
 const COMMIT_WITHIN: Duration = Duration::from_secs(10 * 60);
 
-/// A repair adds a random number below this to its version.
+/// Upper bound of the random offset that is added to the version of a repaired catalog.
 const VERSION_SPREAD: u128 = 1 << 20;
 
 /// The inputs of a repair that do not come from the catalog's objects, and its result.
 #[derive(Debug, Default)]
 pub(crate) struct RepairContext {
-    /// The state that this process had before. Only its version and watermarks are reliable, because the cache may have evicted the rest.
+    /// The last state that this process saw before the repair. Only its version and watermarks are reliable, because
+    /// the cache may have evicted the rest.
     pub(crate) known: Option<Arc<CatalogState>>,
-    /// Why the caller knows that commits were lost, although the chain is readable. A repair by any process clears it.
+    /// The caller's evidence that commits were lost although the chain is readable. It is cleared once any process has
+    /// repaired the catalog.
     pub(crate) evidence: Option<String>,
     /// Blocks that this process has made live.
     pub(crate) adopted: Vec<Ulid>,
 }
 
-/// What is wrong with a catalog and its blocks.
+/// The result of verifying a catalog against the stored blocks.
 #[derive(Clone, Debug)]
 pub struct Verification {
     /// The state as far as it can be read from the catalog's objects.
@@ -55,12 +58,12 @@ pub struct Verification {
     pub adoptable: Vec<Ulid>,
     /// Live blocks with missing files.
     pub incomplete: Vec<Ulid>,
-    /// Blocks that are neither live nor garbage.
+    /// Blocks that are neither live nor safe to delete, each with the reason.
     pub kept: BTreeMap<Ulid, KeepReason>,
 }
 
 impl CatalogStore {
-    /// Compares the catalog with the blocks. Unlike a load, it writes nothing.
+    /// Compares the catalog with the stored blocks. Unlike a load, this never repairs or writes anything.
     #[boxed]
     pub async fn verify(&self, tenant: &TenantId) -> Result<Verification, CatalogError> {
         let Chain { state, mut damage, .. } = self.read_chain(tenant, &mut CommitIds::new()).await?;
@@ -68,7 +71,8 @@ impl CatalogStore {
         let mut audit = self.audit(tenant, &state, self.take_inventory(tenant).await?, health).await?;
         self.confirm_duplicates(tenant, &mut audit, |_| true).await?;
         if let Some(proof) = self.proof_of_loss(&state, &audit).filter(|_| damage.is_empty()) {
-            // Commits and merges since the chain was read would look like a loss.
+            // Report the loss only if the catalog has not changed since it was read. New commits and merges would look
+            // like lost ones.
             if self.list_catalog(tenant).await?.last_version() == state.version {
                 damage.note(keys::catalog_folder(tenant), proof);
             }
@@ -80,20 +84,21 @@ impl CatalogStore {
     /// Returns the complete blocks that `state` does not list and whose rows are in no live block. Either their flush has not committed
     /// yet, or their commit was lost. Takes a single request if no block is unlisted.
     #[boxed]
-    pub async fn uncommitted(
+    pub async fn uncommitted_blocks(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<Vec<Arc<BlockMeta>>, CatalogError> {
         let folders = self.inner.bucket.list_folders(&keys::blocks_folder(tenant)).await?;
-        if folders.iter().filter_map(|name| Ulid::from_string(name).ok()).all(|block| state.lists(block)) {
+        if folders.iter().filter_map(|name| Ulid::from_string(name).ok()).all(|block| state.lists_block(block)) {
             return Ok(Vec::new());
         }
         let audit = self.audit(tenant, state, self.take_inventory(tenant).await?, ChainHealth::Behind).await?;
-        Ok(audit.adoptable.into_iter().filter(|meta| !state.lists(meta.ulid)).collect())
+        Ok(audit.adoptable.into_iter().filter(|meta| !state.lists_block(meta.ulid)).collect())
     }
 
-    /// Repairs a catalog that the caller knows to have lost commits. Returns the blocks that became live, and the new state.
+    /// Repairs a catalog that has lost commits. `evidence` describes how the caller detected the loss. Returns the
+    /// blocks that became live, and the new state.
     #[boxed]
     pub async fn repair(&self, tenant: &TenantId, evidence: String) -> Result<RepairOutcome, CatalogError> {
         self.repair_if_damaged(tenant, Some(evidence)).await
@@ -110,13 +115,13 @@ impl CatalogStore {
             let mut repairing = RepairContext { evidence, ..RepairContext::default() };
             let confirmed = self.load_from_checkpoint(tenant, &mut CommitIds::new(), &mut repairing).await?;
             self.cache_for(tenant).put(tenant, confirmed.clone());
-            confirmed.unstored.map_or(Ok((repairing.adopted, confirmed.state)), Err)
+            confirmed.store_error.map_or(Ok((repairing.adopted, confirmed.state)), Err)
         })
     }
 
-    /// Records damage that the catalog's own objects do not show: a chain that ends below a known version, or is absent although blocks
-    /// exist.
-    pub(crate) async fn note_losses(
+    /// Records damage that the catalog's own objects do not show: the chain ends below a version that this process has
+    /// seen, or the catalog is missing although blocks exist.
+    pub(crate) async fn detect_lost_commits(
         &self,
         tenant: &TenantId,
         chain: &mut Chain,
@@ -129,7 +134,10 @@ impl CatalogStore {
             return Ok(());
         }
         if state.version < known {
-            let reason = format!("it ends at version {}, and this process has read version {known}", state.version);
+            let reason = format!(
+                "the catalog ends at version {}, but this process has already read version {known}",
+                state.version
+            );
             chain.damage.note(folder, reason);
         } else if state.version == 0 {
             let audit = self.audit(tenant, state, self.take_inventory(tenant).await?, ChainHealth::Intact).await?;
@@ -147,23 +155,25 @@ impl CatalogStore {
         // Without a catalog, any block is evidence of a loss, except for the first flush of a new tenant.
         let is_old = audit.inventory.blocks().any(|block| self.is_commit_overdue(block, Duration::ZERO));
         let is_damaged = audit.proof_of_loss(state).is_some() || (is_old && audit.changes_state());
-        is_damaged.then(|| format!("it is absent, and {} blocks exist", audit.inventory.blocks().count()))
+        is_damaged
+            .then(|| format!("the catalog is missing, although {} blocks exist", audit.inventory.blocks().count()))
     }
 
     /// Whether the block's commit should have arrived by now, judged by the time in its id or by how long it was seen unlisted.
     pub(crate) fn is_commit_overdue(&self, block: Ulid, seen_for: Duration) -> bool {
         let within = COMMIT_WITHIN.min(self.inner.config.orphan_grace);
-        seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.ms_before(within))
+        seen_for >= within || i64::try_from(block.timestamp_ms()).is_ok_and(|ms| ms <= self.unix_ms_ago(within))
     }
 
-    /// Whether the time in the block's id is so near that its writer may still be at work.
+    /// Whether the timestamp in the block's id is so recent that its writer may still be about to commit it.
     pub(crate) fn is_recent(&self, block: Ulid) -> bool {
         let apart = Duration::from_millis(block.timestamp_ms().abs_diff(self.now_ms().unsigned_abs()));
         apart < COMMIT_WITHIN.min(self.inner.config.orphan_grace)
     }
 
-    /// Seals the chain and stores the repaired state. Returns `None` if the caller should read the catalog again, whichever process stored
-    /// its repair first. `Some` is a result that could not be stored, and is only good for queries.
+    /// Seals the damaged chain and stores the repaired state. Returns `None` if the caller should read the catalog
+    /// again, because this or another process has stored a repair. Returns `Some` with the repaired state if it could
+    /// not be stored; only queries may use that state.
     pub(crate) async fn repair_chain(
         &self,
         tenant: &TenantId,
@@ -178,7 +188,8 @@ impl CatalogStore {
             Some(_) => Ok(PutOutcome::Created),
             None => self.inner.bucket.put_if_absent(&keys::commit(tenant, next), own_seal.to_bytes().into()).await,
         };
-        // If this process was suspended, it may have put its seal under a version that was already deleted.
+        // Start over if another process has taken this version. Also start over after a long suspension, because the
+        // seal may then have reused a version that was already deleted.
         if matches!(sealed, Ok(PutOutcome::AlreadyExists)) || self.is_stale(listed_at) {
             return Ok(None);
         }
@@ -208,26 +219,27 @@ impl CatalogStore {
         repairing.adopted.extend(audit.adoptable.iter().map(|meta| meta.ulid));
         let Err(error) = stored else { return Ok(None) };
         warn!(%tenant, error = &error as &dyn std::error::Error, "the repaired catalog could not be stored");
-        // Whichever repair is stored later must have a higher version than this one.
+        // Reset the version, so that any repair that is stored later has a higher version than this in-memory state.
         state.version = (next - 1).max(known.version);
-        Ok(Some(ConfirmedState { unstored: Some(error.into()), ..ConfirmedState::listed(state, listed_at) }))
+        Ok(Some(ConfirmedState { store_error: Some(error.into()), ..ConfirmedState::listed(state, listed_at) }))
     }
 
-    /// Chooses the version of a repair. It is partly random, because an earlier repair may have been lost too, and a process that still has
-    /// that result must not take it for this one.
+    /// Chooses the version number of a repaired catalog. It is partly random, because an earlier repair may have been
+    /// lost too. A process that has cached that repair must not confuse it with the new one.
     fn fresh_version_above(&self, version: u64) -> u64 {
         let now_us = u64::try_from(self.inner.clock.unix_nanos() / 1000).unwrap_or(0);
         let offset = (self.inner.clock.random() % VERSION_SPREAD) as u64;
         now_us.max(version.saturating_add(1)).saturating_add(offset)
     }
 
-    /// Changes `state` as the audit says: adopts and drops blocks, raises the watermarks, and records the rows that are lost. `known` is
-    /// the state that this process had before.
+    /// Applies the result of an audit to `state`: adopts and drops blocks, raises the watermarks, and records the rows
+    /// that are lost. `known` is the last state that this process saw before.
     pub(crate) fn apply_audit(&self, state: &mut CatalogState, audit: &Audit, damage: &Damage, known: &CatalogState) {
-        // The commit that raised the format may be lost.
+        // Restore the format, because the commit that upgraded it may be among the lost commits.
         state.raise_format(audit.adoptable.iter().map(|meta| meta.version).fold(known.format, u32::max));
         for block in &audit.displaced {
-            // Do not add it to `removed`. As an unlisted block, it is destroyed only with proof.
+            // Do not add the block to `removed`. As an unlisted block, it is deleted only after an audit has proved
+            // that it is not needed.
             state.blocks.remove(block);
         }
         for meta in &audit.adoptable {
@@ -245,17 +257,17 @@ impl CatalogStore {
             *covered = (*to).max(*covered);
         }
         if damage.base_lost {
-            // Without the start of the chain, lost rows cannot be told apart from expired ones.
+            // Without the start of the chain, lost rows cannot be distinguished from expired rows.
             state.lost.clear();
         } else {
             // Rows that a watermark has just passed are lost, unless a block holds them or a delete has removed them.
             let skipped = before.into_iter().map(|(log, from)| LogRange::new(&log, from, state.watermark(&log)));
             let whole: Vec<LogRange> =
                 skipped.filter(|range| range.from < range.to).chain(state.lost.clone()).collect();
-            let mut lost = Rows::new(Shard::WHOLE, &whole);
+            let mut lost = RowSet::new(Shard::WHOLE, &whole);
             lost.add(audit.left_out.clone());
             let lost = lost.without_blocks(state.blocks.values().map(Arc::as_ref)).without(&audit.erased);
-            // Several shards can lack the same range.
+            // Remove duplicates, because the same log range can be missing from several shards.
             let mut seen = HashSet::new();
             state.lost = lost.ranges().filter(|range| seen.insert(*range)).cloned().collect();
         }
@@ -263,10 +275,11 @@ impl CatalogStore {
         state.unexplained.retain(|block| stored.contains(block) && !state.blocks.contains_key(block));
         if !damage.is_empty() {
             // Lost commits may have opened or closed marks.
-            state.marks = [self.mark_of_any_log()].into();
+            state.marks = [self.new_mark_for_all_logs()].into();
             state.unexplained.extend(audit.blocks_without_meta());
-            // A lost commit may have raised the floor. Capping it at the newest block limits the effect of a wrong clock.
-            let floor_ms = u64::try_from(self.ms_before(self.inner.config.orphan_grace)).unwrap_or(0);
+            // A lost commit may have raised the floor, so raise it again. Capping the floor at the newest block limits
+            // the effect of a wrong clock.
+            let floor_ms = u64::try_from(self.unix_ms_ago(self.inner.config.orphan_grace)).unwrap_or(0);
             let newest = stored.last().copied().unwrap_or(Ulid::nil());
             state.floor = state.floor.max(Ulid::from_parts(floor_ms, 0).min(newest));
         }
@@ -274,7 +287,7 @@ impl CatalogStore {
 
     pub(crate) fn report_adoption(&self, tenant: &TenantId, block: Ulid) {
         self.inner.metrics.rescued_blocks.inc();
-        warn!(%tenant, %block, "an unlisted block is made live: no live block holds its rows");
+        warn!(%tenant, %block, "adding a stored block to the catalog, because its rows are in no live block");
     }
 
     fn report_repair(&self, tenant: &TenantId, state: &CatalogState, audit: &Audit, damage: &Damage) {
@@ -284,10 +297,10 @@ impl CatalogStore {
         }
         audit.adoptable.iter().for_each(|meta| self.report_adoption(tenant, meta.ulid));
         for block in &audit.displaced {
-            warn!(%tenant, %block, "a block is no longer live: other blocks or a delete have replaced it");
+            warn!(%tenant, %block, "the repair removed a block from the catalog, because other blocks or a delete have replaced it");
         }
         for LogRange { log, from, to, .. } in &state.lost {
-            error!(%tenant, log, from, to, "no block is left that holds these rows of a log");
+            error!(%tenant, log, from, to, "profiles are lost: no block contains these segments of the write-ahead log");
         }
     }
 }

@@ -9,15 +9,16 @@ use std::sync::Arc;
 
 use flamelake_block::meta::{BlockMeta, Ulid};
 
-use crate::erasures::Erasures;
-use crate::ranges::{Rows, is_part_of_a_flush, sharing_rows};
+use crate::erasures::StoredDeletes;
+use crate::ranges::{RowSet, is_part_of_a_flush, overlapping_block_pairs};
 
 /// A block that is compared with the others.
 #[derive(Clone, Debug)]
 pub(crate) struct Candidate {
     pub(crate) meta: Arc<BlockMeta>,
     pub(crate) is_live: bool,
-    /// False for a block that must not be selected, for example because files are missing. Its rivals are still determined.
+    /// Whether the block may be selected. This is false if, for example, files are missing. The blocks that overlap it
+    /// are determined either way.
     pub(crate) is_eligible: bool,
 }
 
@@ -25,7 +26,7 @@ pub(crate) struct Candidate {
 /// refer to `candidates`.
 #[derive(Debug)]
 pub(crate) struct Selection<'a> {
-    erasures: &'a Erasures,
+    erasures: &'a StoredDeletes,
     pub(crate) candidates: Vec<Candidate>,
     rivals: Vec<BTreeSet<usize>>,
     choices: Vec<Choice>,
@@ -41,8 +42,9 @@ enum Choice {
 }
 
 impl<'a> Selection<'a> {
-    /// With `trusts_live`, live blocks are never rivals of each other, because an undamaged chain has already ruled that out.
-    pub(crate) fn new(candidates: Vec<Candidate>, erasures: &'a Erasures, trusts_live: bool) -> Self {
+    /// Selects among the candidates. With `trusts_live`, live blocks are assumed not to overlap each other, because an
+    /// undamaged chain guarantees that.
+    pub(crate) fn new(candidates: Vec<Candidate>, erasures: &'a StoredDeletes, trusts_live: bool) -> Self {
         let rivals = find_rivals(&candidates, trusts_live);
         let mut selection = Self { choices: vec![Choice::Open; candidates.len()], candidates, rivals, erasures };
         for at in 0..selection.candidates.len() {
@@ -66,22 +68,24 @@ impl<'a> Selection<'a> {
         self.choices[at] == Choice::Erased
     }
 
-    /// Returns the candidates that hold some of the same rows.
+    /// Returns the indexes of the candidates that share rows with the candidate `at`.
     pub(crate) fn rivals(&self, at: usize) -> impl Iterator<Item = usize> + '_ {
         self.rivals[at].iter().copied()
     }
 
     /// Returns the rows of a candidate that no selected block holds.
-    pub(crate) fn rows_left_out(&self, at: usize) -> Rows {
+    pub(crate) fn rows_left_out(&self, at: usize) -> RowSet {
         self.rows_not_held_by(at, &[Choice::Selected])
     }
 
-    /// Returns the rows of a candidate that are still needed, and that no rival with one of the given choices holds.
-    fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> Rows {
+    /// Returns the rows of a candidate that no delete has emptied, and that are in no overlapping candidate whose state
+    /// is one of `choices`.
+    fn rows_not_held_by(&self, at: usize, choices: &[Choice]) -> RowSet {
         let rivals = self.rivals(at).filter(|rival| choices.contains(&self.choices[*rival]));
         let meta = &self.candidates[at].meta;
-        let rows = Rows::of(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
-        // The emptied block may be the last one of this flush, which has the same ranges and other services.
+        let rows = RowSet::from_block(meta).without_blocks(rivals.map(|rival| &*self.candidates[rival].meta));
+        // Do not subtract emptied rows from one of several blocks of a flush. The emptied block may be the last block
+        // of that flush, which has the same log ranges but other services.
         if is_part_of_a_flush(meta) { rows } else { rows.without(&self.erasures.emptied) }
     }
 
@@ -98,8 +102,8 @@ impl<'a> Selection<'a> {
             let mut decided = Vec::new();
             let affected = self.select(at, &order, &mut decided);
             self.select_needed(&order, affected, &mut decided);
-            // One result of an unfinished split looks as good as any other block. But selecting it excludes its sources, whose other rows
-            // are in no block. If the choice has left rows out, take it back.
+            // One result of an unfinished split looks like any other block. But selecting it excludes its source
+            // blocks, whose other rows are then in no block. So undo the choice if it has left rows out.
             let is_in_doubt = has_parts && !(trusts_live && self.candidates[at].is_live);
             if is_in_doubt && decided.iter().any(|other| self.is_left_out(*other)) {
                 decided.iter().for_each(|other| self.choices[*other] = Choice::Open);
@@ -110,7 +114,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Selects the open candidates with rows that no open rival holds. `unchecked` has the ranks of those for which that may be true.
+    /// Selects each undecided candidate that has rows which no other undecided candidate holds. `unchecked` has the
+    /// ranks of the candidates to examine.
     fn select_needed(&mut self, order: &Order, mut unchecked: BTreeSet<usize>, decided: &mut Vec<usize>) {
         while let Some(at) = unchecked.pop_first().map(|rank| order.by_rank[rank]) {
             if self.choices[at] == Choice::Open && !self.rows_not_held_by(at, &[Choice::Open]).is_empty() {
@@ -119,7 +124,8 @@ impl<'a> Selection<'a> {
         }
     }
 
-    /// Selects a candidate and excludes its rivals, and adds them all to `decided`. Returns the ranks of those that have lost a rival.
+    /// Selects a candidate, excludes the candidates that overlap it, and adds all of them to `decided`. Returns the
+    /// ranks of the candidates that overlap a newly excluded one, because they must be examined again.
     fn select(&mut self, at: usize, order: &Order, decided: &mut Vec<usize>) -> BTreeSet<usize> {
         let mut affected = BTreeSet::new();
         self.choices[at] = Choice::Selected;
@@ -134,7 +140,7 @@ impl<'a> Selection<'a> {
         affected
     }
 
-    /// Whether the candidate is excluded, and has rows that no block can still provide.
+    /// Whether the candidate is excluded although some of its rows are in no selected or undecided block.
     fn is_left_out(&self, at: usize) -> bool {
         self.choices[at] == Choice::Excluded && !self.rows_not_held_by(at, &[Choice::Open, Choice::Selected]).is_empty()
     }
@@ -147,9 +153,9 @@ struct Order {
 }
 
 impl Order {
-    /// Live blocks first, then those with which running deletes have come furthest. Then the latest id, because the result of a merge has
-    /// a later id than its sources.
-    fn of(candidates: &[Candidate], erasures: &Erasures) -> Self {
+    /// Ranks the candidates. Live blocks come first, then blocks that fewer running deletes still have to rewrite.
+    /// Among the rest, later ids come first, because a merged block has a later id than its sources.
+    fn of(candidates: &[Candidate], erasures: &StoredDeletes) -> Self {
         let mut by_rank: Vec<usize> = (0..candidates.len()).collect();
         by_rank.sort_by_key(|at| {
             let Candidate { meta, is_live, .. } = &candidates[*at];
@@ -164,7 +170,7 @@ impl Order {
 fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usize>> {
     let indexed = || candidates.iter().map(|candidate| &candidate.meta).enumerate();
     let by_id: BTreeMap<Ulid, usize> = indexed().map(|(at, meta)| (meta.ulid, at)).collect();
-    let mut pairs = sharing_rows(&indexed().map(|(_, meta)| &**meta).collect::<Vec<_>>());
+    let mut pairs = overlapping_block_pairs(&indexed().map(|(_, meta)| &**meta).collect::<Vec<_>>());
     pairs.retain(|(a, b)| !are_parts_of_one_flush(&candidates[*a].meta, &candidates[*b].meta));
     for (at, meta) in indexed() {
         pairs.extend(meta.sources.iter().filter_map(|source| by_id.get(source)).map(|source| (at, *source)));
@@ -179,7 +185,8 @@ fn find_rivals(candidates: &[Candidate], trusts_live: bool) -> Vec<BTreeSet<usiz
     rivals
 }
 
-/// The blocks of one flush have the same ranges but different services. They share at most the service at which they were split.
+/// Whether two blocks come from the same flush. Such blocks have the same log ranges but different services, except for
+/// the one service at which they were split.
 fn are_parts_of_one_flush(a: &BlockMeta, b: &BlockMeta) -> bool {
     if !is_part_of_a_flush(a) && !is_part_of_a_flush(b) {
         return false;

@@ -7,11 +7,11 @@ use flamelake_block::meta::{BlockMeta, LogRange, LogRanges, Ulid, with_checksum}
 use serde::{Deserialize, Serialize};
 
 use crate::commit::{Commit, FORMAT, FORMAT_SHARDS, RemovalReason, StoredCommit, check_format};
-use crate::entry::entry_of;
+use crate::entry::to_catalog_entry;
 use crate::marks::OpenMark;
 use crate::ranges::subtract;
 
-/// A new shard is compared with this many of the newest blocks, to share its list of log ranges with one of them.
+/// Number of newest blocks that are searched for an equal list of log ranges, which a new shard can then share.
 const RANGES_COMPARED: usize = 64;
 
 /// The result of all commits up to a version. Version 0 is the empty catalog that every tenant starts with.
@@ -22,23 +22,27 @@ pub struct CatalogState {
     pub format: u32,
     /// Increases by one with each commit, and jumps at a repair.
     pub version: u64,
-    /// The id of the commit or repair that made this version, if it is known. After a loss, two states can have the same version.
+    /// The id of the commit or repair that created this version, if it is known. The version alone is not unique,
+    /// because its number can be reused after commits were lost.
     pub id: Option<Ulid>,
-    /// Live blocks.
+    /// The live blocks, which queries read, by id.
     pub blocks: BTreeMap<Ulid, Arc<BlockMeta>>,
     /// The watermark of each log `<ingester>/<epoch>`: rows up to and including this `seq` are in blocks. A missing entry means 0.
     pub covered: BTreeMap<String, u64>,
-    /// The logs that may hold rows above their watermarks.
+    /// Marks for the write-ahead logs that may hold rows above their watermarks.
     pub marks: BTreeSet<OpenMark>,
-    /// No block with an id at or below it can be added.
+    /// No block with an id at or below the floor can be added. This keeps a late commit from adding a block whose files
+    /// the sweeper has deleted.
     pub floor: Ulid,
     /// Recently removed blocks whose files still exist, with the time of removal in Unix milliseconds.
     pub removed: BTreeMap<Ulid, i64>,
-    /// Rows below a watermark that no known block holds, because both their commit and their block were lost.
+    /// The log ranges whose rows are lost: they are below a watermark, but both their commit and their block are
+    /// missing.
     pub lost: Vec<LogRange>,
     /// Why each block in `removed` was removed, if its commit gave a reason.
     pub reasons: BTreeMap<Ulid, RemovalReason>,
-    /// Folders that had no `block.json` during a repair. They may have been live blocks, so they must not be treated as unfinished uploads.
+    /// Blocks whose folder had no `block.json` during a repair. They may have been live, so they must not be deleted as
+    /// unfinished uploads.
     pub unexplained: BTreeSet<Ulid>,
 }
 
@@ -60,33 +64,35 @@ impl Default for CatalogState {
     }
 }
 
-/// Why a commit is not valid on a state.
+/// Why a commit cannot be applied to a catalog state.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidCommit {
     /// A block to remove is not live, because another commit removed it.
-    #[error("block {block} to be removed is not live")]
+    #[error("cannot remove block {block} from the catalog, because it is not a live block")]
     NotLive {
-        /// The block.
+        /// Id of the block.
         block: Ulid,
     },
     /// A block to add is live already.
-    #[error("block {block} to be added is live already")]
+    #[error("cannot add block {block} to the catalog, because it is already a live block")]
     Live {
-        /// The block.
+        /// Id of the block.
         block: Ulid,
     },
     /// The commit came so late that the sweeper may have deleted the block as garbage. The block must be built again.
-    #[error("block {block} to be added is below the floor {floor}: build it again")]
+    #[error(
+        "cannot add block {block}, because the catalog accepts only block ids above {floor}: write the block again"
+    )]
     BelowFloor {
-        /// The block.
+        /// Id of the block.
         block: Ulid,
-        /// The catalog's floor.
+        /// The catalog's floor, at or below which no block can be added.
         floor: Ulid,
     },
     /// The commit's range is empty or does not start at the log's watermark.
-    #[error("log {log} is covered up to {at}, the commit covers it from {from} to {to}")]
+    #[error("the commit covers log {log} from segment {from} to {to}, but blocks cover it up to segment {at}")]
     Watermark {
-        /// `<ingester>/<epoch>`.
+        /// Name of the log: `<ingester>/<epoch>`.
         log: String,
         /// The log's current watermark.
         at: u64,
@@ -98,23 +104,25 @@ pub enum InvalidCommit {
 }
 
 impl CatalogState {
-    /// Whether all members can read blocks of version 2, so that the compactor writes them.
+    /// Whether the catalog has format 2 or later. Only then may the compactor write blocks of version 2, because all
+    /// members can read them.
     pub fn is_format_2(&self) -> bool {
         self.format >= FORMAT_SHARDS
     }
 
-    /// Moves the state to `format`, unless it is there already.
+    /// Upgrades the state to `format`, unless its format is already at least that high.
     pub(crate) fn raise_format(&mut self, format: u32) {
         if format > self.format {
             self.format = format;
-            self.blocks.values_mut().for_each(|meta| *meta = entry_of(meta));
+            self.blocks.values_mut().for_each(|meta| *meta = to_catalog_entry(meta));
         }
     }
 
-    /// Makes a block live, with an entry in the catalog's format.
+    /// Makes a block live. From format 2 on, its entry is abridged.
     pub(crate) fn insert(&mut self, meta: &Arc<BlockMeta>) {
-        let mut entry = if self.is_format_2() { entry_of(meta) } else { Arc::clone(meta) };
-        // The shards of a window have equal log ranges, which can be long. Sharing one list saves most of their memory.
+        let mut entry = if self.is_format_2() { to_catalog_entry(meta) } else { Arc::clone(meta) };
+        // The shards of a time window have equal lists of log ranges, which can be long. Sharing one list saves most of
+        // their memory.
         let mut newest = self.blocks.values().rev().take(if meta.shard.is_whole() { 0 } else { RANGES_COMPARED });
         if let Some(other) = newest.find(|other| other.log_ranges == meta.log_ranges) {
             Arc::make_mut(&mut entry).log_ranges = other.log_ranges.clone();
@@ -127,7 +135,8 @@ impl CatalogState {
         self.covered.get(log).copied().unwrap_or(0)
     }
 
-    /// Returns the stored value under a key of a commit's `covered`: a log's watermark, or 1 for an open mark.
+    /// Returns the current value for a key of [`Commit::covered`]. That is the watermark for a log, and 1 or 0 for a
+    /// mark that is open or closed.
     pub(crate) fn position(&self, key: &str) -> u64 {
         OpenMark::from_key(key).map_or_else(|| self.watermark(key), |mark| u64::from(self.marks.contains(&mark)))
     }
@@ -169,11 +178,12 @@ impl CatalogState {
         let continues = |range: &LogRange| range.from == self.watermark(&range.log);
         meta.sources.is_empty()
             && meta.ulid > self.floor
-            && !self.lists(meta.ulid)
+            && !self.lists_block(meta.ulid)
             && meta.log_ranges.iter().all(continues)
     }
 
-    /// How far blocks cover each log: its watermark, or the end of its rows in any live block if the watermark has been dropped.
+    /// Returns the last segment that blocks cover, for each log. That is the log's watermark or, if the watermark has
+    /// been dropped, the highest segment in any live block.
     pub fn log_ends(&self) -> BTreeMap<String, u64> {
         let mut logs = self.covered.clone();
         for range in self.blocks.values().flat_map(|meta| &meta.log_ranges) {
@@ -186,10 +196,14 @@ impl CatalogState {
     /// Advances to the next version. Fails unless the commit is valid and has the next version number.
     pub(crate) fn apply(&mut self, stored: &StoredCommit) -> Result<(), String> {
         if stored.version != self.version + 1 {
-            return Err(format!("it says version {}, its name says {}", stored.version, self.version + 1));
+            return Err(format!(
+                "the commit has version {}, but version {} was expected",
+                stored.version,
+                self.version + 1
+            ));
         }
         if let Some((after, id)) = stored.after.zip(self.id).filter(|(after, id)| after != id) {
-            return Err(format!("it follows {after}, and version {} is {id}", self.version));
+            return Err(format!("the commit follows commit {after}, but version {} is commit {id}", self.version));
         }
         self.check(&stored.commit).map_err(|invalid| invalid.to_string())?;
         self.apply_unchecked(stored);
@@ -211,12 +225,12 @@ impl CatalogState {
     }
 
     /// Returns why a block in `removed` was removed.
-    pub(crate) fn reason_of(&self, block: Ulid) -> RemovalReason {
+    pub(crate) fn removal_reason(&self, block: Ulid) -> RemovalReason {
         self.reasons.get(&block).copied().unwrap_or(RemovalReason::Unknown)
     }
 
     /// Whether the block is live, or removed but not yet destroyed.
-    pub(crate) fn lists(&self, block: Ulid) -> bool {
+    pub(crate) fn lists_block(&self, block: Ulid) -> bool {
         self.blocks.contains_key(&block) || self.removed.contains_key(&block)
     }
 
@@ -229,7 +243,8 @@ impl CatalogState {
             self.reasons.extend(commit.reason.map(|reason| (*block, reason)));
         }
         for meta in &commit.add {
-            // A shard holds only some rows of its ranges. A repair finds out whether other shards hold the rest.
+            // Only a block with all services recovers lost rows, because a shard holds only some rows of its log
+            // ranges. A repair checks whether other shards hold the rest.
             if meta.shard.is_whole() {
                 self.lost = subtract(&self.lost, &meta.log_ranges);
             }
@@ -304,7 +319,7 @@ struct Checkpoint {
 #[derive(Serialize, Deserialize)]
 struct ShardGroup {
     log_ranges: LogRanges,
-    /// The entries, without ranges of their own.
+    /// The catalog entries of the shards, with empty `log_ranges`.
     blocks: Vec<BlockMeta>,
 }
 
@@ -314,7 +329,8 @@ impl ShardGroup {
         let mut by_address = HashMap::new();
         let mut by_content = HashMap::new();
         for meta in shards {
-            // Most lists are shared, and an address is cheaper to compare.
+            // Look the list up by its address first. Most lists are shared, and comparing addresses is cheaper than
+            // comparing content.
             let at = *by_address.entry(meta.log_ranges.as_ptr()).or_insert_with(|| {
                 *by_content.entry(&meta.log_ranges).or_insert_with(|| {
                     groups.push(Self { log_ranges: meta.log_ranges.clone(), blocks: Vec::new() });

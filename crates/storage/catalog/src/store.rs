@@ -12,10 +12,10 @@ use parking_lot::{Mutex, MutexGuard};
 use prometheus::Registry;
 
 use crate::cache::Cache;
-use crate::grace::Countdowns;
+use crate::grace::GraceTimers;
 use crate::metrics::Metrics;
 use crate::partition_list_cache::PartitionListCache;
-use crate::upgrade::{FormatUpgrade, Members};
+use crate::upgrade::{ClusterFormats, FormatUpgrade};
 use crate::{CatalogConfig, CatalogError, CatalogState, keys};
 
 /// Reads and writes the catalogs of all tenants in a bucket. It is cheap to clone, and clones share one cache.
@@ -33,13 +33,13 @@ pub(crate) struct Inner {
     pub(crate) metrics: Metrics,
     cache: Mutex<Cache>,
     pub(crate) limits: OnceLock<Arc<dyn LimitsSource>>,
-    pub(crate) countdowns: Mutex<Countdowns>,
+    pub(crate) countdowns: Mutex<GraceTimers>,
     pub(crate) partition_lists: Mutex<PartitionListCache>,
     pub(crate) upgrade: FormatUpgrade,
 }
 
 impl CatalogStore {
-    /// Uses `bucket`, which must have passed the startup probe for conditional creates.
+    /// Creates a store for the catalogs in `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, clock: SharedClock, config: CatalogConfig, registry: &Registry) -> Self {
         let cache = Mutex::new(Cache::new(&config));
         let metrics = Metrics::register(registry);
@@ -63,8 +63,9 @@ impl CatalogStore {
         }
     }
 
-    /// Lets this store move catalogs to later formats. `common_format` returns the highest one that all members of the cluster read, or
-    /// `None` while some members may be unknown. `announce` gets the format of a catalog if it is the highest so far.
+    /// Allows this store to upgrade catalogs to later formats. `common_format` returns the highest format that all
+    /// members of the cluster can read, or `None` while some members may be unknown. `announce` is called whenever a
+    /// catalog has a higher format than any seen before.
     #[must_use]
     pub fn with_members(
         self,
@@ -73,39 +74,40 @@ impl CatalogStore {
     ) -> Self {
         self.inner
             .upgrade
-            .set_members(Members { common_format: Box::new(common_format), announce: Box::new(announce) });
+            .set_members(ClusterFormats { common_format: Box::new(common_format), announce: Box::new(announce) });
         self
     }
 
-    /// Gives this store access to what the admin API has set: which tenants were erased, and which have a retention that earlier releases
-    /// would ignore.
+    /// Gives this store access to the settings of the admin API: which tenants were erased, and which tenants have a
+    /// retention that earlier releases would ignore.
     #[must_use]
     pub fn with_limits(self, limits: Arc<dyn LimitsSource>) -> Self {
         self.inner.limits.get_or_init(|| limits);
         self
     }
 
-    /// How often this process has seen a tenant of this name be erased, which ends one life of the name.
+    /// Returns how often this process has seen a tenant with this name being erased.
     pub fn count_endings(&self, tenant: &TenantId) -> u64 {
         self.inner.limits.get().map_or(0, |limits| limits.lives().count_endings(tenant))
     }
 
-    /// Locks the cache, which then has nothing of an earlier life of `tenant`.
+    /// Locks the cache. If an earlier tenant with the same name was erased, its cached state is dropped first.
     pub(crate) fn cache_for(&self, tenant: &TenantId) -> MutexGuard<'_, Cache> {
         let mut cache = self.inner.cache.lock();
-        cache.forget_ended(tenant, self.count_endings(tenant));
+        cache.forget_if_erased(tenant, self.count_endings(tenant));
         cache
     }
 
-    /// The format to which catalogs may be moved now. `catalog.upgrade-delay` counts from the first call that finds all members ready, so
-    /// call it regularly.
+    /// Returns the highest format to which catalogs may be upgraded now. Call this regularly, because
+    /// `catalog.upgrade-delay` counts from the first call that finds all members able to read the format.
     pub fn allowed_format(&self) -> u32 {
         self.inner.upgrade.check(&self.inner.config, self.inner.clock.monotonic())
     }
 
-    /// Records that a process has used this storage before, although it may have left nothing but a log on a disk.
+    /// Records that this installation is not new, because an earlier process has left a write-ahead log. The bucket may
+    /// still be empty.
     pub fn note_earlier_log(&self) {
-        self.inner.upgrade.note_whether_new(false);
+        self.inner.upgrade.record_new_installation(false);
     }
 
     /// Returns the cached state without sending a request. It may be outdated.
@@ -113,13 +115,14 @@ impl CatalogStore {
         self.cache_for(tenant).get(tenant).map(|confirmed| confirmed.state)
     }
 
-    /// Drops what this process knows of a tenant that is erased, so that the missing catalog is not taken for a loss.
+    /// Drops the cached state and grace periods of a tenant that is being erased, so that its missing catalog is not
+    /// mistaken for data loss.
     pub fn forget(&self, tenant: &TenantId) {
         self.cache_for(tenant).forget(tenant);
         self.stop_observing(tenant);
     }
 
-    /// How long the files of a removed block stay.
+    /// Returns how long the files of a removed block are kept (`catalog.delete-delay`).
     pub fn delete_delay(&self) -> std::time::Duration {
         self.inner.config.delete_delay
     }
@@ -127,11 +130,11 @@ impl CatalogStore {
     /// Lists all tenants that have data in the bucket, sorted.
     pub async fn tenants(&self) -> Result<Vec<TenantId>, CatalogError> {
         let names = self.inner.bucket.list_folders(keys::TENANTS).await?;
-        // A storage without tenants and without logged rows is new. It may use the newest format at once, because there is no release to
-        // roll back to.
-        if names.is_empty() && !self.inner.upgrade.knows_whether_new() {
+        // A bucket without tenants and without rows in logs belongs to a new installation. It may use the newest format
+        // immediately, because there is no release to roll back to.
+        if names.is_empty() && !self.inner.upgrade.has_checked_installation() {
             let logs = self.inner.bucket.list(keys::LOGS).await?;
-            self.inner.upgrade.note_whether_new(!logs.iter().any(|entry| keys::may_hold_rows(&entry.key)));
+            self.inner.upgrade.record_new_installation(!logs.iter().any(|entry| keys::may_hold_rows(&entry.key)));
         }
         Ok(names.iter().filter_map(|name| TenantId::parse(name).ok()).collect())
     }
@@ -160,7 +163,7 @@ impl CatalogStore {
     }
 
     /// Returns the wall-clock time `ago` before now, in Unix milliseconds.
-    pub(crate) fn ms_before(&self, ago: Duration) -> i64 {
+    pub(crate) fn unix_ms_ago(&self, ago: Duration) -> i64 {
         self.now_ms().saturating_sub(i64::try_from(ago.as_millis()).unwrap_or(i64::MAX))
     }
 }

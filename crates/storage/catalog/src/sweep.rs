@@ -17,10 +17,10 @@ use crate::{CatalogError, CatalogState, CatalogStore, CommitOutcome, GraceCondit
 
 /// Number of checkpoints that are kept regardless of their age.
 const CHECKPOINTS_KEPT: usize = 2;
-/// Maximum number of blocks that are destroyed together. Their files usually fit into one request.
+/// Maximum number of blocks whose files are deleted together. Their keys usually fit into one request.
 const BLOCKS_PER_BATCH: usize = 100;
 
-/// What one sweep did.
+/// The result of one sweep.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SweepReport {
     /// Unlisted blocks that were destroyed.
@@ -29,7 +29,7 @@ pub struct SweepReport {
     pub removed: usize,
     /// Commits and checkpoints that were deleted because no reader needs them.
     pub commits: usize,
-    /// Blocks that are neither live nor garbage, and wait for an operator.
+    /// Number of blocks that are neither live nor safe to delete, and that an operator must inspect.
     pub kept: usize,
     /// Unlisted blocks whose rows can become live once a delete has rewritten them, each with the id of that delete.
     pub to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
@@ -57,8 +57,8 @@ impl CatalogStore {
         let state = loop {
             match self.commit(tenant, commit.clone()).await {
                 Ok(outcome) => break Arc::clone(outcome.state()),
-                // There is not even room for a commit, so destroy a block first. If the process stops before the commit, a live block has
-                // no files until the next round.
+                // The disk has no room even for a commit, so delete the files of one block first. If the process stops
+                // before the commit, that block stays live without files until the next round.
                 Err(error) if error.code() == ErrorCode::ResourceExhausted => match intact.next() {
                     Some(block) => {
                         self.destroy(tenant, &inventory, &[(*block, reason_name(RemovalReason::Expired))]).await?
@@ -69,8 +69,12 @@ impl CatalogStore {
             }
         };
         let destroyed = &expired[..expired.len() - intact.len()];
-        let forget: Vec<Ulid> =
-            state.removed.keys().copied().filter(|block| state.reason_of(*block) == RemovalReason::Expired).collect();
+        let forget: Vec<Ulid> = state
+            .removed
+            .keys()
+            .copied()
+            .filter(|block| state.removal_reason(*block) == RemovalReason::Expired)
+            .collect();
         let left = forget.iter().filter(|block| !destroyed.contains(block));
         let left: Vec<_> = left.map(|block| (*block, reason_name(RemovalReason::Expired))).collect();
         self.destroy(tenant, &inventory, &left).await?;
@@ -79,25 +83,27 @@ impl CatalogStore {
         Ok(expired.iter().filter(|block| !state.blocks.contains_key(block)).count())
     }
 
-    /// Destroys the sources of merges and the expired blocks without waiting for `catalog.delete-delay`, to free space. A query that still
-    /// needs one of them is planned again. Only a single server may do this, because no other process can be suspended with an old state.
+    /// Deletes the files of merged and expired blocks without waiting for `catalog.delete-delay`, to free space. A
+    /// query that still needs one of the blocks is planned again. This is safe only on a single server, where no other
+    /// process can be suspended with an old state.
     #[boxed]
     pub async fn destroy_removed(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         let (state, audit) = self.audit_newest(tenant).await?;
         let may_go = |block: &Ulid| {
-            matches!(state.reason_of(*block), RemovalReason::Merged | RemovalReason::Expired)
+            matches!(state.removal_reason(*block), RemovalReason::Merged | RemovalReason::Expired)
                 && !is_needed(&audit, *block)
         };
         let forget: Vec<Ulid> = state.removed.keys().copied().filter(may_go).collect();
-        let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.reason_of(*block)))).collect();
+        let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.removal_reason(*block)))).collect();
         self.destroy(tenant, &audit.inventory, &removed).await?;
         self.inner.metrics.swept.with_label_values(&["removed"]).inc_by(forget.len() as u64);
         self.commit(tenant, Commit { forget, ..Commit::default() }).await?;
         Ok(())
     }
 
-    /// Commits the results of a merge or rewrite in the place of its sources. If another commit has replaced a source, the results are
-    /// destroyed at once, because they may hold rows that the other commit has deleted.
+    /// Replaces the source blocks of a merge or rewrite with its results, in one commit. If another commit has already
+    /// replaced a source, the results are deleted immediately, because they may contain rows that the other commit has
+    /// deleted.
     #[boxed]
     pub async fn replace(
         &self,
@@ -109,14 +115,15 @@ impl CatalogStore {
         let commit =
             Commit { add: results.clone(), remove: sources.to_vec(), reason: Some(reason), ..Commit::default() };
         let outcome = self.commit(tenant, commit).await?;
-        // A source that is not listed proves nothing: the catalog may have lost this very commit.
+        // Delete the results only if the catalog still lists all sources. Otherwise the catalog may have lost this very
+        // commit, and the results may be the only copy.
         if let CommitOutcome::Invalid { state, .. } = &outcome
-            && sources.iter().all(|block| state.lists(*block))
-            && !results.iter().any(|meta| state.lists(meta.ulid))
+            && sources.iter().all(|block| state.lists_block(*block))
+            && !results.iter().any(|meta| state.lists_block(meta.ulid))
         {
             let blocks: Vec<_> =
                 results.iter().map(|meta| (meta.ulid, garbage_name(GarbageReason::Duplicate))).collect();
-            self.destroy(tenant, &Inventory::of(&results), &blocks).await?;
+            self.destroy(tenant, &Inventory::from_blocks(&results), &blocks).await?;
         }
         Ok(outcome)
     }
@@ -134,7 +141,7 @@ impl CatalogStore {
         let has_waited = |block: Ulid| waits.contains_key(&block) && seen_for(block) >= self.inner.config.orphan_grace;
         self.confirm_duplicates(tenant, &mut audit, has_waited).await?;
         for (block, reason) in audit.kept.iter().filter(|(block, _)| waits.contains_key(block)) {
-            warn!(%tenant, %block, %reason, "a block that is not live is kept: see docs/runbooks/compactor.md#flamelakeblockskept");
+            warn!(%tenant, %block, %reason, "a block that queries do not use cannot be deleted safely, and is kept: see docs/runbooks/compactor.md#flamelakeblockskept");
         }
         // The rows of garbage blocks may be only in adoptable blocks, which must become live first.
         let is_due = |(block, garbage): &(&Ulid, &GarbageReason)| {
@@ -143,7 +150,7 @@ impl CatalogStore {
         let orphans: BTreeMap<Ulid, GarbageReason> =
             audit.garbage.iter().filter(is_due).map(|(block, garbage)| (*block, *garbage)).collect();
         let forget = self.removed_long_ago(&state, &audit, &waits);
-        let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.reason_of(*block)))).collect();
+        let removed: Vec<_> = forget.iter().map(|block| (*block, reason_name(state.removal_reason(*block)))).collect();
         self.destroy(tenant, &audit.inventory, &removed).await?;
         let mut report = SweepReport {
             removed: forget.len(),
@@ -156,7 +163,7 @@ impl CatalogStore {
         if let CommitOutcome::Committed(newest) =
             self.commit(tenant, Commit { floor, forget, ..Commit::default() }).await?
         {
-            let unlisted = orphans.iter().filter(|(block, _)| !newest.lists(**block));
+            let unlisted = orphans.iter().filter(|(block, _)| !newest.lists_block(**block));
             let unlisted: Vec<_> = unlisted.map(|(block, garbage)| (*block, garbage_name(*garbage))).collect();
             self.destroy(tenant, &audit.inventory, &unlisted).await?;
             report.orphans = unlisted.len();
@@ -170,12 +177,13 @@ impl CatalogStore {
         state: &CatalogState,
         audit: &Audit,
     ) -> Result<BTreeMap<Ulid, GraceProgress>, CatalogError> {
-        let unlisted = audit.inventory.blocks().filter(|block| !state.lists(*block));
-        // These blocks were removed while a clock was ahead, so their removal time is useless. Measure their wait instead.
+        let unlisted = audit.inventory.blocks().filter(|block| !state.lists_block(*block));
+        // These blocks have a removal time in the future, because the remover's clock was ahead. Measure how long they
+        // have been observed instead.
         let now_ms = self.now_ms();
         let postdated = state.removed.iter().filter(|(_, at_ms)| **at_ms > now_ms).map(|(block, _)| *block);
         let seen = unlisted.chain(postdated).chain(audit.kept.keys().copied()).map(|block| (block, false)).collect();
-        self.observe(tenant, GraceCondition::Unlisted, seen, self.inner.config.orphan_grace).await
+        self.observe_condition(tenant, GraceCondition::Unlisted, seen, self.inner.config.orphan_grace).await
     }
 
     /// Returns the removed blocks that neither a running query nor a repair can still need.
@@ -186,14 +194,14 @@ impl CatalogStore {
         waits: &BTreeMap<Ulid, GraceProgress>,
     ) -> Vec<Ulid> {
         let delay = self.inner.config.delete_delay;
-        let before_ms = self.ms_before(delay);
+        let before_ms = self.unix_ms_ago(delay);
         let has_waited = |block: &Ulid| waits.get(block).is_some_and(|wait| wait.elapsed() >= delay);
         let due = state.removed.iter().filter(|(block, at_ms)| **at_ms <= before_ms || has_waited(block));
         due.map(|(block, _)| *block).filter(|block| !is_needed(audit, *block)).collect()
     }
 
-    /// Deletes the files of blocks, each for its reason. Every `block.json` of a batch is gone before any other file of it is deleted, so
-    /// that the remaining files are not mistaken for a block.
+    /// Deletes the files of blocks, and logs each block with its reason. In each batch, all `block.json` files are
+    /// deleted first, so that the remaining files are not mistaken for a complete block.
     async fn destroy(
         &self,
         tenant: &TenantId,
@@ -217,9 +225,9 @@ impl CatalogStore {
                 failed => failed,
             };
             if let Err(error) = deleted {
-                // The next sweep cannot name the blocks that have no files left.
+                // Log the ids now, because the next sweep will not find the blocks whose files are all deleted.
                 let blocks: Vec<String> = batch.iter().map(|(block, reason)| format!("{block} ({reason})")).collect();
-                warn!(%tenant, blocks = blocks.join(", "), "deleting the files of these blocks failed; some may be gone");
+                warn!(%tenant, blocks = blocks.join(", "), "cannot delete all files of these blocks; some files may already be deleted");
                 return Err(error.into());
             }
             for &(block, reason) in batch {

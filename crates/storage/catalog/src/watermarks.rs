@@ -1,4 +1,5 @@
-//! Drops the watermarks of ingesters that never return. An ingester that does return drops its own.
+//! Drops the watermarks of ingesters that have left the cluster for good. An ingester that restarts drops its own old
+//! watermarks.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +8,12 @@ use flamelake_model::TenantId;
 use crate::{CatalogError, CatalogState, CatalogStore, Commit, keys};
 
 impl CatalogStore {
-    /// Drops the watermarks of logs whose ingester is not among `members`, and of which neither a segment nor a block is left.
+    /// Drops the watermark of each log whose ingester is not among `members`, once no segment and no block of that log
+    /// is left.
     ///
-    /// Such a log may be on a disk that comes back. Its covered rows have all expired by then, so replaying them shows nothing twice.
-    /// Rows from before `expired_ms`, in Unix milliseconds, are past the retention.
+    /// Such a log may be on a disk that is attached again later. Its covered rows have all expired by then, so
+    /// replaying them counts nothing twice. `expired_ms` is the time, in Unix milliseconds, before which rows are past
+    /// the retention.
     pub async fn drop_old_watermarks(
         &self,
         tenant: &TenantId,
@@ -26,9 +29,9 @@ impl CatalogStore {
         if logs.is_empty() {
             return Ok(());
         }
-        // Rows that a delete has removed must never be shown, so they count as a block until they would have expired.
-        let erasures = self.read_erasures(tenant).await?;
-        if erasures.lacks_emptied {
+        // Deleted rows must never be replayed, so keep the watermark of their log until they would have expired.
+        let erasures = self.read_stored_deletes(tenant).await?;
+        if erasures.is_emptied_incomplete {
             return Ok(());
         }
         logs.retain(|log| erasures.emptied_at_ms.get(*log).is_none_or(|at_ms| *at_ms < expired_ms));

@@ -12,14 +12,14 @@ use futures::future::BoxFuture;
 
 use crate::cache::ConfirmedState;
 use crate::chain::CommitIds;
-use crate::commit::{Commit, FORMAT, FORMAT_OF_DIRECTORY, FORMAT_SHARDS, StoredCommit};
-use crate::entry::entry_of;
+use crate::commit::{Commit, FORMAT, FORMAT_SHARDS, FORMAT_WITH_ADMIN_RETENTION, StoredCommit};
+use crate::entry::to_catalog_entry;
 use crate::load::ListingPolicy;
 use crate::{CatalogError, CatalogState, CatalogStore, InvalidCommit, keys};
 
-/// A commit fails after losing this many races.
+/// Maximum number of attempts for one commit. An attempt fails if another writer creates the next version first.
 const ATTEMPTS_MAX: u32 = 64;
-/// A commit fails after this many consecutive puts with an unknown outcome.
+/// Maximum number of consecutive puts with an unknown outcome before a commit fails.
 const UNCLEAR_MAX: u32 = 5;
 
 /// The outcome of a commit. Every variant has the newest state.
@@ -29,16 +29,17 @@ pub enum CommitOutcome {
     Committed(Arc<CatalogState>),
     /// The change had already been made, by this writer or another. If the caller's block is not live in the state, it can be deleted.
     AlreadyDone(Arc<CatalogState>),
-    /// A log's watermark is above `from`, but the commit is not covered completely. Build the block again from the remaining rows.
+    /// Another commit has already covered some, but not all, of the commit's log ranges. The caller must build the
+    /// block again from the remaining rows.
     Rebuild {
-        /// The newest state.
+        /// The newest state of the catalog.
         state: Arc<CatalogState>,
         /// The current watermarks of the commit's logs.
         watermarks: BTreeMap<String, u64>,
     },
-    /// The commit can never become part of the chain.
+    /// The commit conflicts with the catalog, and a retry will not help.
     Invalid {
-        /// The newest state.
+        /// The newest state of the catalog.
         state: Arc<CatalogState>,
         /// The first rule that the commit violates.
         why: InvalidCommit,
@@ -46,7 +47,7 @@ pub enum CommitOutcome {
 }
 
 impl CommitOutcome {
-    /// The newest state.
+    /// Returns the newest state of the catalog.
     pub fn state(&self) -> &Arc<CatalogState> {
         match self {
             Self::Committed(state) | Self::AlreadyDone(state) => state,
@@ -80,20 +81,22 @@ impl CatalogStore {
         })
     }
 
-    /// Moves a tenant's catalog to format 2 for good. Call it only while that format is [allowed](Self::allowed_format).
+    /// Permanently upgrades a tenant's catalog to format 2. Call this only while that format is
+    /// [allowed](Self::allowed_format).
     #[boxed]
     pub async fn upgrade(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
         let outcome = self.commit(tenant, Commit { upgrades: true, ..Commit::default() }).await?;
         Ok(Arc::clone(outcome.state()))
     }
 
-    /// Whether `catalog.format-max` lets [`protect_retention`](Self::protect_retention) work.
+    /// Whether `catalog.format-max` allows the format that [`protect_retention`](Self::protect_retention) needs.
     pub fn can_protect_retention(&self) -> bool {
-        self.inner.config.format_max >= FORMAT_OF_DIRECTORY
+        self.inner.config.format_max >= FORMAT_WITH_ADMIN_RETENTION
     }
 
-    /// If the admin API has set the tenant's retention, moves its catalog to a format that releases without that API refuse. They would
-    /// otherwise destroy its blocks by their default retention. Every commit does the same, so this is for tenants that are idle.
+    /// If the tenant's retention was set through the admin API, upgrades its catalog to a format that releases without
+    /// that API refuse to read. Those releases would otherwise delete blocks according to their default retention.
+    /// Every commit does this too, so only idle tenants need the call.
     #[boxed]
     pub async fn protect_retention(&self, tenant: &TenantId) -> Result<(), CatalogError> {
         if self.format_for_retention(tenant) > FORMAT && self.load(tenant).await?.version > 0 {
@@ -102,18 +105,18 @@ impl CatalogStore {
         Ok(())
     }
 
-    /// Returns the format that protects a retention which the admin API has set. It does not wait for `catalog.upgrade-delay`, because a
-    /// rollback in that time is what it protects against.
+    /// Returns the lowest format that keeps earlier releases from ignoring the tenant's retention. This does not wait
+    /// for `catalog.upgrade-delay`, because it must also protect against a rollback during that delay.
     fn format_for_retention(&self, tenant: &TenantId) -> u32 {
         let is_needed = self.inner.limits.get().is_some_and(|limits| limits.has_stored_retention(tenant));
-        let is_readable = || self.inner.upgrade.common_format(&self.inner.config) >= FORMAT_OF_DIRECTORY;
-        if is_needed && is_readable() { FORMAT_OF_DIRECTORY } else { FORMAT }
+        let is_readable = || self.inner.upgrade.common_format(&self.inner.config) >= FORMAT_WITH_ADMIN_RETENTION;
+        if is_needed && is_readable() { FORMAT_WITH_ADMIN_RETENTION } else { FORMAT }
     }
 
-    /// The format in which a commit on this state is written.
+    /// Returns the format in which a commit on this state is written.
     fn format_of(&self, tenant: &TenantId, state: &CatalogState, commit: &Commit) -> u32 {
         let begins_with_shards =
-            state.version == 0 && self.inner.upgrade.format_at_once(&self.inner.config) >= FORMAT_SHARDS;
+            state.version == 0 && self.inner.upgrade.format_allowed_without_delay(&self.inner.config) >= FORMAT_SHARDS;
         let wanted = if commit.upgrades || begins_with_shards { FORMAT_SHARDS } else { FORMAT };
         commit
             .add
@@ -126,7 +129,7 @@ impl CatalogStore {
         let mut stored =
             StoredCommit { format: FORMAT, version: 0, id: self.new_id(), after: None, at_ms: self.now_ms(), commit };
         let mut unclear = 0;
-        // Our id can be in the chain only after the first put.
+        // The id of this commit can appear in the chain only after the first put.
         let mut has_put = false;
         for attempt in 0..ATTEMPTS_MAX {
             let mut commit_ids = CommitIds::new();
@@ -140,7 +143,7 @@ impl CatalogStore {
             if !is_upgrade_due && let Some(outcome) = outcome_from_state(&confirmed.state, &stored.commit) {
                 return Ok(outcome);
             }
-            if let Some(error) = confirmed.unstored {
+            if let Some(error) = confirmed.store_error {
                 // The next load tries to store the repair again.
                 self.cache_for(tenant).forget(tenant);
                 return Err(error);
@@ -149,7 +152,7 @@ impl CatalogStore {
             stored.after = confirmed.state.id;
             stored.format = stored.format.max(format);
             if stored.format >= FORMAT_SHARDS {
-                stored.commit.add.iter_mut().for_each(|meta| *meta = entry_of(meta));
+                stored.commit.add.iter_mut().for_each(|meta| *meta = to_catalog_entry(meta));
             }
             has_put = true;
             match self.put_next(tenant, &confirmed, &stored).await {
@@ -160,7 +163,7 @@ impl CatalogStore {
                     if unclear >= UNCLEAR_MAX {
                         return Err(error);
                     }
-                    tracing::debug!(%tenant, attempt, error = &error as &dyn std::error::Error, "answer to a commit is unclear");
+                    tracing::debug!(%tenant, attempt, error = &error as &dyn std::error::Error, "a catalog commit failed and may or may not have been stored; checking again");
                 }
             }
             self.inner.clock.sleep(Duration::from_millis(u64::from(attempt.min(20)))).await;
@@ -168,7 +171,8 @@ impl CatalogStore {
         Err(CatalogError::Contention { tenant: tenant.clone(), attempts: ATTEMPTS_MAX })
     }
 
-    /// Puts the next version. Returns the new state if the put counts, or `None` if the chain must be read again.
+    /// Writes the commit as the next version. Returns the new state if the commit certainly succeeded, or `None` if the
+    /// chain must be read again.
     async fn put_next(
         &self,
         tenant: &TenantId,
@@ -177,7 +181,8 @@ impl CatalogStore {
     ) -> Result<Option<Arc<CatalogState>>, CatalogError> {
         let key = keys::commit(tenant, stored.version);
         let put = self.inner.bucket.put_if_absent(&key, Bytes::from(stored.to_bytes())).await;
-        // A suspended process may have recreated a deleted version. In that case, only a fresh listing shows whether the commit counts.
+        // After a long suspension, the put may have recreated a version that was already deleted. Only a fresh listing
+        // shows whether the commit is part of the chain.
         let stale = self.is_stale(confirmed.at);
         if stale {
             self.cache_for(tenant).forget(tenant);
@@ -188,7 +193,7 @@ impl CatalogStore {
         let mut state = CatalogState::clone(&confirmed.state);
         state.apply(stored).map_err(|reason| CatalogError::Broken { key, reason })?;
         let state = Arc::new(state);
-        self.inner.upgrade.note_stored(state.format);
+        self.inner.upgrade.record_stored_format(state.format);
         self.cache_for(tenant).put(tenant, ConfirmedState { state: Arc::clone(&state), ..confirmed.clone() });
         // After an upgrade, readers should not have to fetch the large checkpoint of format 1.
         if stored.commit.upgrades || self.is_checkpoint_due(&state) {
@@ -234,7 +239,7 @@ enum Coverage {
 /// remove are no longer live.
 fn is_done_by_blocks(state: &CatalogState, commit: &Commit) -> bool {
     if !commit.add.is_empty() {
-        return commit.add.iter().all(|meta| state.lists(meta.ulid));
+        return commit.add.iter().all(|meta| state.lists_block(meta.ulid));
     }
     commit.covered.is_empty()
         && !commit.remove.is_empty()

@@ -95,7 +95,7 @@ async fn a_repeated_flush_changes_nothing() {
     assert!(matches!(one.commit(&tenant(), commit.clone()).await.unwrap(), CommitOutcome::Committed(_)));
     let again = one.commit(&tenant(), commit).await.unwrap();
     assert!(matches!(&again, CommitOutcome::AlreadyDone(state) if state.blocks.contains_key(&own)));
-    // A peer that recovers the same rows learns that the work is done, and its own block is not listed.
+    // A peer that recovers the same rows gets `AlreadyDone`, and its own block is not added.
     let peers = flush(&two, &empty, 0, 10);
     let theirs = peers.add[0].ulid;
     let outcome = two.commit(&tenant(), peers).await.unwrap();
@@ -220,7 +220,7 @@ async fn a_lost_commit_is_mended_from_the_blocks() {
             let catalog = store_on(&bucket, SystemClock::shared());
             let state = catalog.load(&tenant()).await.unwrap();
             assert_eq!((state.blocks.len(), state.watermark(LOG)), if is_gone { (5, 5) } else { (6, 6) });
-            assert_eq!(catalog.uncommitted(&tenant(), &state).await.unwrap().len(), usize::from(is_gone));
+            assert_eq!(catalog.uncommitted_blocks(&tenant(), &state).await.unwrap().len(), usize::from(is_gone));
             assert!(state.lost.is_empty(), "{version} {cut:?}: {:?}", state.lost);
             if !is_gone {
                 assert_eq!(state.blocks, before.blocks, "{version} {cut:?}");
@@ -341,7 +341,8 @@ async fn old_commits_go_and_a_sleeper_starts_anew() {
     clock.advance(Duration::from_secs(3 * 3600));
     // There are checkpoints at 4, 8 and 12. Everything up to version 8 is deleted, except for checkpoint 8.
     assert_eq!(catalog.sweep(&tenant()).await.unwrap().commits, 9);
-    // Version 2 is free again, but the sleeper's commit must still go to the end of the chain.
+    // Version 2 has been deleted, so its key is free again. The suspended writer must still commit at the end of the
+    // chain.
     let late = flush(&sleeper, &sleeper.cached(&tenant()).unwrap(), 13, 14);
     let outcome = sleeper.commit(&tenant(), late).await.unwrap();
     assert!(matches!(&outcome, CommitOutcome::Committed(state) if state.version == 14), "{outcome:?}");

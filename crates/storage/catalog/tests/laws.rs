@@ -35,7 +35,7 @@ fn block(ulid: Ulid, ranges: &[LogRange]) -> Arc<BlockMeta> {
 /// Flushes the whole log in random steps, like its owner or a peer that recovers it.
 async fn flusher(catalog: CatalogStore, mut random: StdRng) {
     loop {
-        // An owner may start from its cached state.
+        // Sometimes start from the cached state, as the owner of a log does.
         let state = match catalog.cached(&tenant()).filter(|_| random.random_bool(0.5)) {
             Some(state) => state,
             None => match catalog.load(&tenant()).await {

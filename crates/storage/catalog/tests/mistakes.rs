@@ -29,7 +29,7 @@ fn tenant() -> TenantId {
     TenantId::parse("t").unwrap()
 }
 
-/// A bucket, a clock, and the process that has written to it.
+/// A test installation: a bucket, a fake clock, and the catalog store of one process.
 struct Installation {
     bucket: Bucket,
     faults: Faults,
@@ -321,7 +321,7 @@ async fn a_grace_period_starts_from_zero_after_an_interruption_and_skips_downtim
     let block = Ulid::from_parts(1, 1);
     let observe = async |old: &Installation, is_expired: bool| {
         let seen = is_expired.then_some((block, false)).into_iter().collect();
-        let waits = old.catalog.observe(&tenant(), GraceCondition::Expired, seen, 2 * DAY).await.unwrap();
+        let waits = old.catalog.observe_condition(&tenant(), GraceCondition::Expired, seen, 2 * DAY).await.unwrap();
         waits.get(&block).map(|wait| wait.elapsed())
     };
     assert_eq!(observe(&old, true).await, Some(Duration::ZERO));
@@ -428,7 +428,7 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     }
 }
 
-/// The clock stands still, so both repairs happen at the same time.
+/// The fake clock does not advance, so all repairs have the same timestamp. They must still get different versions.
 #[tokio::test]
 async fn a_second_repair_is_not_taken_for_a_lost_first_one() {
     let installation = Installation::after_days(2).await;

@@ -1,4 +1,5 @@
-//! The result of an audit: what is to become of each block that is not live and intact. Does no I/O.
+//! The result of an audit: for each block that is not both live and intact, whether to make it live, keep it or delete
+//! it. This module does no I/O.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,48 +8,52 @@ use std::sync::Arc;
 use flamelake_block::meta::{BlockMeta, Ulid};
 
 use crate::CatalogState;
-use crate::erasures::Erasures;
+use crate::erasures::StoredDeletes;
 use crate::inventory::{Inventory, StoredMeta};
-use crate::ranges::{Rows, is_part_of_a_flush, share_rows, subtract};
+use crate::ranges::{RowSet, is_part_of_a_flush, share_rows, subtract};
 use crate::select::{Candidate, Selection};
 
-/// Why a block is neither live nor destroyed.
+/// Why the files of a block are kept although the block is not live.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum KeepReason {
-    /// Its `block.json` is damaged or was written by a later release.
+    /// The block's `block.json` is damaged or was written by a later release.
     Unreadable(String),
-    /// Files that its `block.json` names are missing or have another size.
+    /// Files that the block's `block.json` lists are missing or have the wrong size.
     Incomplete,
-    /// It had no `block.json` when a damaged catalog was repaired.
+    /// The block had no `block.json` when a damaged catalog was repaired, so it may have been live before.
     Unexplained,
-    /// Making it live would count some rows twice, and destroying it would lose other rows.
+    /// Making the block live would count some rows twice, and deleting it would lose other rows.
     PartlyHeld,
-    /// It was merged into a live block whose files are missing.
+    /// The block was merged into a live block whose files are missing.
     SuccessorMissing,
-    /// It repeats the ranges of live blocks, but it or one of them cannot be read.
+    /// The block has the same log ranges as live blocks, but cannot be compared with them because one of the blocks is
+    /// unreadable.
     NotComparable(String),
-    /// Its flush had several blocks, and the last one is missing.
+    /// The block comes from a flush that wrote several blocks, and the last of them is missing.
     FlushIncomplete,
-    /// It holds rows of the delete with this id, and other rows that no live block holds. The compactor rewrites it without the deleted
-    /// rows.
+    /// The block contains rows that the delete with this id has removed, and other rows that are in no live block. The
+    /// compactor rewrites the block without the deleted rows.
     HoldsDeletedRows(Ulid),
 }
 
 impl fmt::Display for KeepReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Unreadable(reason) => write!(f, "its block.json cannot be used: {reason}"),
-            Self::Incomplete => f.write_str("some of its files are missing or have the wrong size"),
+            Self::Unreadable(reason) => write!(f, "the block's block.json cannot be used: {reason}"),
+            Self::Incomplete => f.write_str("some files of the block are missing or have the wrong size"),
             Self::Unexplained => {
-                f.write_str("it has no block.json, and it may have been live before the catalog was damaged")
+                f.write_str("the block has no block.json, and may have been live before the catalog was damaged")
             }
-            Self::PartlyHeld => f.write_str("only some of its rows are in live blocks or were deleted"),
-            Self::SuccessorMissing => f.write_str("files of the block that it was merged into are missing"),
-            Self::NotComparable(reason) => write!(f, "it cannot be compared with the live blocks: {reason}"),
+            Self::PartlyHeld => f.write_str("only some of the block's rows are in live blocks or were deleted"),
+            Self::SuccessorMissing => f.write_str("the block was merged into another block, whose files are missing"),
+            Self::NotComparable(reason) => write!(f, "the block cannot be compared with the live blocks: {reason}"),
             Self::HoldsDeletedRows(delete) => {
-                write!(f, "it holds rows of delete {delete}: the compactor removes them, and then restores the others")
+                write!(
+                    f,
+                    "the block contains rows of delete {delete}: the compactor will remove them and restore the other rows"
+                )
             }
-            Self::FlushIncomplete => f.write_str("other blocks of its flush are missing"),
+            Self::FlushIncomplete => f.write_str("other blocks that were written in the same flush are missing"),
         }
     }
 }
@@ -56,19 +61,22 @@ impl fmt::Display for KeepReason {
 /// Why an unlisted block can be destroyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GarbageReason {
+    /// The upload was interrupted before `block.json` was written.
     Unfinished,
+    /// All rows of the block are also in other blocks.
     Duplicate,
+    /// The block contains deleted rows, and is not needed for its other rows.
     Deleted,
 }
 
-/// All that an audit has read.
-pub(super) struct Evidence<'a> {
+/// The input of an audit: the catalog's state, and what was read from the bucket.
+pub(super) struct AuditInput<'a> {
     pub(super) state: &'a CatalogState,
     pub(super) inventory: Inventory,
-    /// The `block.json` of blocks that are not live.
+    /// The content of `block.json` for each block that is not live.
     pub(super) found: BTreeMap<Ulid, StoredMeta>,
-    pub(super) erasures: Erasures,
-    /// Whether live blocks are known to share no rows.
+    pub(super) erasures: StoredDeletes,
+    /// Whether it is certain that no two live blocks contain the same rows.
     pub(super) trusts_live: bool,
 }
 
@@ -80,28 +88,32 @@ pub(crate) struct Audit {
     pub(crate) adoptable: Vec<Arc<BlockMeta>>,
     /// Live blocks that an adoptable block or a delete has replaced.
     pub(crate) displaced: Vec<Ulid>,
-    /// Rows of displaced blocks that no other block holds.
-    pub(crate) left_out: Rows,
+    /// Rows of displaced blocks that are in no other block, and so would be lost.
+    pub(crate) left_out: RowSet,
     /// Live blocks with missing files.
     pub(crate) incomplete: Vec<Ulid>,
+    /// Unlisted blocks that can be deleted, each with the reason.
     pub(crate) garbage: BTreeMap<Ulid, GarbageReason>,
-    /// The duplicates among the garbage, each with the blocks that should hold its rows.
+    /// The garbage blocks that are duplicates, each with the blocks that should contain its rows.
     pub(crate) duplicates: Vec<(Arc<BlockMeta>, Vec<Ulid>)>,
+    /// Blocks that are neither live nor safe to delete, each with the reason.
     pub(crate) kept: BTreeMap<Ulid, KeepReason>,
-    /// The blocks that are kept for their deleted rows, each with the id of the delete.
+    /// The blocks that must be rewritten without deleted rows before they can become live, each with the id of the
+    /// delete.
     pub(crate) to_rewrite: Vec<(Arc<BlockMeta>, Ulid)>,
     /// The rows of blocks that deletes have emptied or still have to rewrite. They do not count as lost.
-    pub(crate) erased: Rows,
-    /// The fences of all deletes, as logs and segments. Rows below them must not be replayed from a log.
+    pub(crate) erased: RowSet,
+    /// The fences of all deletes, each as a log name and a segment number. Rows at or below a fence must not be
+    /// replayed from the write-ahead log.
     pub(crate) fences: Vec<(String, u64)>,
-    /// A log from which an ingester would replay deleted rows.
+    /// The name of a write-ahead log from which an ingester would replay deleted rows, if there is such a log.
     pub(super) uncovered_log: Option<String>,
 }
 
 impl Audit {
-    /// `unusable` are complete live blocks that cannot stay live.
-    pub(super) fn new(evidence: &Evidence<'_>, unusable: &[Ulid]) -> Self {
-        let Evidence { state, inventory, found, erasures, trusts_live } = evidence;
+    /// Classifies all blocks. `unusable` lists live blocks that must be replaced although their files are complete.
+    pub(super) fn new(evidence: &AuditInput<'_>, unusable: &[Ulid]) -> Self {
+        let AuditInput { state, inventory, found, erasures, trusts_live } = evidence;
         let mut audit = Self {
             inventory: inventory.clone(),
             incomplete: state
@@ -125,7 +137,7 @@ impl Audit {
                 audit.classify_excluded(evidence, &selection, at);
             }
         }
-        for (block, description) in found.iter().filter(|(block, _)| !state.lists(**block)) {
+        for (block, description) in found.iter().filter(|(block, _)| !state.lists_block(**block)) {
             let reason = match description {
                 StoredMeta::Read(_) => continue,
                 StoredMeta::Unreadable(reason) => Some(KeepReason::Unreadable(reason.clone())),
@@ -140,8 +152,10 @@ impl Audit {
         audit
     }
 
-    fn candidates(&self, evidence: &Evidence<'_>, unusable: &[Ulid]) -> Vec<Candidate> {
-        let Evidence { state, found, erasures, .. } = evidence;
+    /// Returns the blocks to select from: the live blocks, the unlisted blocks, and the removed blocks whose successor
+    /// is unusable.
+    fn candidates(&self, evidence: &AuditInput<'_>, unusable: &[Ulid]) -> Vec<Candidate> {
+        let AuditInput { state, found, erasures, .. } = evidence;
         let read = found.values().filter_map(StoredMeta::read);
         let has_missing_successor =
             |meta: &BlockMeta| self.incomplete.iter().chain(unusable).any(|live| share_rows(meta, &state.blocks[live]));
@@ -157,7 +171,7 @@ impl Audit {
         };
         let candidate = |meta: &&Arc<BlockMeta>| {
             let is_live = state.blocks.contains_key(&meta.ulid);
-            // A block that names neither rows nor sources cannot be compared with any other.
+            // A block without log ranges and without source blocks cannot be compared with other blocks.
             let is_comparable = (!meta.log_ranges.is_empty() || !meta.sources.is_empty())
                 && !erasures.unreadable.contains_key(&meta.ulid);
             let is_eligible = self.inventory.is_complete(meta)
@@ -168,8 +182,9 @@ impl Audit {
         all.iter().map(candidate).collect()
     }
 
-    /// A block with deleted rows is never live. It is garbage once its other rows are somewhere else.
-    fn classify_erased(&mut self, erasures: &Erasures, selection: &Selection<'_>, at: usize) {
+    /// Classifies a block that contains deleted rows. Such a block never becomes live, and it is garbage once its other
+    /// rows are in other blocks.
+    fn classify_erased(&mut self, erasures: &StoredDeletes, selection: &Selection<'_>, at: usize) {
         let Candidate { meta, is_live, .. } = &selection.candidates[at];
         let is_rewrite =
             |other: &BlockMeta| other.sources == [meta.ulid] && !other.is_split && self.inventory.is_complete(other);
@@ -191,7 +206,8 @@ impl Audit {
         }
     }
 
-    fn classify_excluded(&mut self, evidence: &Evidence<'_>, selection: &Selection<'_>, at: usize) {
+    /// Classifies a block that was not selected as displaced, as a duplicate, or as a block to keep.
+    fn classify_excluded(&mut self, evidence: &AuditInput<'_>, selection: &Selection<'_>, at: usize) {
         let Candidate { meta, is_live, is_eligible } = &selection.candidates[at];
         let left_out = selection.rows_left_out(at);
         let successors = selection.rivals(at).filter(|rival| selection.is_selected(*rival));
@@ -225,14 +241,20 @@ impl Audit {
         self.kept.iter().filter(|(_, reason)| **reason == KeepReason::PartlyHeld).map(|(block, _)| *block)
     }
 
-    /// Returns the live results of merges that have some rows of a kept block. That block may fit beside their sources.
-    pub(super) fn merges_in_the_way(&self, state: &CatalogState, found: &BTreeMap<Ulid, StoredMeta>) -> Vec<Ulid> {
+    /// Returns the live, merged blocks that share rows with a partly duplicated block. If a merge is undone, the partly
+    /// duplicated block may be able to replace some of its sources.
+    pub(super) fn overlapping_merged_blocks(
+        &self,
+        state: &CatalogState,
+        found: &BTreeMap<Ulid, StoredMeta>,
+    ) -> Vec<Ulid> {
         let kept: Vec<_> = self.partly_held().filter_map(|block| found.get(&block)?.read()).collect();
         let merged = state.blocks.values().filter(|meta| !meta.sources.is_empty());
         merged.filter(|meta| kept.iter().any(|kept| share_rows(meta, kept))).map(|meta| meta.ulid).collect()
     }
 
-    /// Whether this audit makes a block live that `other` can only keep for an operator, and loses no row by doing so.
+    /// Whether this audit is better than `other`: it adopts a block that `other` can only keep for an operator, and it
+    /// loses no rows.
     pub(super) fn rescues_more_than(&self, other: &Self) -> bool {
         let is_adopted = |block: Ulid| self.adoptable.iter().any(|meta| meta.ulid == block);
         let was_known = |block: Ulid| other.kept.contains_key(&block);
@@ -245,16 +267,16 @@ impl Audit {
         !self.adoptable.is_empty() || !self.displaced.is_empty()
     }
 
-    /// Returns evidence that the catalog has lost a commit. Returns `None` if every adoptable block could be from a flush that has yet to
-    /// commit.
+    /// Returns a description of evidence that the catalog has lost a commit. Returns `None` if every adoptable block
+    /// could come from a flush that is still about to commit.
     pub(crate) fn proof_of_loss(&self, state: &CatalogState) -> Option<String> {
         if let Some(meta) = self.adoptable.iter().find(|meta| !state.accepts_flush(meta)) {
-            return Some(format!("it does not list block {}, which holds rows that no live block holds", meta.ulid));
+            return Some(format!("the catalog does not list block {}, whose rows are in no live block", meta.ulid));
         }
         if let Some(log) = &self.uncovered_log {
-            return Some(format!("it does not cover rows of log {log} that a delete has removed"));
+            return Some(format!("the catalog's watermark for log {log} is below rows that were already deleted"));
         }
-        self.displaced.first().map(|block| format!("it lists block {block}, which has been replaced"))
+        self.displaced.first().map(|block| format!("the catalog lists block {block}, which has been replaced"))
     }
 
     /// Returns the unlisted blocks that have no `block.json` and are classified as unfinished.

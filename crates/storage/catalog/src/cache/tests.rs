@@ -1,4 +1,4 @@
-//! Tests which catalogs stay in the cache, and what is left of the others.
+//! Tests which catalogs stay in the cache, and what is remembered of evicted catalogs.
 
 use std::ops::Range;
 
@@ -127,7 +127,7 @@ fn an_evicted_catalog_leaves_its_version_and_watermarks() {
     let mut cache = cache_of_tenants(1);
     cache.put(&tenant(0), confirmed(state(7, 1), Duration::ZERO));
     visit(&mut cache, 1..3);
-    // A load that began before version 7 existed ends late.
+    // Simulate a slow load that began before version 7 existed and finishes only now.
     cache.put(&tenant(0), confirmed(state(6, 1), Duration::ZERO));
     assert!(cache.get(&tenant(0)).is_none());
     let seen = cache.last_seen(&tenant(0)).unwrap();
@@ -139,8 +139,8 @@ fn an_evicted_catalog_leaves_its_version_and_watermarks() {
 #[test]
 fn an_unstored_repair_is_never_evidence() {
     let mut cache = cache_of_tenants(1);
-    let unstored = Some(CatalogError::Contention { tenant: tenant(0), attempts: 1 });
-    cache.put(&tenant(0), ConfirmedState { unstored, ..confirmed(state(7, 1), Duration::ZERO) });
+    let store_error = Some(CatalogError::Contention { tenant: tenant(0), attempts: 1 });
+    cache.put(&tenant(0), ConfirmedState { store_error, ..confirmed(state(7, 1), Duration::ZERO) });
     assert_eq!(cache.last_seen(&tenant(0)), None);
     visit(&mut cache, 1..3);
     assert_eq!(cache.last_seen(&tenant(0)), None);

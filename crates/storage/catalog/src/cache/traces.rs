@@ -1,7 +1,7 @@
-//! Remembers the version and the watermarks of evicted catalogs.
+//! Remembers the version and the watermarks of evicted catalogs. Such a record is called a *trace*.
 //!
-//! A catalog that ends below a version that this process has seen has lost commits, and its repair must not lower a watermark. Traces keep
-//! that evidence when memory is too short for the list of blocks.
+//! If a catalog ends below a version that this process has seen, it has lost commits, and its repair must not lower a
+//! watermark. Traces keep this information when the cache has no room for the list of blocks.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -13,17 +13,18 @@ use crate::footprint::text_bytes;
 /// The bytes of a trace without its watermarks, including the tenant's name and the entries of both maps.
 const TRACE_BYTES: usize = 192;
 
-/// What is left of an evicted state.
+/// The version and watermarks of a catalog that was evicted from the cache.
 #[derive(Debug)]
 pub(super) struct Trace {
     pub(super) version: u64,
-    /// The tick of the last use.
+    /// The logical time at which the catalog was last used.
     pub(super) used: u64,
     covered: Vec<(String, u64)>,
 }
 
 impl Trace {
-    /// Returns a state without blocks, which is only good as evidence for a repair.
+    /// Returns a state with the version and watermarks but no blocks. It may only be used to detect and repair lost
+    /// commits.
     pub(super) fn to_state(&self) -> CatalogState {
         CatalogState { version: self.version, covered: self.covered.iter().cloned().collect(), ..Default::default() }
     }
@@ -33,16 +34,16 @@ impl Trace {
     }
 }
 
-/// The traces of the most recently used tenants, up to a number of bytes.
+/// The records of evicted catalogs, limited in bytes. The least recently used records are dropped first.
 #[derive(Debug, Default)]
-pub(super) struct Traces {
+pub(super) struct EvictedCatalogs {
     traces: HashMap<TenantId, Trace>,
     by_use: BTreeMap<u64, TenantId>,
     bytes: usize,
     bytes_max: usize,
 }
 
-impl Traces {
+impl EvictedCatalogs {
     pub(super) fn new(bytes_max: usize) -> Self {
         Self { bytes_max, ..Self::default() }
     }
@@ -51,7 +52,7 @@ impl Traces {
         self.traces.get(tenant)
     }
 
-    /// Adds the trace of a tenant that has none.
+    /// Records an evicted catalog. The tenant must not have a record yet.
     pub(super) fn insert(&mut self, tenant: &TenantId, state: &CatalogState, used: u64) {
         let trace = Trace { version: state.version, used, covered: state.covered.clone().into_iter().collect() };
         self.bytes += trace.bytes();

@@ -28,7 +28,7 @@ fn block(text: &str) -> Arc<BlockMeta> {
     Arc::new(serde_json::from_value(meta).unwrap())
 }
 
-fn select(live: &[Arc<BlockMeta>], unlisted: &[Arc<BlockMeta>], erasures: &Erasures) -> Vec<Arc<BlockMeta>> {
+fn select(live: &[Arc<BlockMeta>], unlisted: &[Arc<BlockMeta>], erasures: &StoredDeletes) -> Vec<Arc<BlockMeta>> {
     let candidate =
         |is_live| move |meta: &Arc<BlockMeta>| Candidate { meta: Arc::clone(meta), is_live, is_eligible: true };
     let candidates = live.iter().map(candidate(true)).chain(unlisted.iter().map(candidate(false))).collect();
@@ -38,7 +38,7 @@ fn select(live: &[Arc<BlockMeta>], unlisted: &[Arc<BlockMeta>], erasures: &Erasu
 }
 
 #[track_caller]
-fn check_after(erasures: &Erasures, live: &[&str], unlisted: &[&str], expected: &[u64]) {
+fn check_after(erasures: &StoredDeletes, live: &[&str], unlisted: &[&str], expected: &[u64]) {
     let blocks = |texts: &[&str]| texts.iter().map(|text| block(text)).collect::<Vec<_>>();
     let selected = select(&blocks(live), &blocks(unlisted), erasures);
     let numbers: BTreeSet<u64> = selected.iter().map(|meta| meta.ulid.timestamp_ms()).collect();
@@ -47,14 +47,14 @@ fn check_after(erasures: &Erasures, live: &[&str], unlisted: &[&str], expected: 
 
 #[track_caller]
 fn check(live: &[&str], unlisted: &[&str], expected: &[u64]) {
-    check_after(&Erasures::default(), live, unlisted, expected);
+    check_after(&StoredDeletes::default(), live, unlisted, expected);
 }
 
 #[test]
 fn a_block_of_a_lost_commit_is_rescued_once() {
     check(&["1: 0-5"], &["2: 5-9"], &[1, 2]);
     check(&["1: 0-5", "3: 9-12"], &["2: 5-9"], &[1, 2, 3]);
-    // Two commits in a row.
+    // Two consecutive commits were lost.
     check(&["1: 0-5"], &["2: 5-9", "3: 9-11"], &[1, 2, 3]);
     // A crash left an orphan whose rows are also in another block.
     check(&["1: 0-5", "3: 5-9"], &["2: 5-9"], &[1, 3]);
@@ -69,7 +69,7 @@ fn a_merged_block_takes_the_place_of_its_sources() {
     check(&["1: 0-5", "2: 5-9"], &["3: 0-9 of 1+2"], &[1, 2]);
     check(&["1: 0-5"], &["3: 0-9 of 1+2"], &[3]);
     check(&["3: 0-9 of 1+2"], &["1: 0-5", "2: 5-9"], &[3]);
-    // The commit of a merge is lost, and a later one has merged its result.
+    // The commit of a merge is lost, and a later merge has used its result as a source.
     check(&["1: 0-5", "2: 5-9", "5: 0-12 of 3+4"], &[], &[5]);
 }
 
@@ -81,9 +81,12 @@ fn without_a_base_all_is_rescued_that_is_no_copy() {
     check(&[], &["1: 0-5", "4: 5-12 of 2+3", "5: 0-9 of 1+2"], &[1, 4]);
 }
 
-/// The blocks with these numbers hold rows of a final delete.
-fn deleted_from(blocks: &[u64]) -> Erasures {
-    Erasures { deleted: blocks.iter().map(|block| (id(*block), Ulid::nil())).collect(), ..Erasures::default() }
+/// Returns the state of deletes in which the blocks with these numbers contain rows of a finished delete.
+fn deleted_from(blocks: &[u64]) -> StoredDeletes {
+    StoredDeletes {
+        deleted: blocks.iter().map(|block| (id(*block), Ulid::nil())).collect(),
+        ..StoredDeletes::default()
+    }
 }
 
 #[test]
@@ -91,7 +94,12 @@ fn the_later_id_of_a_lost_race_counts_for_nothing() {
     let unlisted = ["2: 0-5 of 1", "3: 0-5 of 2", "4: 0-5 of 1"];
     check_after(&deleted_from(&[1, 2, 4]), &["3: 0-5 of 2"], &unlisted[2..], &[3]);
     check_after(&deleted_from(&[1, 2, 4]), &[], &unlisted, &[3]);
-    check_after(&Erasures { pending: [(id(2), 1), (id(4), 1)].into(), ..Erasures::default() }, &[], &unlisted, &[3]);
+    check_after(
+        &StoredDeletes { pending: [(id(2), 1), (id(4), 1)].into(), ..StoredDeletes::default() },
+        &[],
+        &unlisted,
+        &[3],
+    );
 }
 
 #[test]
@@ -101,7 +109,7 @@ fn nothing_is_selected_that_a_delete_has_replaced() {
     check_after(&replaced, &[], &[&before[..], &["4: 0-9 of 3"]].concat(), &[4]);
     // An older catalog was restored.
     check_after(&replaced, &before[..2], &["4: 0-9 of 3"], &[4]);
-    let emptied = Erasures { emptied: Rows::of(&block(before[2])), ..replaced };
+    let emptied = StoredDeletes { emptied: RowSet::from_block(&block(before[2])), ..replaced };
     check_after(&emptied, &[], &[&before[..], &["5: 9-11"]].concat(), &[5]);
 }
 
@@ -126,7 +134,7 @@ fn the_blocks_of_one_flush_are_no_rivals() {
     let rest = PARTITIONS_MAX..PARTITIONS_MAX + 9;
     let failed = [part("1: 0-5", first.clone()), part("2: 0-5", rest.clone())];
     let repeated = [part("3: 0-7", first), part("4: 0-7", rest)];
-    assert!(select(&[], &[failed, repeated.clone()].concat(), &Erasures::default()) == repeated);
+    assert!(select(&[], &[failed, repeated.clone()].concat(), &StoredDeletes::default()) == repeated);
 }
 
 proptest! {
@@ -140,14 +148,14 @@ proptest! {
         let live: Vec<_> = ends.windows(2).map(|ends| block(&format!("{}: {}-{}", ends[1], ends[0], ends[1]))).collect();
         let other = |(at, (from, length)): (usize, &(u64, u64))| block(&format!("{}: {from}-{}", 100 + at, (from + length).min(30)));
         let others: Vec<_> = others.iter().enumerate().map(other).collect();
-        prop_assert_eq!(&select(&live, &others, &Erasures::default()), &live);
-        let selected = select(&[], &[live, others].concat(), &Erasures::default());
+        prop_assert_eq!(&select(&live, &others, &StoredDeletes::default()), &live);
+        let selected = select(&[], &[live, others].concat(), &StoredDeletes::default());
         let rows: Vec<u64> = selected.iter().flat_map(|meta| meta.log_ranges[0].from..meta.log_ranges[0].to).collect();
         prop_assert_eq!(rows.iter().collect::<BTreeSet<_>>().len(), rows.len());
     }
 }
 
-/// A result of a split, in the notation of [`block`].
+/// Builds a shard that resulted from a split. `text` uses the notation of [`block`].
 fn shard(bits: u8, index: u32, text: &str) -> Arc<BlockMeta> {
     Arc::new(BlockMeta { shard: Shard::new(bits, index).unwrap(), is_split: true, ..BlockMeta::clone(&block(text)) })
 }
@@ -157,7 +165,7 @@ fn an_unfinished_split_gives_way() {
     let sources = [block("1: 0-5"), block("2: 5-9")];
     let halves = [shard(1, 0, "3: 0-9 of 1+2"), shard(1, 1, "4: 0-9 of 1+2")];
     let unfinished = [shard(2, 0, "5: 0-9 of 1+2")];
-    let none = Erasures::default();
+    let none = StoredDeletes::default();
     assert_eq!(select(&[], &[&sources[..], &unfinished].concat(), &none), sources);
     assert_eq!(select(&[], &[&sources[..], &halves, &unfinished].concat(), &none), halves);
 }
@@ -165,10 +173,11 @@ fn an_unfinished_split_gives_way() {
 #[test]
 fn a_split_that_raced_with_a_delete_is_not_its_rewrite() {
     let replaced = deleted_from(&[1, 3]);
-    // The delete won, although the shards have later ids.
+    // The delete was committed first, although the shards have later ids.
     let rewritten = [block("2: 0-5 of 1")];
     assert_eq!(select(&rewritten, &[shard(1, 0, "3: 0-5 of 1"), shard(1, 1, "4: 0-5 of 1")], &replaced), rewritten);
-    // The split won, and only one of its shards had matching rows. The first rewrite left its record behind.
+    // The split was committed first, and only one of its shards had matching rows. Block 4 remains from the delete's
+    // first, failed attempt.
     let replaced = deleted_from(&[1, 2]);
     let again = Arc::new(BlockMeta { is_split: false, ..BlockMeta::clone(&shard(1, 0, "5: 0-5 of 2")) });
     let kept = [shard(1, 1, "3: 0-5 of 1"), again];
@@ -180,7 +189,7 @@ fn a_split_that_raced_with_a_delete_is_not_its_rewrite() {
 fn an_emptied_shard_erases_its_sources_and_not_its_neighbour() {
     let gone = shard(1, 0, "2: 0-5 of 1");
     let neighbour = shard(1, 1, "3: 0-5 of 1");
-    let erasures = Erasures { emptied: Rows::of(&gone), ..deleted_from(&[1, 2]) };
+    let erasures = StoredDeletes { emptied: RowSet::from_block(&gone), ..deleted_from(&[1, 2]) };
     assert_eq!(select(&[], &[block("1: 0-5"), gone, Arc::clone(&neighbour)], &erasures), [neighbour]);
 }
 
@@ -215,11 +224,11 @@ proptest! {
             }
         }
         let others: Vec<_> = removed.into_iter().skip(destroyed).flatten().chain(orphans).collect();
-        prop_assert_eq!(&select(&live, &others, &Erasures::default()), &live);
+        prop_assert_eq!(&select(&live, &others, &StoredDeletes::default()), &live);
 
-        let selected = select(&[], &[live, others].concat(), &Erasures::default());
+        let selected = select(&[], &[live, others].concat(), &StoredDeletes::default());
         let rows = |meta: &Arc<BlockMeta>| meta.log_ranges.len() << (Shard::BITS_MAX - meta.shard.bits());
         prop_assert_eq!(selected.iter().map(rows).sum::<usize>(), 5 << Shard::BITS_MAX);
-        prop_assert!(sharing_rows(&selected.iter().map(AsRef::as_ref).collect::<Vec<_>>()).is_empty());
+        prop_assert!(overlapping_block_pairs(&selected.iter().map(AsRef::as_ref).collect::<Vec<_>>()).is_empty());
     }
 }
