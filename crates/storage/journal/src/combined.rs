@@ -21,7 +21,7 @@ pub struct CombinedLogStore {
 }
 
 impl CombinedLogStore {
-    /// The stores must all be at different locations.
+    /// Combines the current store with earlier ones. No two stores may use the same location.
     pub fn new(current: Arc<dyn LogStore>, others: Vec<Arc<dyn LogStore>>) -> Self {
         let all = [Arc::clone(&current)].into_iter().chain(others).collect();
         Self { current, all }
@@ -70,14 +70,15 @@ impl LogStore for CombinedLogStore {
         self.current.create(log).await
     }
 
-    /// If the bucket is a local folder, both kinds of log use the same subfolders. So pick the store that finds data in its own format.
-    async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    /// Opens an old epoch in the first store that has data for it. If the bucket is a local folder, both kinds of log
+    /// use the same subfolders, so the presence of the folder is not enough.
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
         for place in &self.all {
-            let old = place.old(log).await?;
+            let old = place.open_old(log).await?;
             if old.bytes().await? > 0 {
                 return Ok(old);
             }
         }
-        self.current.old(log).await
+        self.current.open_old(log).await
     }
 }

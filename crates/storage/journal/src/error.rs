@@ -11,13 +11,13 @@ use flamelake_object_storage::StorageError;
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum JournalError {
     /// Too many pushes, or too many bytes, are already queued.
-    #[error("the log's queue is full ({limit}): try again")]
+    #[error("the queue of the write-ahead log is full ({limit}): try again")]
     QueueFull {
         /// The configuration key of the limit that was reached.
         limit: &'static str,
     },
     /// A single push is too large for a segment.
-    #[error("a push of {bytes} bytes does not fit the log, at most {bytes_max} do: send less at once")]
+    #[error("a push of {bytes} bytes exceeds the write-ahead log's limit of {bytes_max} bytes: send smaller pushes")]
     TooLarge {
         /// Size of the push.
         bytes: usize,
@@ -26,75 +26,79 @@ pub enum JournalError {
     },
     /// The disk is full or the quota is exhausted.
     #[error(
-        "no space left for the log {log}: free some space, pushes go on by themselves; to let a single server delete its oldest profiles \
+        "no space left for the write-ahead log {log}: free some space, and pushes resume automatically; to let a single server delete its oldest profiles \
          instead, set compactor.retention-size below the size of the disk"
     )]
     OutOfSpace {
-        /// `<ingester>/<epoch>`, or the file or folder.
+        /// The name of the log as `<ingester>/<epoch>`, or the path of its file or folder.
         log: String,
     },
     /// The log data that is not yet in blocks has reached `log.bytes-max`.
     #[error(
-        "{bytes} bytes of log are not yet in blocks, log.bytes-max is {bytes_max}: look why blocks cannot be written"
+        "the write-ahead log is full: {bytes} bytes are not yet in blocks, and log.bytes-max is {bytes_max}; check the server logs for failed flushes"
     )]
     UncoveredFull {
         /// Size of the log data that is not yet in blocks.
         bytes: u64,
-        /// The limit.
+        /// The value of `log.bytes-max`.
         bytes_max: u64,
     },
-    /// A sync failed, so nothing more is written to this epoch. The next push begins a new one.
-    #[error("writing to the log {log} failed, its epoch ended: {reason}")]
+    /// A write could not be made durable, so the epoch accepts no more writes. The next push begins a new epoch.
+    #[error("writing to the write-ahead log {log} failed, so it accepts no more writes: {reason}")]
     EpochEnded {
-        /// `<ingester>/<epoch>`.
+        /// Name of the log: `<ingester>/<epoch>`.
         log: String,
-        /// What failed.
+        /// Why the epoch ended.
         reason: String,
     },
     /// Another process took over the log, or this process was suspended for too long.
-    #[error("the log {log} is sealed: this ingester must begin a new epoch")]
+    #[error(
+        "the write-ahead log {log} is sealed, because another process took it over or this ingester was suspended for too long: the ingester must start a new log"
+    )]
     Sealed {
-        /// `<ingester>/<epoch>`.
+        /// Name of the log: `<ingester>/<epoch>`.
         log: String,
     },
     /// The journal is being stopped.
-    #[error("the log is closed")]
+    #[error("the write-ahead log is closed: try again")]
     Closed,
-    /// The entry is durable, but applying it to the head failed.
-    #[error("segment {seq} of the log {log} is durable and could not be applied")]
+    /// A segment is durable, but applying its entries to the ingester's memory failed.
+    #[error(
+        "segment {seq} of the write-ahead log {log} was stored, but could not be loaded into the ingester's memory"
+    )]
     Apply {
-        /// `<ingester>/<epoch>`.
+        /// Name of the log: `<ingester>/<epoch>`.
         log: String,
         /// Number of the segment.
         seq: u64,
     },
     /// Another process has locked the folder.
-    #[error("the log folder {} is in use by another process: stop it, or give this one its own log.url", path.display())]
+    #[error("the log folder {} is in use by another process: stop that process, or set log.url to a different folder", path.display())]
     Locked {
         /// The lock file.
         path: PathBuf,
     },
     /// The configuration is invalid.
-    #[error("log configuration: {reason}")]
+    #[error("invalid configuration of the write-ahead log: {reason}")]
     Config {
         /// What is invalid, and how to fix it.
         reason: String,
     },
     /// Acknowledged log data cannot be read.
-    #[error("log {place} is damaged at offset {offset}: {reason}")]
+    #[error("write-ahead log {place} is damaged at offset {offset}: {reason}")]
     Damaged {
-        /// File or object.
+        /// The damaged file or object.
         place: String,
         /// Byte offset of the damage.
         offset: u64,
-        /// What is wrong.
+        /// A description of the damage.
         reason: String,
     },
     /// Segments are missing in the middle of a log. This is damage unless blocks cover them. A covered gap is harmless: it appears, for
     /// example, when a put completes long after its timeout and recreates a segment that was already deleted.
-    #[error("segments {from} to {to} of the log {log} are missing")]
+    #[error("segments {from} to {to} of the write-ahead log {log} are missing")]
     Missing {
-        /// `<ingester>/<epoch>`.
+        /// Name of the log: `<ingester>/<epoch>`.
         log: String,
         /// The first missing segment.
         from: u64,
@@ -102,34 +106,34 @@ pub enum JournalError {
         to: u64,
     },
     /// A listed segment was deleted before it could be read. The catalog's watermarks show whether blocks have covered it meanwhile.
-    #[error("segment {seq} of the log {log} vanished: read the watermarks again")]
+    #[error("segment {seq} of the write-ahead log {log} was deleted while the log was being read: try again")]
     Vanished {
-        /// `<ingester>/<epoch>`.
+        /// Name of the log: `<ingester>/<epoch>`.
         log: String,
         /// Number of the segment.
         seq: u64,
     },
     /// The object store keeps reporting that a segment exists when it is created, and that it does not exist when it is read.
     #[error(
-        "the store refuses to create {key} because it exists, and says that it does not exist when it is read: remove what is left of it there (docs/runbooks/storage.md#flamelakebucketdown)"
+        "the object store refuses to create {key} because it exists, but reports it as missing when it is read: remove the incomplete object from the store (docs/runbooks/storage.md#flamelakebucketdown)"
     )]
     Contradiction {
         /// Key of the object.
         key: String,
     },
     /// An operation on a log file failed.
-    #[error("{operation} {}", path.display())]
+    #[error("write-ahead log: cannot {operation} {}", path.display())]
     Io {
         /// The operation, such as `open`.
         operation: &'static str,
         /// The file or folder.
         path: PathBuf,
-        /// The cause.
+        /// The underlying I/O error.
         #[source]
         source: Arc<std::io::Error>,
     },
     /// A request to the object store failed.
-    #[error("object store of the log")]
+    #[error("cannot access the write-ahead log in the object store")]
     Storage(#[source] Arc<StorageError>),
 }
 

@@ -27,7 +27,7 @@ pub use faults::FileFaults;
 use reader::OldFileLog;
 use writer::{Command, Writer};
 
-/// All logs in a local folder.
+/// Stores write-ahead logs as files in a local folder.
 #[derive(Clone, Debug)]
 pub struct FileLogStore {
     shared: Arc<Shared>,
@@ -55,8 +55,8 @@ impl FileLogStore {
         Self::open_with_faults(root, file_bytes, clock, metrics, FileFaults::default())
     }
 
-    /// Opens a folder without its lock, only to read segments while their owner may be running. A segment that is being written can look
-    /// damaged once.
+    /// Opens a folder read-only and without locking it, so that segments can be read while their owner is running. A
+    /// segment that is just being written can appear damaged.
     pub fn open_to_read(root: &Path, clock: SharedClock, metrics: JournalMetrics) -> Self {
         let shared =
             Shared { root: root.to_owned(), lock: None, file_bytes: 0, clock, metrics, faults: FileFaults::default() };
@@ -149,7 +149,7 @@ impl LogStore for FileLogStore {
         Ok(Box::new(log))
     }
 
-    async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
         Ok(Box::new(OldFileLog::new(Arc::clone(&self.shared), log.clone())))
     }
 }
@@ -177,7 +177,7 @@ impl FileLog {
         std::thread::Builder::new()
             .name("flamelake-log".to_owned())
             .spawn(move || writer.run(&queue))
-            .map_err(|error| JournalError::io("start the writer of", &folder, error))?;
+            .map_err(|error| JournalError::io("start the writer thread for", &folder, error))?;
         Ok(Self { name, commands })
     }
 
@@ -190,7 +190,7 @@ impl FileLog {
     }
 
     fn writer_stopped(&self) -> JournalError {
-        JournalError::EpochEnded { log: self.name.clone(), reason: "its writer stopped".to_owned() }
+        JournalError::EpochEnded { log: self.name.clone(), reason: "the writer thread has stopped".to_owned() }
     }
 }
 

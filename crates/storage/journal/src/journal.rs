@@ -37,7 +37,8 @@ const ENTRY_BYTES_MAX: usize = BODY_BYTES_MAX / 2;
 /// Maximum number of durable segments that wait to be applied.
 const APPLY_QUEUE: usize = 4;
 
-/// A value that follows an entry to [`Apply::apply`] in memory. It is never written to the log.
+/// A value that is passed to [`Apply::apply`] together with an entry. It stays in memory and is never written to the
+/// log.
 pub type Attachment = Box<dyn std::any::Any + Send + Sync>;
 
 /// Receives the entries that have become durable. The ingester implements it to fill its head.
@@ -50,7 +51,7 @@ pub trait Apply: Send + Sync + 'static {
     fn apply(&self, seq: u64, entries: Vec<(JournalEntry, Option<Attachment>)>);
 }
 
-/// A push that waits for its segment.
+/// A push that is waiting until its segment is durable and applied.
 #[derive(Debug)]
 struct PendingPush {
     entry: JournalEntry,
@@ -62,7 +63,8 @@ struct PendingPush {
     slot_permit: OwnedSemaphorePermit,
 }
 
-/// The open log of this process.
+/// The write-ahead log that this process appends to. Concurrent pushes are grouped into segments, so that they share
+/// one write.
 pub struct Journal {
     shared: Arc<Shared>,
     queue: mpsc::Sender<PendingPush>,
@@ -92,8 +94,9 @@ struct Shared {
     failed: watch::Sender<Option<JournalError>>,
 }
 
-/// A segment whose put was confirmed so late that a peer may have sealed, recovered and deleted the log meanwhile. The put alone then does
-/// not prove that its rows are kept, so its callers were told that the log is sealed.
+/// A segment whose put was confirmed so late that another process may have sealed, recovered and deleted the log
+/// meanwhile. The put then does not prove that the rows are safe, so the segment's pushes have failed with
+/// [`JournalError::Sealed`].
 #[derive(Clone, Debug)]
 pub struct LateSegment {
     /// Number of the segment.
@@ -119,7 +122,7 @@ impl Journal {
         apply: Arc<dyn Apply>,
     ) -> Result<Self, JournalError> {
         if !is_ingester_name(ingester) {
-            let reason = format!("invalid name for an ingester {ingester:?}: use letters, digits, '-', '_' and '.'");
+            let reason = format!("invalid ingester name {ingester:?}: use letters, digits, '-', '_' and '.'");
             return Err(JournalError::Config { reason });
         }
         let open = write::begin_epoch(&store, ingester).await?;
@@ -156,8 +159,8 @@ impl Journal {
         Self { shared, queue, queue_bytes, slots, stop, stages }
     }
 
-    /// Returns the name of the open epoch, `<ingester>/<epoch>`. After an epoch has ended, this is still its name until the next push
-    /// begins a new one.
+    /// Returns the name of the open epoch, `<ingester>/<epoch>`. After an epoch has ended, its name is still returned
+    /// until the next push begins a new epoch.
     pub fn log_name(&self) -> String {
         self.shared.open.lock().id.name()
     }
@@ -209,8 +212,8 @@ impl Journal {
         Ok(done)
     }
 
-    /// Writes an empty segment that shares no file or object with earlier segments, so that all of those can be deleted. Returns the name
-    /// of its log and its number.
+    /// Writes an empty segment to a new file or object, so that all earlier segments can be deleted. Returns the name
+    /// of the log and the number of the new segment.
     pub async fn cut(&self) -> Result<(String, u64), JournalError> {
         let open = self.shared.open.lock().clone();
         open.log.cut().await?;
@@ -232,8 +235,8 @@ impl Journal {
         self.shared.uncovered.lock().bytes()
     }
 
-    /// Returns, per log, the last segment that blocks must cover so that at most `keep_bytes` stay uncovered. The map is empty if the log
-    /// is that short already.
+    /// Returns, for each log, the last segment that must be flushed to blocks so that at most `keep_bytes` of log data
+    /// remain. The map is empty if no more than that remains already.
     pub fn oldest_segments(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
         self.shared.uncovered.lock().oldest(keep_bytes)
     }
@@ -257,7 +260,11 @@ impl Journal {
         // In a bucket, a suspended writer may still hold the sealed log, so cleanup is left to the next start.
         if self.shared.store.can_restart_epoch() {
             OldEpoch::open(&self.shared.store, id.clone()).await?.delete().await?;
-            tracing::info!(log = log_name, last, "an ended epoch of the log is covered and deleted");
+            tracing::info!(
+                log = log_name,
+                last,
+                "deleted an earlier write-ahead log, because all its data is in blocks"
+            );
         }
         self.shared.ended.lock().retain(|(other, _)| *other != id);
         Ok(())
@@ -283,7 +290,8 @@ impl Journal {
         self.shared.late.lock().clone()
     }
 
-    /// Resolves if one of the stages has died, which is a bug. This process can then no longer append.
+    /// Resolves if one of the journal's background tasks has died, which is a bug. This process can then no longer
+    /// append.
     pub async fn broken(&self) -> SupervisorError {
         self.stages.failed().await
     }

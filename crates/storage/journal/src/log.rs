@@ -44,16 +44,16 @@ pub(crate) fn is_ingester_name(name: &str) -> bool {
 /// The storage for logs: a local folder or a bucket.
 #[async_trait]
 pub trait LogStore: Send + Sync + fmt::Debug + 'static {
-    /// The clock for timestamps and pauses.
+    /// Returns the clock for timestamps and pauses.
     fn clock(&self) -> &SharedClock;
 
-    /// The metrics that all logs of this store update.
+    /// Returns the metrics that all logs of this store update.
     fn metrics(&self) -> &JournalMetrics;
 
-    /// The default of `log.flush-interval` for this store.
+    /// Returns the default of `log.flush-interval` for this store.
     fn flush_interval(&self) -> Duration;
 
-    /// The default of `log.flush-bytes` for this store.
+    /// Returns the default of `log.flush-bytes` for this store.
     fn flush_bytes(&self) -> usize;
 
     /// Whether the owner may begin a new epoch on its own after one has ended. This is false where other processes watch the log, because
@@ -70,7 +70,7 @@ pub trait LogStore: Send + Sync + fmt::Debug + 'static {
     async fn create(&self, log: &LogId) -> Result<Box<dyn Log>, JournalError>;
 
     /// Opens an epoch that no longer has an owner.
-    async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError>;
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError>;
 }
 
 /// Why a segment was not made durable.
@@ -92,7 +92,7 @@ impl From<PutError> for JournalError {
     }
 }
 
-/// An open epoch, as its owner sees it. Make only one call at a time.
+/// The writing side of an open epoch, which only its owner uses. Make only one call at a time.
 #[async_trait]
 pub trait Log: Send + Sync + 'static {
     /// Makes segment `seq` durable, which must directly follow the previous one. Does not return while the outcome is unknown. Do not
@@ -112,7 +112,7 @@ pub trait Log: Send + Sync + 'static {
 /// Segments in ascending order. Damage appears as an error at its position, and the stream continues after it.
 pub type SegmentStream = BoxStream<'static, Result<Segment, JournalError>>;
 
-/// An epoch that no longer has an owner.
+/// An epoch that no longer has an owner. It can be sealed, replayed and deleted.
 #[async_trait]
 pub trait OldLog: Send + Sync + 'static {
     /// Prevents any further appends. Returns the number of the last segment, or 0 if the epoch has no segments left. Idempotent.

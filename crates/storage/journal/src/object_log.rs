@@ -29,7 +29,7 @@ const FETCH_AHEAD_BYTES: u64 = 32 << 20;
 /// Maximum number of segments that one request deletes.
 const DELETE_AT_ONCE: usize = 1000;
 
-/// All logs of a bucket, below `log/`.
+/// Stores write-ahead logs in a bucket below `log/`, with one object per segment.
 #[derive(Clone, Debug)]
 pub struct ObjectLogStore {
     shared: Arc<Shared>,
@@ -45,7 +45,7 @@ struct Shared {
 }
 
 impl ObjectLogStore {
-    /// Uses `bucket`, which must have passed the startup probe for conditional creates.
+    /// Creates a store for the logs in `bucket`, which must have passed the startup probe for conditional creates.
     pub fn new(bucket: Bucket, tombstone_keep: Duration, clock: SharedClock, metrics: JournalMetrics) -> Self {
         let store_time = StoreTime::new(Arc::clone(&clock));
         Self { shared: Arc::new(Shared { bucket, clock, metrics, tombstone_keep, store_time }) }
@@ -90,7 +90,7 @@ impl LogStore for ObjectLogStore {
         Ok(Box::new(ObjectLog { shared: Arc::clone(&self.shared), id: log.clone(), known: Mutex::new(known) }))
     }
 
-    async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
         Ok(Box::new(OldObjectLog { shared: Arc::clone(&self.shared), id: log.clone() }))
     }
 }
@@ -115,7 +115,7 @@ impl Moment {
     }
 }
 
-/// The extent of the segment chain as its owner knows it, and when the owner last confirmed it.
+/// The first and last segment of an open log, and when its owner last confirmed that the log ends there.
 #[derive(Clone, Copy, Debug)]
 struct KnownChain {
     /// The last segment that is known to be durable.
@@ -149,8 +149,8 @@ impl Shared {
         Ok(entries.into_iter().filter_map(|entry| seq_of(&entry).map(|seq| (seq, entry))).collect())
     }
 
-    /// Lists the objects above `seq`, and at least the one before them if there is any, which is needed to find a gap. A reader that
-    /// continues at an existing segment thus skips the pages that it has read.
+    /// Lists the objects above `seq`, and at least one object before them if any exists, so that a gap can be detected.
+    /// If the segment `seq` exists, the listing starts there and skips the earlier pages.
     async fn list_from(&self, log: &LogId, seq: u64) -> Result<Vec<(u64, ObjectEntry)>, JournalError> {
         if seq > 0 {
             let rest = self.list_after(log, Some(&key_of(log, seq - 1))).await?;
@@ -224,11 +224,13 @@ impl ObjectLog {
             Ok(PutOutcome::AlreadyExists) => match self.shared.read(&self.id, seq).await? {
                 // An earlier attempt succeeded, but its response was lost.
                 Some(found) if found == *bytes => Ok(PutAttempt::Durable),
-                // Either a tombstone, or an earlier group of ours that was written although its put failed. Both end the epoch.
+                // The object is either a tombstone, or an earlier segment of this process whose put reported an error
+                // but took effect. Both end the epoch.
                 Some(_) => Ok(PutAttempt::Sealed),
                 None => Ok(PutAttempt::Retry),
             },
-            // Only on the first attempt does this prove that nothing was written. An earlier attempt may still take effect.
+            // This error proves that nothing was written only on the first attempt. On a retry, an earlier attempt may
+            // still take effect.
             Err(StorageError::OutOfSpace { .. }) if first => {
                 Ok(PutAttempt::NotWritten(JournalError::OutOfSpace { log: self.id.name() }))
             }
@@ -247,10 +249,13 @@ impl ObjectLog {
                 Ok(PutAttempt::Retry) if !backoff.is_at_max() => {}
                 Ok(PutAttempt::Retry) => {
                     let error = JournalError::Contradiction { key: key_of(&self.id, seq) };
-                    tracing::warn!(error = &error as &dyn std::error::Error, "pushes wait for the store");
+                    tracing::warn!(
+                        error = &error as &dyn std::error::Error,
+                        "cannot write to the write-ahead log; pushes wait until the object store accepts the write"
+                    );
                 }
                 Err(error) => {
-                    tracing::warn!(log = %self.id.name(), seq, error = &error as &dyn std::error::Error, "put of a segment is unclear");
+                    tracing::warn!(log = %self.id.name(), seq, error = &error as &dyn std::error::Error, "writing a segment of the write-ahead log failed with an unknown outcome; retrying");
                 }
             }
             self.shared.clock.sleep(backoff.next_pause()).await;
@@ -266,8 +271,8 @@ impl Log for ObjectLog {
         let known_at = self.known.lock().at;
         let put_at = Moment::now(clock);
         self.put_until_resolved(seq, &bytes).await?;
-        // A process that was suspended for too long may have recreated a deleted name, so this put does not count
-        // (docs/design/log.md#suspended-processes).
+        // After a long suspension, the put may have recreated a segment that was already deleted, so it cannot be
+        // trusted (docs/design/log.md#suspended-processes).
         if known_at.elapsed(clock) >= *tombstone_keep / 2 {
             return Err(PutError::TooLate(self.sealed()));
         }
@@ -304,7 +309,8 @@ impl Log for ObjectLog {
     }
 }
 
-/// Pause between attempts, and number of attempts, for a name that can be neither created nor read. Together they take 30 seconds.
+/// The pause between attempts, and the number of attempts, for an object that can be neither created nor read. All
+/// attempts together take 30 seconds.
 const ABSENT_PAUSE: Duration = Duration::from_millis(50);
 const ABSENT_MAX: u32 = 600;
 
@@ -338,11 +344,11 @@ impl OldObjectLog {
                 }
             }
         }
-        // A higher number would be unsafe: if the owner is alive, it may still create this one.
+        // Do not skip to a higher number. If the owner is still alive, it may yet create this segment.
         Err(JournalError::Contradiction { key: key_of(&self.id, at) })
     }
 
-    /// Returns the highest number, and whether that object is a tombstone.
+    /// Returns the highest segment number of the log, and whether that object is a tombstone.
     async fn end(&self) -> Result<(u64, bool), JournalError> {
         let Some((highest, _)) = self.shared.list(&self.id).await?.pop() else { return Ok((0, false)) };
         let sealed = self.shared.read(&self.id, highest).await?.is_some_and(|bytes| Segment::is_tombstone(&bytes));
@@ -354,8 +360,8 @@ impl OldObjectLog {
         JournalError::Damaged { place: key_of(&self.id, seq), offset: 0, reason: reason.into() }
     }
 
-    /// Whether this object, which is below the highest one, is a tombstone. Such a tombstone was put among deleted names, so the gap after
-    /// it was covered by blocks.
+    /// Whether the object `seq`, which is not the highest one, is a tombstone. Such a tombstone reused the number of a
+    /// deleted segment, so the gap after it is covered by blocks and is not damage.
     async fn is_void_tombstone(&self, seq: u64) -> bool {
         matches!(self.shared.read(&self.id, seq).await, Ok(Some(bytes)) if Segment::is_tombstone(&bytes))
     }
@@ -380,9 +386,13 @@ impl OldObjectLog {
         let segment = match stored {
             Ok(Some(bytes)) => match Segment::decode(&bytes) {
                 Ok(segment) if segment.tombstone => return found,
-                Ok(segment) if (segment.seq, segment.epoch) != (seq, self.id.epoch) => {
-                    Err(self.damage(seq, format!("holds segment {} of epoch {}", segment.seq, segment.epoch)))
-                }
+                Ok(segment) if (segment.seq, segment.epoch) != (seq, self.id.epoch) => Err(self.damage(
+                    seq,
+                    format!(
+                        "the object contains segment {} of epoch {}, which does not match its name",
+                        segment.seq, segment.epoch
+                    ),
+                )),
                 Ok(segment) => Ok(segment),
                 Err(error) => Err(self.damage(seq, error.to_string())),
             },

@@ -9,7 +9,7 @@ use crate::log::{LogId, LogStore, OldLog};
 use crate::{JournalError, JournalMetrics};
 use flamelake_runtime::clock::SharedClock;
 
-/// An earlier epoch. Once it is sealed, no process can append to it.
+/// An earlier epoch of a write-ahead log, which can be replayed. Once it is sealed, no process can append to it.
 pub struct OldEpoch {
     id: LogId,
     log: Box<dyn OldLog>,
@@ -42,7 +42,7 @@ pub async fn older_epochs(
 impl OldEpoch {
     /// Opens one epoch by its id.
     pub async fn open(store: &Arc<dyn LogStore>, id: LogId) -> Result<Self, JournalError> {
-        let log = store.old(&id).await?;
+        let log = store.open_old(&id).await?;
         Ok(Self { id, log, clock: Arc::clone(store.clock()), metrics: store.metrics().clone() })
     }
 

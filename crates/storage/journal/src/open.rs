@@ -25,7 +25,8 @@ pub fn open_log_store(
 
 /// Returns the folder that a value of `log.url` names, or `None` for the bucket.
 pub fn log_folder(url: &str) -> Result<Option<&Path>, JournalError> {
-    // The folder of the blocks is not known here. If the log belongs next to them, the caller has already replaced the empty value.
+    // An empty value means the bucket here. If the log belongs in a local folder next to the blocks, the caller has
+    // already filled in that folder.
     if url == "bucket" || url.is_empty() {
         return Ok(None);
     }

@@ -7,9 +7,9 @@ use bytes::{BufMut, Bytes, BytesMut};
 use flamelake_model::TenantId;
 use ulid::Ulid;
 
-/// Bytes before the body.
+/// Size of a segment's header in bytes.
 pub(crate) const HEADER_BYTES: usize = 44;
-/// Bytes after the body.
+/// Size of the checksum at the end of a segment in bytes.
 pub(crate) const TRAILER_BYTES: usize = 4;
 /// First bytes of every segment.
 pub(crate) const MAGIC: [u8; 4] = *b"FLJS";
@@ -23,7 +23,7 @@ const CODEC_STORED: u8 = 0;
 const CODEC_LZ4: u8 = 1;
 /// The highest compression ratio that LZ4 can reach.
 const LZ4_RATIO_MAX: usize = 255;
-/// After a larger body, a packer frees its buffers.
+/// A packer frees its buffers after encoding a body that is larger than this size.
 const KEPT_BYTES_MAX: usize = 2 << 20;
 
 /// The frames of one push for one tenant.
@@ -45,7 +45,7 @@ impl JournalEntry {
 /// A decoded segment.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Segment {
-    /// The epoch it was written in.
+    /// The epoch in which the segment was written.
     pub epoch: Ulid,
     /// The segment's number within the epoch.
     pub seq: u64,
@@ -61,32 +61,34 @@ pub struct Segment {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SegmentError {
     /// The input is shorter than the header, or than the lengths in it.
-    #[error("segment is cut short")]
+    #[error("the log segment is truncated")]
     Truncated,
     /// The input does not start with the magic bytes.
-    #[error("segment does not start with its magic")]
+    #[error("the data is not a log segment: it does not start with the expected magic bytes")]
     Magic,
-    /// Written by a later version.
-    #[error("segment has version {version}, this binary reads {VERSION}: use a newer one")]
+    /// The segment was written by a later release of Flamelake.
+    #[error(
+        "the log segment has format version {version}, but this release reads only version {VERSION}: upgrade Flamelake"
+    )]
     Version {
-        /// The version found.
+        /// The format version in the segment's header.
         version: u8,
     },
     /// A checksum does not match.
-    #[error("checksum of the {part} does not match")]
+    #[error("the log segment is corrupt: the checksum of the {part} does not match")]
     Checksum {
-        /// `header` or `segment`.
+        /// The part whose checksum does not match: `header` or `segment`.
         part: &'static str,
     },
     /// The checksums match, but the content is invalid.
-    #[error("segment is malformed: {what}")]
+    #[error("the log segment is malformed: {what}")]
     Malformed {
-        /// What is wrong.
+        /// What is wrong with the content.
         what: &'static str,
     },
 }
 
-/// A header that passed its checksum.
+/// A segment header whose checksum has been verified.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Header {
     pub(crate) epoch: Ulid,
@@ -117,7 +119,7 @@ impl Header {
         let tombstone = match header[5] {
             KIND_SEGMENT => false,
             KIND_TOMBSTONE => true,
-            _ => return Err(SegmentError::Malformed { what: "unknown kind" }),
+            _ => return Err(SegmentError::Malformed { what: "its header has an unknown segment type" }),
         };
         let mut epoch = [0; 16];
         epoch.copy_from_slice(&header[8..24]);
@@ -147,7 +149,7 @@ impl Segment {
         let (ingester, entries) = Body { bytes: body }.parse()?;
         let Header { epoch, seq, tombstone, .. } = header;
         if tombstone && !entries.is_empty() {
-            return Err(SegmentError::Malformed { what: "a tombstone with entries" });
+            return Err(SegmentError::Malformed { what: "it is an end marker, but contains entries" });
         }
         Ok(Self { epoch, seq, ingester, tombstone, entries })
     }
@@ -183,11 +185,11 @@ fn unpack(header: &Header, stored: &[u8]) -> Result<Bytes, SegmentError> {
             let mut raw = vec![0; raw_bytes];
             match lz4_flex::block::decompress_into(stored, &mut raw) {
                 Ok(written) if written == raw_bytes => Ok(Bytes::from(raw)),
-                _ => Err(SegmentError::Malformed { what: "body does not unpack" }),
+                _ => Err(SegmentError::Malformed { what: "its body cannot be decompressed" }),
             }
         }
-        CODEC_STORED | CODEC_LZ4 => Err(SegmentError::Malformed { what: "impossible length of the body" }),
-        _ => Err(SegmentError::Malformed { what: "unknown codec" }),
+        CODEC_STORED | CODEC_LZ4 => Err(SegmentError::Malformed { what: "its header has an impossible body length" }),
+        _ => Err(SegmentError::Malformed { what: "its header has an unknown compression codec" }),
     }
 }
 
@@ -298,11 +300,14 @@ impl Body {
         let tenants = self.list(1, |body| {
             let length = usize::from(body.take(1)?[0]);
             let text = body.text(length)?;
-            TenantId::parse(&text).map_err(|_| SegmentError::Malformed { what: "not a tenant id" })
+            TenantId::parse(&text).map_err(|_| SegmentError::Malformed { what: "it contains an invalid tenant id" })
         })?;
         let entries = self.list(8, |body| {
             let tenant = body.u32()? as usize;
-            let tenant = tenants.get(tenant).ok_or(SegmentError::Malformed { what: "tenant out of range" })?.clone();
+            let tenant = tenants
+                .get(tenant)
+                .ok_or(SegmentError::Malformed { what: "an entry refers to a tenant that the segment does not list" })?
+                .clone();
             let frames = body.list(4, |body| {
                 let length = body.u32()? as usize;
                 body.take(length)
@@ -341,7 +346,8 @@ impl Body {
 
     fn text(&mut self, length: usize) -> Result<String, SegmentError> {
         let bytes = self.take(length)?;
-        String::from_utf8(bytes.to_vec()).map_err(|_| SegmentError::Malformed { what: "text is not utf-8" })
+        String::from_utf8(bytes.to_vec())
+            .map_err(|_| SegmentError::Malformed { what: "it contains a name that is not valid UTF-8" })
     }
 }
 

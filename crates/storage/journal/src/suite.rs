@@ -152,7 +152,7 @@ async fn a_crash_loses_nothing_acknowledged<F: Future<Output = Arc<dyn LogStore>
 async fn covered_segments_go_and_the_newest_stays<F: Future<Output = Arc<dyn LogStore>>>(open: &impl Fn() -> F) {
     let store = open().await;
     let (journal, _) = start(&store).await;
-    // Incompressible enough that a disk with small files rotates.
+    // Write incompressible data, so that a log on a disk with small files has to rotate them.
     for number in 0..20u64 {
         let text = noise(number, 2000);
         journal.append(entry("a", &text)).await.unwrap();

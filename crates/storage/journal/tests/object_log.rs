@@ -57,7 +57,7 @@ async fn unclear_puts_are_resolved_without_gaps_or_repeats() {
     }
 }
 
-/// Some object stores leave a name that can be neither created nor read when they are killed during a create.
+/// If they are killed during a create, some object stores leave a key behind that can be neither created nor read.
 #[tokio::test(start_paused = true)]
 async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     let (bucket, faults) = faulty_bucket();
@@ -138,7 +138,8 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     }
     let id = LogId::parse(&journal.log_name()).unwrap();
     let key = |seq: u64| format!("log/{}/{seq:020}", id.name());
-    // A sealer that was suspended since segment 2 was the highest puts its tombstone on a deleted name, so it is void.
+    // Simulate a process that was suspended while sealing, when segment 2 was the highest. Its tombstone reuses the
+    // number of a deleted segment, and must be ignored.
     journal.delete_covered(4).await.unwrap();
     bucket.put(&key(3), Segment::tombstone("one", id.epoch, 3)).await.unwrap();
     let epoch = OldEpoch::open(&store, id.clone()).await.unwrap();
@@ -149,7 +150,8 @@ async fn a_missing_segment_is_damage_and_a_void_tombstone_is_not() {
     let found = replay(&epoch, 0).await;
     assert_eq!(found.iter().map(Result::is_ok).collect::<Vec<_>>(), [true, false, true]);
     assert!(matches!(&found[1], Err(JournalError::Missing { from: 6, to: 6, .. })));
-    // A reader that continues finds the gap too, whether or not its last segment still exists.
+    // A reader that resumes in the middle also finds the gap, whether or not the last segment that it read still
+    // exists.
     for after in [5, 6] {
         let found = replay(&epoch, after).await;
         assert!(matches!(&found[..], [Err(JournalError::Missing { from: 6, to: 6, .. }), Ok(_)]), "after {after}");
@@ -205,7 +207,7 @@ async fn a_put_after_a_long_sleep_does_not_count() {
     let id = LogId { ingester: "one".to_owned(), epoch: ulid::Ulid::from_parts(1, 1) };
     let log = store.create(&id).await.unwrap();
     log.put(1, Segment::tombstone("one", id.epoch, 1)).await.unwrap();
-    // After a long idle time the owner lists the chain first, so the put counts.
+    // After a long idle time, the owner first confirms the end of the log with a listing, so the put succeeds.
     clock.advance(KEEP);
     log.put(2, Segment::tombstone("one", id.epoch, 2)).await.unwrap();
     // The chain no longer ends where the owner expects: another process took over and cleaned up.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-/// The failures to inject into the log's disk. Clones share them.
+/// Controls the disk failures that tests inject into a write-ahead log. Clones share the same state.
 #[derive(Clone, Debug, Default)]
 pub struct FileFaults {
     plan: Arc<Mutex<Plan>>,

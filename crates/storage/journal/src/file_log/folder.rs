@@ -24,7 +24,7 @@ pub(super) fn create_durable(path: &Path) -> Result<(), JournalError> {
     match fs::create_dir(path) {
         Ok(()) => {}
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(JournalError::io("make the folder", path, error)),
+        Err(error) => return Err(JournalError::io("create the folder", path, error)),
     }
     sync_folder(parent)
 }
@@ -80,7 +80,7 @@ pub(super) fn preserve_damaged(root: &Path, log: &LogId, file: &Path) -> Result<
     match fs::hard_link(file, &kept) {
         Ok(()) => sync_folder(&folder)?,
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-        Err(error) => return Err(JournalError::io("move away", file, error)),
+        Err(error) => return Err(JournalError::io("preserve the damaged file", file, error)),
     }
     Ok(kept)
 }

@@ -16,7 +16,7 @@ use crate::log::{LogId, OldLog, SegmentStream};
 use crate::segment::{self, MAGIC};
 use crate::{JournalError, Segment, SegmentError};
 
-/// A part of a log file.
+/// A section of a log file: a valid segment or a stretch of invalid bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Item {
     /// A valid segment.
@@ -25,11 +25,12 @@ enum Item {
     Broken { offset: usize },
 }
 
-/// A file, split into its parts.
+/// The result of scanning a log file for valid segments.
 #[derive(Debug, Default)]
 struct Scan {
     items: Vec<Item>,
-    /// End of the last valid segment. What follows is preallocated space or a torn record. It is damage if a later file has valid segments.
+    /// The offset at which the last valid segment ends. The bytes after it are preallocated space or a partly written
+    /// segment. They count as damage if a later file has valid segments.
     end: usize,
 }
 
@@ -132,8 +133,8 @@ impl OldLog for OldFileLog {
     }
 }
 
-/// Truncates the torn tail, then appends a tombstone. In the opposite order, a valid record would follow the tail and make it look like
-/// damage.
+/// Seals an epoch and returns the number of its last segment. A partly written segment at the end is truncated before
+/// the tombstone is appended. Otherwise the tombstone would follow invalid bytes, which would look like damage.
 fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
     let folder = shared.epoch_folder(id);
     let mut files = folder::files(&folder)?;
@@ -143,7 +144,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
         let scan = Scan::of(&bytes, id.epoch);
         let Some((offset, seq)) = scan.last_record() else {
             if !files.is_empty() && is_torn(&bytes) {
-                tracing::info!(log = %id.name(), file = %path.display(), "a torn file of the log is cut off");
+                tracing::info!(log = %id.name(), file = %path.display(), "deleting a file of the write-ahead log that contains only an incomplete write");
             }
             fs::remove_file(&path).map_err(|error| JournalError::io("delete", &path, error))?;
             folder::sync_folder(&folder)?;
@@ -158,7 +159,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
             Ok(()) => Ok(seq),
             // No other process writes to this folder, so the tombstone can wait for the next start. The log can be read meanwhile.
             Err(error @ JournalError::OutOfSpace { .. }) => {
-                tracing::warn!(log = %id.name(), error = &error as &dyn std::error::Error, "the log is left without its end mark");
+                tracing::warn!(log = %id.name(), error = &error as &dyn std::error::Error, "the disk is full, so the end marker of an old write-ahead log is not written until the next start");
                 Ok(seq)
             }
             Err(error) => Err(error),
@@ -167,7 +168,7 @@ fn seal(shared: &Shared, id: &LogId) -> Result<u64, JournalError> {
     Ok(0)
 }
 
-/// Truncates a file after its last valid record and appends the tombstone.
+/// Truncates a file after its last valid segment, and appends the tombstone.
 fn end_log(
     shared: &Shared,
     id: &LogId,
@@ -187,16 +188,16 @@ fn end_log(
 /// newest is damage.
 fn report_torn_tail(shared: &Shared, id: &LogId, path: &Path, offset: usize, newest: bool) -> Result<(), JournalError> {
     if newest {
-        tracing::info!(log = %id.name(), file = %path.display(), offset, "the torn end of the log is cut off");
+        tracing::info!(log = %id.name(), file = %path.display(), offset, "truncating an incomplete write at the end of the write-ahead log");
         return Ok(());
     }
     shared.metrics.damaged_records.inc();
     // Make a copy first: a hard link would be truncated together with this file.
     let kept = path.with_extension("damaged");
-    fs::copy(path, &kept).map_err(|error| JournalError::io("move away", path, error))?;
+    fs::copy(path, &kept).map_err(|error| JournalError::io("preserve the damaged file", path, error))?;
     let kept_as = folder::preserve_damaged(&shared.root, id, &kept)?;
-    fs::remove_file(&kept).map_err(|error| JournalError::io("move away", path, error))?;
-    tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "the end of a full file of the log is damaged");
+    fs::remove_file(&kept).map_err(|error| JournalError::io("preserve the damaged file", path, error))?;
+    tracing::error!(log = %id.name(), file = %path.display(), offset, kept = %kept_as.display(), "the end of a finished file of the write-ahead log is damaged; a copy of the file was kept");
     Ok(())
 }
 
@@ -282,12 +283,14 @@ impl Reader {
                 self.previous = None;
                 let error = segment::check(&open.bytes[offset..])
                     .err()
-                    .unwrap_or(SegmentError::Malformed { what: "not of this epoch, or out of order" });
+                    .unwrap_or(SegmentError::Malformed { what: "it belongs to another log, or is out of order" });
                 Some(Err(self.damage(offset, error.to_string())))
             }
             Item::Record { offset, seq, .. } if self.previous.is_some_and(|previous| previous + 1 != seq) => {
                 let previous = self.previous.take().unwrap_or_default();
-                Some(Err(self.damage(offset, format!("segment {seq} follows segment {previous}"))))
+                Some(
+                    Err(self.damage(offset, format!("segments are missing: segment {seq} follows segment {previous}"))),
+                )
             }
             Item::Record { offset, bytes, seq } => {
                 open.items.pop_front();

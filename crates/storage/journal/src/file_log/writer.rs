@@ -19,7 +19,8 @@ use crate::{JournalError, Segment};
 const ALLOCATE_STEP_BYTES: u64 = 8 << 20;
 /// Size of the first preallocation.
 const ALLOCATE_FIRST_BYTES: u64 = 256 << 10;
-/// A fully covered open file is rotated only above this size, because a new file costs two syncs.
+/// Minimum size at which the open file is rotated once blocks cover all its segments. Smaller files are kept, because a
+/// new file costs two syncs.
 const ROTATE_COVERED_BYTES_MIN: u64 = 1 << 20;
 
 /// A request from the `FileLog` handle to the writer thread.
@@ -94,13 +95,13 @@ impl Writer {
             Ok(OpenFile { file, path: path.clone(), end: 0, allocated: 0 })
         };
         let opened = open().map_err(|error| {
-            // Nothing in the file was acknowledged. If removing it fails, only an empty file remains.
+            // Remove the new file, which holds no acknowledged data. If that fails too, only an empty file remains.
             let _ = fs::remove_file(&path);
             PutError::NotWritten(self.write_failed(&path, error))
         })?;
         folder::sync_folder(&self.folder).map_err(|error| self.end(error.to_string()))?;
         if let Some(full) = self.file.replace(opened) {
-            // Release the unused preallocated space. Readers cope with it if this fails.
+            // Release the unused preallocated space. A failure is harmless, because readers ignore trailing zeros.
             let _ = full.file.set_len(full.end);
         }
         self.first_seqs.push_back(seq);
@@ -116,7 +117,7 @@ impl Writer {
             if needed > open.allocated {
                 // Start with small steps, because most logs of a quiet server stay small.
                 let step = needed.clamp(ALLOCATE_FIRST_BYTES, ALLOCATE_STEP_BYTES);
-                // On a small disk, a whole step would use up the reserve that cleanup needs.
+                // Limit the step on a small disk, where a full step would use up the free space that cleanup needs.
                 let step = fs4::available_space(&open.path).map_or(step, |free| step.min(free / 32).max(1));
                 open.allocated =
                     allocate(&open.file, needed.next_multiple_of(step)).or_else(|_| allocate(&open.file, needed))?;
@@ -136,7 +137,9 @@ impl Writer {
         let path = open.path.clone();
         match open.file.set_len(open.end) {
             Ok(()) => PutError::NotWritten(self.write_failed(&path, cause)),
-            Err(error) => self.end(format!("write failed ({cause}), and cutting it off too: {error}")),
+            Err(error) => {
+                self.end(format!("a write failed ({cause}), and truncating the file afterwards failed too: {error}"))
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use tokio::sync::mpsc;
 use super::{Apply, PendingPush};
 use crate::JournalError;
 
-/// What the write stage reports, in order.
+/// An event that the write stage passes to the apply stage: a new epoch, or a durable segment.
 pub(super) enum DurableEvent {
     Epoch { log: String },
     Segment { log: String, seq: u64, waiting: Vec<PendingPush> },
@@ -34,7 +34,7 @@ async fn apply_segment(apply: &Arc<dyn Apply>, log: String, seq: u64, waiting: V
     let result = match applied {
         Ok(()) => Ok(seq),
         Err(error) => {
-            tracing::error!(%log, seq, error = &error as &dyn std::error::Error, "a durable segment could not be applied");
+            tracing::error!(%log, seq, error = &error as &dyn std::error::Error, "a segment of the write-ahead log was stored, but could not be loaded into the ingester's memory");
             Err(JournalError::Apply { log, seq })
         }
     };

@@ -22,7 +22,7 @@ const PACK_INLINE_BYTES: usize = 64 << 10;
 /// Upper limit of `log.flush-bytes`. Larger groups would not fit in a segment.
 const FLUSH_BYTES_MAX: usize = 64 << 20;
 
-/// A closed group on its way to the log.
+/// A group of pushes that has been encoded and is ready to be written as one segment.
 pub(super) struct Group {
     pub(super) packed: PackedBody,
     pub(super) waiting: Vec<PendingPush>,
@@ -126,7 +126,8 @@ async fn gather(
 
 async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) -> (Vec<PendingPush>, PackedBody) {
     let bytes: usize = waiting.iter().map(|waiting| waiting.entry.bytes()).sum();
-    // Cloning shares the frames instead of copying them. An entry without frames only forces a segment to be written.
+    // Cloning an entry shares its frames instead of copying them. Entries without frames are dropped, because their
+    // only purpose is to force a segment to be written.
     let entries = waiting.iter().map(|waiting| waiting.entry.clone());
     let entries: Vec<JournalEntry> = entries.filter(|entry| !entry.frames.is_empty()).collect();
     if bytes <= PACK_INLINE_BYTES {
@@ -134,7 +135,7 @@ async fn pack(packer: &mut Packer, ingester: &str, waiting: Vec<PendingPush>) ->
         return (waiting, packed);
     }
     let ingester = ingester.to_owned();
-    // The blocking task must own the packer. It hands it back, so that its buffers are reused.
+    // The blocking task must own the packer, and returns it afterwards so that its buffers are reused.
     let mut lent = std::mem::take(packer);
     let done = flamelake_runtime::spawn_blocking(move || (lent.pack(&ingester, &entries), lent)).await;
     let (packed, lent) = done.expect("packing does not panic, and blocking work is not cancelled");

@@ -12,9 +12,9 @@ use flamelake_model::TenantId;
 #[derive(Debug)]
 pub(super) struct FairQueue<T> {
     queues: HashMap<TenantId, TenantQueue<T>>,
-    /// The tag of the first push in each non-empty queue.
+    /// The tenants with waiting pushes, ordered by the virtual start time of their first push.
     order: BTreeSet<(u64, TenantId)>,
-    /// The virtual time: the tag of the push that was served last.
+    /// The virtual time, which is the start time of the push that was served last.
     now: u64,
     bytes: usize,
 }
@@ -23,7 +23,7 @@ pub(super) struct FairQueue<T> {
 struct TenantQueue<T> {
     /// Each push with its size in bytes.
     waiting: VecDeque<(T, usize)>,
-    /// Tag of the first push, or of the next one to arrive if the queue is empty.
+    /// The virtual start time of the first push, or of the next push to arrive if the queue is empty.
     start: u64,
 }
 
@@ -63,7 +63,8 @@ impl<T> FairQueue<T> {
             sum += bytes;
         }
         if self.order.is_empty() {
-            (self.now, self.queues) = (0, HashMap::new());
+            self.now = 0;
+            self.queues = HashMap::new();
         }
         taken
     }
@@ -73,7 +74,7 @@ impl<T> FairQueue<T> {
         let queue = self.queues.get_mut(&tenant)?;
         let (push, bytes) = queue.waiting.pop_front()?;
         self.now = start;
-        // An empty push counts as one byte, so that it advances the tag too.
+        // An empty push counts as one byte, so that it also advances the virtual time.
         queue.start = start.saturating_add(bytes.max(1) as u64);
         if !queue.waiting.is_empty() {
             self.order.insert((queue.start, tenant));

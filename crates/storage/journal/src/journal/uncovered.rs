@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// Consecutive segments are counted together up to this size, so that the list stays short.
 const STEP_BYTES_MAX: u64 = 1 << 20;
-/// A full log has at least this many steps, so that its oldest part can be told from the rest.
+/// A full log is tracked in at least this number of steps, so that its oldest part can be flushed separately.
 const STEPS_MIN: u64 = 64;
 
 #[derive(Debug)]
@@ -41,7 +41,7 @@ impl UncoveredBytes {
         }
     }
 
-    /// Returns, per log, the last segment that must be covered so that at most `keep_bytes` remain.
+    /// Returns, for each log, the last segment that blocks must cover so that at most `keep_bytes` remain uncovered.
     pub(super) fn oldest(&self, keep_bytes: u64) -> BTreeMap<String, u64> {
         let mut oldest = BTreeMap::new();
         let mut bytes = self.bytes;

@@ -108,7 +108,7 @@ impl Writer {
     }
 
     fn end(&mut self, id: LogId, last: u64, error: &JournalError) {
-        tracing::error!(log = %id.name(), last, error = error as &dyn std::error::Error, "an epoch of the log ended");
+        tracing::error!(log = %id.name(), last, error = error as &dyn std::error::Error, "a write failed, so the current write-ahead log accepts no more writes");
         self.shared.ended.lock().push((id, last));
         self.state = State::Ended { error: error.clone(), tried_at: None };
         if !self.shared.store.can_restart_epoch() {
@@ -125,7 +125,7 @@ impl Writer {
         }
         match begin_epoch(store, ingester).await {
             Ok(open) => {
-                tracing::info!(log = %open.id.name(), "a new epoch of the log began");
+                tracing::info!(log = %open.id.name(), "started a new write-ahead log after a failed write");
                 *self.shared.open.lock() = open.clone();
                 self.shared.durable.store(1, Ordering::Release);
                 let _ = self.to_apply.send(DurableEvent::Epoch { log: open.id.name() }).await;
@@ -142,8 +142,8 @@ impl Writer {
     async fn close(&mut self) {
         let State::Open { open, last } = &self.state else { return };
         if let Err(error) = open.log.close(last + 1).await {
-            // The next start seals the log.
-            tracing::warn!(log = %open.id.name(), error = &error as &dyn std::error::Error, "the log was not closed cleanly");
+            // A warning is enough, because the next start seals the log.
+            tracing::warn!(log = %open.id.name(), error = &error as &dyn std::error::Error, "the write-ahead log was not closed cleanly; the next start will recover it");
         }
     }
 }
@@ -159,7 +159,7 @@ pub(super) async fn begin_epoch(store: &Arc<dyn LogStore>, ingester: &str) -> Re
             drop(log);
             if store.can_restart_epoch() {
                 // Do not leave an empty folder behind for each attempt. If this fails too, the next start removes the folder.
-                let _ = store.old(&id).await?.delete().await;
+                let _ = store.open_old(&id).await?.delete().await;
             }
             Err(error.into())
         }

@@ -8,11 +8,13 @@ use std::time::Duration;
 const REQUESTS_FIRST: usize = 4;
 const REQUESTS_MIN: usize = 2;
 const REQUESTS_MAX: usize = 128;
-/// A connection is worth opening only if it fetches about this many segments.
+/// Minimum number of segments per concurrent request. Opening a connection for fewer segments is not worth its cost.
 const SEGMENTS_PER_CONNECTION: usize = 8;
-/// A wait of this length is a stall. The bucket retries requests itself, so a timeout is visible here only as a long wait.
+/// Minimum wait for a segment that counts as a stall. The bucket retries requests itself, so a timeout is visible here
+/// only as a long wait.
 const STALL: Duration = Duration::from_secs(1);
-/// A stall also lasts this many times as long as the fastest request. A store that is always slow needs more requests, not fewer.
+/// A wait counts as a stall only if it is also `STALL_FACTOR` times as long as the fastest request. A store that is
+/// always slow needs more concurrent requests, not fewer.
 const STALL_FACTOR: u32 = 4;
 
 /// The number of segments that may be fetched ahead. It doubles with each round trip, and is halved at each stall.
@@ -36,13 +38,15 @@ impl FetchWindow {
         self.size
     }
 
-    /// Records a segment whose request lasted `took`, and for which the reader `waited` until `now`. Only the wait shows a stall, because
-    /// requests also last long while the reader is busy.
+    /// Adjusts the window after a segment has arrived. `took` is the duration of its request, and `waited` is how long
+    /// the reader waited for it. Only the wait indicates a stall, because requests also take long while the reader is
+    /// busy.
     pub(super) fn record(&mut self, took: Duration, waited: Duration, now: Duration) {
         self.fastest = self.fastest.min(took);
         if waited >= STALL.max(self.fastest.saturating_mul(STALL_FACTOR)) {
             self.size = (self.size / 2).max(REQUESTS_MIN);
-            // Holding for as long as the stall lasted keeps the cost of a needless back-off below that of the stall itself.
+            // Pause the growth for as long as the stall lasted. An unnecessary backoff then costs less than the stall
+            // itself.
             self.held_until = now + waited;
         } else if now >= self.held_until {
             self.size = (self.size + 1).min(self.size_max);
