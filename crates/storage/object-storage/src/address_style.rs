@@ -17,12 +17,12 @@ use object_store::{
 };
 use tokio::sync::OnceCell;
 
-use crate::failure::Cause;
+use crate::failure::RootCause;
 
-/// The key that is read for the detection. It is never written.
+/// The key that is read to detect the address style. No object is ever written under it.
 const NO_OBJECT: &str = "flamelake-address-style";
 
-/// Where the URL names the bucket.
+/// Whether the URL of an S3 request has the bucket name in its path or in its host name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum AddressStyle {
     Path,
@@ -44,7 +44,7 @@ pub(crate) struct AutoStyleStore {
 #[derive(Debug)]
 enum ProbeResult {
     Yes,
-    /// Access was denied, so these credentials cannot tell.
+    /// Access was denied, so the probe is inconclusive with these credentials.
     Denied,
     /// The store forbids this style.
     Forbidden,
@@ -72,14 +72,17 @@ impl AutoStyleStore {
             in_path => match (in_path, probe(&self.in_host).await) {
                 (_, Yes) | (No(_), Denied) | (Forbidden, Denied | Forbidden) => AddressStyle::Host,
                 (Yes | Denied, _) => AddressStyle::Path,
-                // The error of the path style comes first, because most endpoints have no host names for buckets. It is wrapped, so that
-                // status 404 is not taken for a missing object.
+                // Prefer the error of the path style, because most endpoints have no host names for buckets. Wrap it,
+                // so that status 404 is not mistaken for a missing object.
                 (No(error) | Failed(error), _) | (Forbidden, No(error) | Failed(error)) => {
                     return Err(Error::Generic { store: "S3", source: Box::new(error) });
                 }
             },
         };
-        tracing::info!(?style, "found where the address of this object store has the bucket");
+        tracing::info!(
+            ?style,
+            "detected whether the object store expects the bucket name in the path or in the host name"
+        );
         Ok(style)
     }
 }
@@ -94,7 +97,7 @@ async fn probe(store: &AmazonS3) -> ProbeResult {
 /// Interprets the error codes of <https://docs.aws.amazon.com/AmazonS3/latest/API/ErrorResponses.html>. The two `…DomainForbidden` codes
 /// come from stores that require the bucket in the host name.
 fn classify(error: Error) -> ProbeResult {
-    match (&error, Cause::of(&error).code()) {
+    match (&error, RootCause::from_error(&error).code()) {
         (Error::NotFound { .. }, Some("NoSuchKey")) => ProbeResult::Yes,
         (Error::NotFound { .. }, _) => ProbeResult::No(error),
         (_, Some("SecondLevelDomainForbidden" | "PathStyleDomainForbidden")) => ProbeResult::Forbidden,
@@ -216,7 +219,7 @@ mod tests {
             (DENIED, DENIED, Some(Path)),
             (WRONG_STYLE, DENIED, Some(Host)),
             (MISSING_BUCKET, MISSING_BUCKET, None),
-            // A busy store decides nothing, because a later attempt may get a clear answer.
+            // A busy store leaves the style undetected, because a later attempt may get a clear response.
             (BUSY, DENIED, None),
             (BUSY, BUSY, None),
             (BUSY, MISSING_KEY, Some(Host)),
@@ -231,6 +234,6 @@ mod tests {
             AutoStyleStore::new(client(MISSING_BUCKET).await, client(MISSING_BUCKET).await, DetectedStyle::default());
         let error = crate::StorageError::from_store("head", "x", store.head(&Path::from("x")).await.unwrap_err());
         let text = flamelake_runtime::with_causes(&error);
-        assert!(text.starts_with("head object x: the bucket does not exist"), "{text}");
+        assert!(text.starts_with("the head request for object x failed: the bucket does not exist"), "{text}");
     }
 }

@@ -1,7 +1,8 @@
-//! How the backups of a storage have ended. `flamelake admin backup` writes it into its source, and compactors export it as metrics.
+//! Records the results of backups. `flamelake admin backup` writes the record into the bucket that it backs up, and
+//! compactors export it as metrics.
 //!
-//! It only feeds alerts. No backup or restore depends on it. Each place and each named tenant has its own entry, so that the success of
-//! one job does not hide the failure of another.
+//! The record is used only for alerts, and no backup or restore depends on it. Each destination and each named tenant
+//! has its own entry, so that the success of one job does not hide the failure of another.
 
 use std::collections::BTreeMap;
 
@@ -9,25 +10,26 @@ use serde::{Deserialize, Serialize};
 
 use crate::{Bucket, StorageError};
 
-/// The key of the object, at the root of the storage.
+/// The key of the object with the backup status, at the root of the bucket.
 pub const KEY: &str = "last-backup.json";
-/// Stands for all tenants that have no entry of their own, and for what belongs to no tenant.
+/// The name of the entry for all tenants without an entry of their own, and for data that belongs to no tenant.
 pub const ALL_TENANTS: &str = "*";
-/// Maximum number of writes while other jobs overwrite the object.
+/// Maximum number of attempts to record a run while other backup jobs overwrite the same object.
 const ATTEMPTS_MAX: u32 = 5;
 
-/// The content of the object.
+/// The results of the latest backups, as they are stored in the bucket.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupStatus {
-    /// The oldest success and the newest failure of all entries. Release 0.3.0 reads and writes only these.
+    /// The oldest success and the newest failure among all entries. Release 0.3.0 reads and writes only these two
+    /// fields.
     #[serde(flatten)]
     pub worst: BackupTimes,
-    /// By the place of the backup, and then by tenant.
+    /// The results by backup destination, and then by tenant.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<String, BTreeMap<String, BackupTimes>>,
 }
 
-/// How the runs for one tenant and place have ended. Times are in Unix milliseconds.
+/// The last success and failure of the backups of one tenant to one destination. Times are in Unix milliseconds.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BackupTimes {
     /// When the last successful run began.
@@ -36,35 +38,37 @@ pub struct BackupTimes {
     pub failed_at_ms: Option<i64>,
 }
 
-/// What one run has to record.
+/// The result of one backup run, which [`record`] adds to the stored status.
 #[derive(Clone, Debug, Default)]
 pub struct BackupRun {
-    /// Where it has written.
+    /// The destination of the backup.
     pub place: String,
-    /// When it began, in Unix milliseconds.
+    /// When the run began, in Unix milliseconds.
     pub began_ms: i64,
-    /// When it ended, in Unix milliseconds.
+    /// When the run ended, in Unix milliseconds.
     pub ended_ms: i64,
-    /// Whether it has an outcome for every tenant, which is that of [`ALL_TENANTS`] unless it is listed.
+    /// Whether the run included every tenant. A tenant that `outcomes` does not list then has the outcome of
+    /// [`ALL_TENANTS`].
     pub covers_all: bool,
-    /// By tenant, or [`ALL_TENANTS`].
+    /// The outcome for each tenant name, or for [`ALL_TENANTS`].
     pub outcomes: BTreeMap<String, BackupOutcome>,
 }
 
-/// How a run has ended for one tenant.
+/// The outcome of a backup run for one tenant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BackupOutcome {
-    /// The backup has its current state.
+    /// The backup has the tenant's current data.
     Succeeded,
-    /// The backup has an earlier state, or none.
+    /// The backup has only older data of the tenant, or no data.
     Failed,
-    /// No further run is expected for it.
+    /// No further backups are expected for the tenant, so its entry is removed.
     Retired,
 }
 
 impl BackupStatus {
     fn apply(&mut self, run: &BackupRun) {
-        // Release 0.3.0 did not record whose success it was.
+        // Release 0.3.0 stored only one time of success. Use it for all destinations and tenants until they have their
+        // own entries.
         let inherited_ms = self.worst.succeeded_at_ms.filter(|_| self.places.is_empty());
         let before = self.places.remove(&run.place).unwrap_or_default();
         let mut entries = if run.covers_all { BTreeMap::new() } else { before.clone() };
@@ -97,7 +101,8 @@ impl BackupStatus {
     }
 }
 
-/// Returns `None` if no run has been recorded. A damaged object counts as a run that proves no backup.
+/// Reads the backup status. Returns `None` if no run has been recorded. A damaged object is returned as a status
+/// without any successful backup.
 pub async fn read(bucket: &Bucket) -> Result<Option<BackupStatus>, StorageError> {
     match bucket.get(KEY).await {
         Ok(bytes) => Ok(Some(serde_json::from_slice(&bytes).unwrap_or_default())),
@@ -106,9 +111,11 @@ pub async fn read(bucket: &Bucket) -> Result<Option<BackupStatus>, StorageError>
     }
 }
 
-/// Changes the entries of one run, and leaves all others as they are.
+/// Updates the stored backup status with the result of one run. Entries of other destinations and tenants are not
+/// changed.
 pub async fn record(bucket: &Bucket, run: &BackupRun) -> Result<(), StorageError> {
-    // Two jobs can end at the same time, so each reads its result back.
+    // Two jobs can finish at the same time and overwrite each other, so read the status back until it contains this
+    // run.
     for _ in 0..ATTEMPTS_MAX {
         let stored = read(bucket).await?.unwrap_or_default();
         let mut status = stored.clone();
@@ -130,7 +137,7 @@ mod tests {
 
     use super::*;
 
-    /// Records a run at one moment, and returns the oldest success and the newest failure.
+    /// Records a run that begins and ends at `at_ms`, and returns the oldest success and the newest failure.
     async fn play(bucket: &Bucket, place: &str, at_ms: i64, outcomes: &[(&str, BackupOutcome)]) -> [Option<i64>; 2] {
         let outcomes = BTreeMap::from_iter(outcomes.iter().map(|(tenant, outcome)| ((*tenant).to_owned(), *outcome)));
         let covers_all = outcomes.get(ALL_TENANTS).is_some_and(|outcome| *outcome != Failed);

@@ -37,12 +37,12 @@ use crate::retry::{RetryPolicy, is_transient, with_timeout};
 const LIST_OBJECTS_MAX: usize = 2_000_000;
 /// Number of concurrent requests that one `get_ranges` call can always use.
 const REQUESTS_IN_FLIGHT_MAX: usize = 16;
-/// Additional concurrent requests that all calls share, which limits the number of connections. A call takes up to half of them, and never
-/// waits for one.
+/// Number of additional concurrent requests that all `get_ranges` calls share, which limits the number of connections.
+/// One call uses up to half of them, and never waits for them.
 const SPARE_REQUESTS: usize = 96;
 /// Maximum number of parts of one upload in flight.
 const PARTS_IN_FLIGHT_MAX: usize = 4;
-/// The most keys that S3 accepts in one delete request.
+/// Maximum number of keys that S3 accepts in one delete request.
 const DELETE_KEYS_MAX: usize = 1000;
 const SOFT_DELETE: &str = "Google Cloud Storage keeps deleted objects for seven days, unless the soft delete policy of the bucket says otherwise; \
     until then its administrators can restore them";
@@ -52,17 +52,17 @@ const UPLOAD_PART_BYTES: usize = 16 * 1024 * 1024;
 /// The result of a put-if-absent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PutOutcome {
-    /// The name was free, and the bytes are now durable under it.
+    /// The object did not exist, and has now been written durably.
     Created,
-    /// The name was taken, and this attempt wrote nothing. An earlier attempt of the same call may have taken it, if its response was lost.
-    /// Read the object to find out.
+    /// The object already existed, and this attempt wrote nothing. An earlier attempt of the same call may have created
+    /// it, if its response was lost. Read the object to find out.
     AlreadyExists,
 }
 
 /// One object of a listing.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObjectEntry {
-    /// Full key.
+    /// The object's key, relative to the bucket's prefix.
     pub key: String,
     /// Size of the object.
     pub bytes: u64,
@@ -105,11 +105,12 @@ struct Inner {
     uploads: Option<Arc<dyn ObjectStore>>,
     /// A client for paginated listings, if the store supports them.
     pages: Option<Arc<dyn PaginatedListStore>>,
-    /// Empty, or ends in `/`.
+    /// The prefix of all keys. It is either empty or ends in `/`.
     prefix: String,
     /// Whether the store keeps deleted objects for some time.
     has_soft_delete: bool,
-    /// Whether the probe has found that folders outlast their objects. `None` for a kind of store in which they never do.
+    /// Whether the startup probe has found that folders remain after their last object is deleted. `None` for a kind of
+    /// store that never keeps empty folders.
     has_folders: Option<Arc<AtomicBool>>,
     /// Whether the store is a local folder, where ranges are read directly instead of being merged.
     local: bool,
@@ -118,7 +119,7 @@ struct Inner {
     metrics: Metrics,
     hedges: Arc<HedgeBudget>,
     spare_requests: Arc<Semaphore>,
-    /// Set for a store without conditional creates.
+    /// Decides between concurrent creates of the same key. It is set only for a store without conditional creates.
     arbiter: Option<Arc<dyn Arbiter>>,
     local_cache: Option<LocalCache>,
     disk: Option<Arc<Disk>>,
@@ -178,12 +179,12 @@ impl Bucket {
         Self { inner: Arc::new(Inner { pages, ..self.clone_inner() }) }
     }
 
-    /// Lets `arbiter` decide who wins a put-if-absent, instead of the store.
+    /// Uses `arbiter` instead of the store's conditional creates to decide which put-if-absent succeeds.
     pub fn with_arbiter(self, arbiter: Arc<dyn Arbiter>) -> Self {
         Self { inner: Arc::new(Inner { arbiter: Some(arbiter), ..self.clone_inner() }) }
     }
 
-    /// Lets the store itself decide who wins a put-if-absent.
+    /// Uses the store's own conditional creates to decide which put-if-absent succeeds.
     pub(crate) fn without_arbiter(self) -> Self {
         Self { inner: Arc::new(Inner { arbiter: None, ..self.clone_inner() }) }
     }
@@ -237,10 +238,11 @@ impl Bucket {
 
     /// Returns how much free space the disk has. A bucket that is not a folder always has enough.
     pub fn free_space(&self) -> FreeSpace {
-        self.inner.disk.as_ref().map_or(FreeSpace::Enough, |disk| disk.room(&self.inner.clock))
+        self.inner.disk.as_ref().map_or(FreeSpace::Enough, |disk| disk.free_space(&self.inner.clock))
     }
 
-    /// Fails if only the reserve is left, which is for flushes, deletes and commits. Call this before accepting new data.
+    /// Fails if the disk is full except for its reserve, which is kept for flushes, deletes and commits. Call this
+    /// before accepting new data.
     pub fn check_free_space(&self) -> Result<(), StorageError> {
         if self.free_space() == FreeSpace::Reserve { Err(StorageError::OnlyReserveLeft) } else { Ok(()) }
     }
@@ -288,7 +290,7 @@ impl Bucket {
             .buffered(REQUESTS_IN_FLIGHT_MAX + spare.len())
             .try_collect()
             .await?;
-        Ok(ranges::cut(ranges, &requests, &fetched))
+        Ok(ranges::extract(ranges, &requests, &fetched))
     }
 
     /// Returns how many bytes [`get_ranges`](Self::get_ranges) transfers and holds, including the gaps between nearby ranges.
@@ -359,7 +361,7 @@ impl Bucket {
         }
     }
 
-    /// Writes an object, replacing any existing one. Use it only for names that no other writer uses.
+    /// Writes an object, replacing any existing one. Use it only for keys that no other process writes.
     #[boxed]
     pub async fn put(&self, key: &str, bytes: Bytes) -> Result<(), StorageError> {
         let path = self.path("put", key)?;
@@ -465,11 +467,13 @@ impl Bucket {
             None => self.request("list", prefix, 64 << 20, list).await?,
         };
         if found.len() > LIST_OBJECTS_MAX {
-            let reason = format!("more than {LIST_OBJECTS_MAX} objects are below {prefix}: use a prefix of its own");
+            let reason = format!(
+                "more than {LIST_OBJECTS_MAX} objects are stored below {prefix}: if the bucket is shared, set storage.prefix to a folder that only Flamelake uses"
+            );
             return Err(StorageError::Unusable { reason });
         }
         let mut entries: Vec<ObjectEntry> = found.into_iter().map(|meta| self.entry(meta)).collect();
-        // Not every store honours the offset.
+        // Filter the keys again, because some stores ignore the offset.
         entries.retain(|entry| after.is_none_or(|after| entry.key.as_str() > after));
         entries.sort_unstable_by(|a, b| a.key.cmp(&b.key));
         Ok(entries)
@@ -583,9 +587,9 @@ fn log_retry(operation: &str, key: &str, number: u32, error: &StorageError) {
     let cause = error as &dyn std::error::Error;
     // A timeout is a warning, because it explains a long wait that users notice.
     if matches!(error, StorageError::TimedOut { .. }) {
-        tracing::warn!(operation, key, number, error = cause, "the object store keeps silent; trying again");
+        tracing::warn!(operation, key, number, error = cause, "a request to the object store timed out; retrying");
     } else {
-        tracing::debug!(operation, key, number, error = cause, "request is tried again");
+        tracing::debug!(operation, key, number, error = cause, "a request to the object store failed; retrying");
     }
 }
 
@@ -608,6 +612,6 @@ fn check_length(key: &str, range: &Range<u64>, bytes: &Bytes) -> Result<(), Stor
     if bytes.len() as u64 == range.end - range.start {
         return Ok(());
     }
-    let reason = format!("asked for bytes {}..{}, got {}", range.start, range.end, bytes.len());
+    let reason = format!("requested bytes {}..{}, but received {} bytes", range.start, range.end, bytes.len());
     Err(StorageError::Other { operation: "get_ranges", key: key.to_owned(), source: reason.into() })
 }

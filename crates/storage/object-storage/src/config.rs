@@ -1,4 +1,4 @@
-//! The keys `storage.*`.
+//! The configuration keys `storage.*`.
 
 use std::time::Duration;
 

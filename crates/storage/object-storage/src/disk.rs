@@ -8,7 +8,7 @@ use flamelake_runtime::clock::SharedClock;
 
 /// The reserve is at most `1 / RESERVE_SHARE` of the disk, so that a small volume stays usable.
 const RESERVE_SHARE: u64 = 20;
-/// With this much space beyond twice the reserve, the disk cannot fill up before the next measurement.
+/// Free space, beyond twice the reserve, above which the disk is assumed not to fill up before the next measurement.
 const PLENTY_BYTES: u64 = 4 << 30;
 /// How long a measurement with plenty of space is reused. This matters because every push checks the space.
 const PLENTY_FOR_MS: u64 = 1000;
@@ -20,7 +20,7 @@ pub enum FreeSpace {
     Reserve,
     /// Less than twice the reserve is left. Expired data is destroyed without its grace period.
     Little,
-    /// More than that, or the bucket is not a folder.
+    /// At least twice the reserve is free, or the bucket is not a local folder.
     Enough,
 }
 
@@ -38,24 +38,24 @@ impl Disk {
         Self { folder, reserve_bytes_max, has_plenty_until_ms: AtomicU64::new(0) }
     }
 
-    pub(crate) fn room(&self, clock: &SharedClock) -> FreeSpace {
+    pub(crate) fn free_space(&self, clock: &SharedClock) -> FreeSpace {
         let now_ms = u64::try_from(clock.monotonic().as_millis()).unwrap_or(u64::MAX);
         if now_ms < self.has_plenty_until_ms.load(Ordering::Relaxed) {
             return FreeSpace::Enough;
         }
-        // Assume enough space on an error, because missing information must not end a grace period.
+        // Assume enough space on an error, because low space would make the compactor skip grace periods.
         let Ok(stats) = fs4::statvfs(&self.folder) else { return FreeSpace::Enough };
         let available = stats.available_space();
         let size = stats.total_space();
         if available.saturating_sub(self.reserve_bytes_max.saturating_mul(2)) > PLENTY_BYTES {
             self.has_plenty_until_ms.store(now_ms + PLENTY_FOR_MS, Ordering::Relaxed);
         }
-        room(available, size, self.reserve_bytes_max)
+        classify_free_space(available, size, self.reserve_bytes_max)
     }
 }
 
 /// Classifies the free space. A file system that reports no size, as some network file systems do, has no reserve.
-fn room(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpace {
+fn classify_free_space(available: u64, size: u64, reserve_bytes_max: u64) -> FreeSpace {
     match reserve_bytes_max.min(size / RESERVE_SHARE) {
         reserve if available < reserve => FreeSpace::Reserve,
         reserve if available < 2 * reserve => FreeSpace::Little,
@@ -70,13 +70,13 @@ mod tests {
     #[test]
     fn the_reserve_is_the_smaller_of_the_key_and_a_twentieth() {
         const GIB: u64 = 1 << 30;
-        assert_eq!(room(40, 1000, GIB), FreeSpace::Reserve);
-        assert_eq!(room(90, 1000, GIB), FreeSpace::Little);
-        assert_eq!(room(100, 1000, GIB), FreeSpace::Enough);
-        // A laptop with 3 % of a large disk left has no reason to destroy anything early.
-        assert_eq!(room(30 * GIB, 1000 * GIB, GIB), FreeSpace::Enough);
-        assert_eq!(room(GIB - 1, 1000 * GIB, GIB), FreeSpace::Reserve);
-        assert_eq!(room(0, 1000, 0), FreeSpace::Enough);
-        assert_eq!(room(0, 0, GIB), FreeSpace::Enough);
+        assert_eq!(classify_free_space(40, 1000, GIB), FreeSpace::Reserve);
+        assert_eq!(classify_free_space(90, 1000, GIB), FreeSpace::Little);
+        assert_eq!(classify_free_space(100, 1000, GIB), FreeSpace::Enough);
+        // With 3 % of a large disk free, there is still enough space, and nothing needs to be deleted early.
+        assert_eq!(classify_free_space(30 * GIB, 1000 * GIB, GIB), FreeSpace::Enough);
+        assert_eq!(classify_free_space(GIB - 1, 1000 * GIB, GIB), FreeSpace::Reserve);
+        assert_eq!(classify_free_space(0, 1000, 0), FreeSpace::Enough);
+        assert_eq!(classify_free_space(0, 0, GIB), FreeSpace::Enough);
     }
 }

@@ -2,9 +2,9 @@
 
 use flamelake_model::{Coded, ErrorCode};
 
-use crate::failure::{Cause, Failure};
+use crate::failure::{Failure, RootCause};
 
-const FREE_SPACE: &str = "free some space, writing goes on by itself; to let a single server delete its oldest profiles instead, set \
+const FREE_SPACE: &str = "free some space, and writing resumes automatically; to let a single server delete its oldest profiles instead, set \
     compactor.retention-size below the size of the disk";
 
 /// A failed operation on an object. `key` is the object's full key.
@@ -32,7 +32,7 @@ pub enum StorageError {
         reason: String,
     },
     /// The request timed out. A write may or may not have taken effect.
-    #[error("{operation} object {key}: no answer within {timeout_ms} ms")]
+    #[error("the {operation} request for object {key} timed out after {timeout_ms} ms")]
     TimedOut {
         /// The operation, such as `get`.
         operation: &'static str,
@@ -41,23 +41,24 @@ pub enum StorageError {
         /// The timeout that expired.
         timeout_ms: u64,
     },
-    /// The arbiter failed to decide who gets the name. The write may or may not have taken effect.
-    #[error("{key}: the arbiter of names did not decide")]
+    /// The [`Arbiter`](crate::Arbiter) failed to decide which writer creates the object. The write may or may not have
+    /// taken effect.
+    #[error("cannot create object {key}: etcd (log.arbiter) failed to decide which writer may create it")]
     Undecided {
         /// Key of the object.
         key: String,
-        /// The cause.
+        /// The arbiter's error.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// Any other failure. It is worth a retry unless the cause says otherwise. A write may or may not have taken effect.
-    #[error("{operation} object {key}")]
+    #[error("the {operation} request for object {key} failed")]
     Other {
         /// The operation, such as `get`.
         operation: &'static str,
         /// Key of the object.
         key: String,
-        /// The cause.
+        /// The underlying error.
         #[source]
         source: Box<dyn std::error::Error + Send + Sync>,
     },
@@ -66,11 +67,11 @@ pub enum StorageError {
 impl StorageError {
     /// Classifies an error of the store by what a caller can do about it.
     pub(crate) fn from_store(operation: &'static str, key: &str, source: object_store::Error) -> Self {
-        let cause = Cause::of(&source);
+        let cause = RootCause::from_error(&source);
         if let Some(remedy) = remedy(operation, &cause) {
             return Self::Unusable { reason: format!("{remedy} ({})", Failure::new(&source)) };
         }
-        // A write creates its object, so status 404 cannot refer to the object.
+        // A write creates its object, so status 404 for a write means that the bucket is missing.
         let is_write = matches!(operation, "put" | "put_if_absent" | "upload");
         let lacks_bucket = cause.is_missing_bucket() || (is_write && cause.status() == Some(404));
         let key = key.to_owned();
@@ -90,8 +91,9 @@ impl StorageError {
     }
 }
 
-/// Returns advice if the store does not support the request, and there is a way to do without it.
-fn remedy(operation: &str, cause: &Cause) -> Option<&'static str> {
+/// Returns the setting that works around an unsupported request, as advice for the operator. Returns `None` for other
+/// errors.
+fn remedy(operation: &str, cause: &RootCause) -> Option<&'static str> {
     let is_missing = cause.is_unsupported();
     match operation {
         _ if cause.refuses_checksum() => Some(
@@ -102,7 +104,7 @@ fn remedy(operation: &str, cause: &Cause) -> Option<&'static str> {
              one by one; for Google Cloud Storage, set storage.backend=gcs",
         ),
         "put_if_absent" if is_missing => Some(
-            "the object store does not support conditional creates (If-None-Match: *): set log.arbiter: etcd, and etcd decides whose create wins",
+            "the object store does not support conditional creates (If-None-Match: *): set log.arbiter: etcd, so that etcd decides between concurrent writers",
         ),
         _ => None,
     }

@@ -1,21 +1,22 @@
-//! Turns an error of the `object_store` client into one line that begins with what to do.
+//! Turns an error of the `object_store` client into one line that begins with advice for the operator.
 //!
-//! Each error in the client's chain repeats the text of its cause, and the innermost one holds the XML of the response. The client does not
-//! export the types of that chain, so the status and the error code are read from the innermost text. The outer texts are never searched
-//! for them, because they contain keys, and so names that users chose.
+//! Each error in the client's chain repeats the text of its cause, and the innermost one holds the XML of the response.
+//! The client does not export the types of that chain, so the status and the error code are parsed from the innermost
+//! text. The outer texts are never searched, because they contain keys, which include names that users chose.
 
 use std::error::Error;
 
-/// Precedes the status in the client's text for a response that is not a success.
-pub(crate) const BEFORE_STATUS: &str = "Server returned non-2xx status code: ";
-/// Precedes the method and the URL in the client's text.
-const BEFORE_REQUEST: &str = "Error performing ";
+/// The text that precedes the HTTP status in the client's message for a failed request.
+pub(crate) const STATUS_PREFIX: &str = "Server returned non-2xx status code: ";
+/// The text that precedes the HTTP method and the URL in the client's message.
+const REQUEST_PREFIX: &str = "Error performing ";
 /// Maximum length of a response body in a message. A proxy may send a whole web page.
 const BODY_CHARS_MAX: usize = 500;
 
 const MISSING_BUCKET: &str = "the bucket does not exist: create it, or correct its name in the settings";
 
-/// A failed request. It has no `source`, so that every way of printing it shows the response once.
+/// A failed request to the object store, described in one line. The error has no `source`, so that the response is not
+/// repeated when a chain of errors is printed.
 #[derive(Debug, thiserror::Error)]
 #[error("{text}")]
 pub(crate) struct Failure {
@@ -29,7 +30,7 @@ pub(crate) struct Failure {
 impl Failure {
     pub(crate) fn new(error: &object_store::Error) -> Self {
         use object_store::Error::{Generic, JoinError};
-        let cause = Cause::of(error);
+        let cause = RootCause::from_error(error);
         let description = cause.describe(error);
         Self {
             text: cause.advice(error).map_or_else(|| description.clone(), |advice| format!("{advice} ({description})")),
@@ -41,16 +42,16 @@ impl Failure {
 
 /// The innermost error of a chain: the response of the store, or the reason why there was no response.
 #[derive(Debug)]
-pub(crate) struct Cause(String);
+pub(crate) struct RootCause(String);
 
-impl Cause {
-    pub(crate) fn of(error: &object_store::Error) -> Self {
+impl RootCause {
+    pub(crate) fn from_error(error: &object_store::Error) -> Self {
         Self(chain(error).last().map(ToString::to_string).unwrap_or_default())
     }
 
     /// Returns the HTTP status of the response.
     pub(crate) fn status(&self) -> Option<u16> {
-        self.0.strip_prefix(BEFORE_STATUS)?.get(..3)?.parse().ok()
+        self.0.strip_prefix(STATUS_PREFIX)?.get(..3)?.parse().ok()
     }
 
     /// Returns the error code in the XML of the response, such as `NoSuchKey`.
@@ -63,7 +64,7 @@ impl Cause {
         matches!(self.code(), Some("NoSuchBucket" | "ContainerNotFound"))
     }
 
-    /// Whether the store does not have this request. Some S3-compatible stores omit parts of the API.
+    /// Whether the store does not support this kind of request. Some S3-compatible stores omit parts of the API.
     pub(crate) fn is_unsupported(&self) -> bool {
         // The last text is Google Cloud Storage's response to a path-style DeleteObjects: <https://github.com/s3tools/s3cmd/issues/1222>.
         self.status() == Some(501)
@@ -71,10 +72,11 @@ impl Cause {
             || self.0.contains("Cannot create buckets using a POST")
     }
 
-    /// Whether the store refuses the header with the checksum of an upload. A checksum that does not match has another code.
+    /// Whether the store rejects the checksum header of an upload as unsupported. A checksum mismatch has a different
+    /// error code.
     pub(crate) fn refuses_checksum(&self) -> bool {
         let is_refused = self.is_unsupported() || matches!(self.code(), Some("InvalidArgument" | "InvalidRequest"));
-        // Buckets with Object Lock name the header too, when it is missing.
+        // Exclude the error of a bucket with Object Lock, which mentions the same header because it is missing.
         is_refused && self.0.to_ascii_lowercase().contains("x-amz-checksum") && !self.0.contains("is required")
     }
 
@@ -91,9 +93,9 @@ impl Cause {
             (_, Some("InvalidAccessKeyId")) => "the access key is unknown: check storage.s3.access-key-id",
             (_, Some("RequestTimeTooSkewed")) => "the clocks of this machine and the object store differ too much",
             (Some(401 | 403), _) => "access was denied: check the credentials and their permissions on the bucket",
-            // A request for credentials can get this status too, but not this kind of error.
+            // A request for credentials can also get status 404, but the client does not report that as `NotFound`.
             (Some(404), None) if matches!(error, object_store::Error::NotFound { .. }) => {
-                "the response is not that of an object store: check the endpoint"
+                "the response does not come from an object store: check the endpoint"
             }
             (Some(429), _) => "the object store limits the rate of requests",
             (Some(_), _) => return None,
@@ -124,9 +126,10 @@ impl Cause {
         }
     }
 
-    /// Returns the status with the code and message of the response, or else the text as it is.
+    /// Returns the HTTP status with the error code and message of the response. If there was no response, returns the
+    /// error's text unchanged.
     fn outcome(&self) -> String {
-        let Some(response) = self.0.strip_prefix(BEFORE_STATUS) else { return self.0.clone() };
+        let Some(response) = self.0.strip_prefix(STATUS_PREFIX) else { return self.0.clone() };
         let (status, body) = response.split_once(": ").unwrap_or((response, ""));
         let body = match self.code() {
             Some(_) => ["Code", "Message", "Details"].map(|name| self.element(name)).into_iter().flatten().collect(),
@@ -147,7 +150,7 @@ fn chain(error: &object_store::Error) -> impl Iterator<Item = &(dyn Error + 'sta
 
 /// Returns the method and the URL from a text such as `Error performing PUT http://host/key in 2ms - cause`.
 fn request_of(text: &str) -> Option<String> {
-    let mut words = text.strip_prefix(BEFORE_REQUEST)?.split(' ');
+    let mut words = text.strip_prefix(REQUEST_PREFIX)?.split(' ');
     let (method, url) = words.next().zip(words.next())?;
     method.bytes().all(|byte| byte.is_ascii_uppercase()).then(|| format!("{method} {url}"))
 }

@@ -17,7 +17,7 @@ use object_store::{
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use crate::failure::BEFORE_STATUS;
+use crate::failure::STATUS_PREFIX;
 
 /// Maximum number of keys in one delete request, as on S3.
 const DELETES_PER_REQUEST: usize = 1000;
@@ -152,7 +152,7 @@ impl Faults {
         (delay, None)
     }
 
-    /// Runs a request under the faults planned for it.
+    /// Runs a request, and injects the faults that are planned for it.
     async fn run<T>(&self, operation: Operation, key: &str, request: impl Future<Output = Result<T>>) -> Result<T> {
         let (delay, fault) = self.take(operation, key);
         if !delay.is_zero() {
@@ -176,7 +176,7 @@ impl Faults {
             }
             Some(Fault::Conflict) => Err(Error::AlreadyExists {
                 path: key.to_owned(),
-                source: format!("{BEFORE_STATUS}409 Conflict").into(),
+                source: format!("{STATUS_PREFIX}409 Conflict").into(),
             }),
             Some(Fault::OutOfSpace) => {
                 let source = Box::new(std::io::Error::from(std::io::ErrorKind::StorageFull));
@@ -195,7 +195,7 @@ impl Faults {
 
 /// Ends the process like a kill, without closing or flushing anything.
 fn abort(operation: Operation, key: &str) -> ! {
-    tracing::warn!(?operation, key, "the process ends on purpose");
+    tracing::warn!(?operation, key, "aborting the process on purpose, as testing.storage-faults requests");
     std::process::abort()
 }
 

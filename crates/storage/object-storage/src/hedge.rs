@@ -10,12 +10,13 @@ use std::time::Duration;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
 
-/// Number of reads that earn one hedge.
+/// Number of reads after which the budget allows one more hedged read.
 const READS_PER_HEDGE: u32 = 20;
-/// Maximum number of unused hedges that can accumulate.
+/// Maximum number of hedged reads that the budget can save up.
 const SAVED_MAX: u32 = 10;
 
-/// A token bucket for hedges, shared by all reads of a bucket.
+/// A token bucket that limits how many slow reads are sent a second time. All reads of a [`Bucket`](crate::Bucket)
+/// share it.
 #[derive(Debug)]
 pub(crate) struct HedgeBudget(AtomicU32);
 

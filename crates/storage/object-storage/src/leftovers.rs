@@ -7,7 +7,8 @@ use std::io;
 use std::path::Path;
 use std::time::SystemTime;
 
-/// A folder with this file holds a write-ahead log on a disk, which is not part of the bucket.
+/// Name of the lock file of a write-ahead log on a disk. A folder that contains it is not part of the bucket, and is
+/// skipped.
 const LOCK: &str = "lock";
 /// Limits the recursion. Real keys are never nested this deeply.
 const DEPTH_MAX: usize = 32;
@@ -39,7 +40,7 @@ fn clean(folder: &Path, before: SystemTime, depth: usize) -> io::Result<FolderCl
     for entry in entries {
         let entry = entry?;
         let path = entry.path();
-        // Links are not followed.
+        // `file_type` does not follow symbolic links, so the cleanup never leaves the folder.
         if entry.file_type()?.is_dir() {
             let made = entry.metadata()?.modified()?;
             let below = clean(&path, before, depth + 1)?;

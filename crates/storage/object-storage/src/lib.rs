@@ -1,9 +1,10 @@
-//! The bucket, which holds all durable data: backends, retries, metrics, the startup probe, fault injection, and a conformance suite.
+//! The bucket, which holds all durable data: backends, retries, metrics, the startup probe, fault injection, and a
+//! conformance suite.
 //!
-//! The crate knows only keys and bytes, and the [`NumberedDocument`] documents of a tenant. It knows nothing about blocks, logs or catalogs. Those
-//! rely on two properties of a store, which [`Bucket::probe_put_if_absent`] checks at startup:
+//! The crate handles only keys and bytes, and small [`NumberedDocument`]s. It has no code for blocks, logs or catalogs.
+//! Those rely on two properties of a store, which [`Bucket::probe_put_if_absent`] checks at startup:
 //!
-//! - If several writers create the same name, exactly one wins.
+//! - If several writers create the same key, exactly one wins.
 //! - A listing shows every finished put.
 
 mod bucket;
@@ -36,6 +37,6 @@ pub use disk::FreeSpace;
 pub use error::StorageError;
 pub use leftovers::remove_leftovers;
 pub use numbered::{NumberedDocument, StateId};
-pub use probe::{Finding, KEEPS_VERSIONS};
+pub use probe::{FeatureCheck, VERSIONING_WARNING};
 pub use retry::RetryPolicy;
 pub use store_time::StoreTime;

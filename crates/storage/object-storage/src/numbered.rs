@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::{Bucket, ObjectEntry, StorageError};
 
 const FORMAT: u32 = 1;
-/// A change fails after losing this many races in a row.
+/// Maximum number of attempts to read or change a document while other writers change it too.
 const ATTEMPTS_MAX: usize = 16;
 /// How long a state is kept after its successor was written.
 const KEEP: Duration = Duration::from_secs(600);
@@ -45,7 +45,7 @@ struct StoredState<T> {
 /// Identifies one state of a document. The default value comes before the first state.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StateId {
-    /// Starts at 1. 0 means that no state exists yet.
+    /// The state's sequence number, starting at 1. The number 0 means that no state exists yet.
     pub number: u64,
     writer: String,
 }
@@ -57,7 +57,7 @@ pub struct NumberedDocument<T> {
     clock: SharedClock,
     /// The document's folder, relative to the tenant's folder.
     folder: &'static str,
-    /// If set, the states are in this folder instead.
+    /// A folder that replaces `tenants/<tenant>/<folder>/` as the location of the states, if it is set.
     root: Option<String>,
     /// The document's name in error messages, where it follows "the".
     what: &'static str,
@@ -74,7 +74,8 @@ impl<T> Clone for NumberedDocument<T> {
 }
 
 impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
-    /// How long [`has_successor`](Self::has_successor) can replace reading the newest state.
+    /// How long after a read [`has_successor`](Self::has_successor) reliably detects changes. After that time, read the
+    /// newest state again.
     pub const RELIABLE_FOR: Duration = Duration::from_secs(KEEP.as_secs() / 2);
 
     /// Stores the states in `tenants/<tenant>/<folder>/`. `what` names the document in error messages.
@@ -82,7 +83,8 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         Self { bucket, clock, folder, root: None, what, content: PhantomData }
     }
 
-    /// Stores the states of one tenant in the folder `root` instead, where they outlast the tenant.
+    /// Stores the document in the folder `root` instead of the tenant's folder, so that it survives the removal of the
+    /// tenant. The result must be used for only one tenant.
     #[must_use]
     pub fn in_folder(self, root: String) -> Self {
         Self { root: Some(root), ..self }
@@ -102,7 +104,10 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
                 return Ok(Some((StateId { number, writer: state.writer }, state.content)));
             }
         }
-        Err(StatusError::unavailable(format!("the {} cannot be read: what is listed is not there", self.what)))
+        Err(StatusError::unavailable(format!(
+            "cannot read the {}: the object store lists a version that it does not return; try again",
+            self.what
+        )))
     }
 
     /// Whether a state was written after `place`. This is one small request. The answer is reliable only within [`Self::RELIABLE_FOR`]
@@ -139,7 +144,10 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
                 return Ok(result);
             }
         }
-        Err(StatusError::unavailable(format!("the {} are being changed by others all the time: try again", self.what)))
+        Err(StatusError::unavailable(format!(
+            "cannot change the {}, because of too many concurrent changes: try again",
+            self.what
+        )))
     }
 
     /// Writes the successor of `before`. Returns `None` if another writer was faster. After an error, the state may or may not have been
@@ -166,22 +174,27 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
     /// Checks that readers will see the new state, and deletes old states.
     async fn confirm_and_sweep(&self, tenant: &TenantId, own: &StateId) -> Result<(), StatusError> {
         let listed = self.list(tenant).await?;
-        // If newer states exist, ours may have reused a deleted number. In that case the next state does not build on it.
+        // If newer states exist, the new state may have reused a deleted number. It is valid only if the next state
+        // names it as its predecessor.
         if listed.last().is_none_or(|(newest, _)| *newest != own.number) {
             let next = self.read(&self.key(tenant, own.number.saturating_add(1))).await?;
             if next.is_none_or(|next| next.previous != own.writer) {
-                let why = format!("this process slept while it changed the {}: try again", self.what);
+                let why = format!(
+                    "the change of the {} may not have been saved, because it took too long and newer changes were made meanwhile: try again",
+                    self.what
+                );
                 return Err(StatusError::unavailable(why));
             }
         }
         let before_ms = self.clock.unix_nanos() / 1_000_000 - KEEP.as_millis() as i64;
         let is_old = |(number, entry): &(u64, ObjectEntry)| *number < own.number && entry.last_modified_ms < before_ms;
-        // A state's age counts from when its successor was written, because readers may have used it until then.
+        // A state is deleted only when its successor is old, because readers may have used the state until the
+        // successor was written.
         let replaced = listed.windows(2).filter(|pair| is_old(&pair[1]));
         let old: Vec<String> = replaced.take(SWEEP_MAX).map(|pair| pair[0].1.key.clone()).collect();
         if let Err(error) = self.bucket.delete_all(&old).await {
             let error = &error as &dyn std::error::Error;
-            tracing::info!(%tenant, error, what = self.what, "old states are deleted later");
+            tracing::info!(%tenant, error, what = self.what, "cannot delete old versions of a document; the next change will try again");
         }
         Ok(())
     }
@@ -206,7 +219,10 @@ impl<T: Serialize + DeserializeOwned> NumberedDocument<T> {
         let damaged = |why: String| StatusError::new(ErrorCode::DataLoss, format!("{key}: {why}"));
         let state: StoredState<T> = serde_json::from_slice(&bytes).map_err(|error| damaged(error.to_string()))?;
         if state.format != FORMAT {
-            return Err(damaged(format!("format {} is not known: a newer version wrote it", state.format)));
+            return Err(damaged(format!(
+                "unknown format {}: a newer version of Flamelake wrote this object; upgrade this server",
+                state.format
+            )));
         }
         Ok(Some(state))
     }

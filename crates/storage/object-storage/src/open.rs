@@ -86,7 +86,7 @@ impl Bucket {
         require("storage.filesystem.dir", &config.filesystem.dir)?;
         match folder.ancestors().find(|path| path.exists()).filter(|path| !path.is_dir()) {
             Some(file) => Err(unusable(format!(
-                "the folder storage.filesystem.dir={} cannot be made: {} is a file",
+                "the folder storage.filesystem.dir={} cannot be created: {} is a file",
                 folder.display(),
                 file.display()
             ))),
@@ -103,13 +103,14 @@ impl Bucket {
 
 fn folder(dir: &Path) -> Result<Arc<dyn ObjectStore>, StorageError> {
     std::fs::create_dir_all(dir).map_err(|error| {
-        unusable(format!("the folder storage.filesystem.dir={} cannot be made: {error}", dir.display()))
+        unusable(format!("the folder storage.filesystem.dir={} cannot be created: {error}", dir.display()))
     })?;
     let store = LocalFileSystem::new_with_prefix(dir).map_err(|error| unusable(error.to_string()))?;
     Ok(Arc::new(store.with_fsync(true).with_automatic_cleanup(true)))
 }
 
-/// A local folder is never retried, because a retry could make a failed sync look successful.
+/// Returns the retry policy for a local folder. Operations are never retried, because a retry could make a failed sync
+/// look successful.
 fn local_retry() -> RetryPolicy {
     RetryPolicy { attempt_timeout: Duration::from_secs(300), ..RetryPolicy::once() }
 }
@@ -137,7 +138,8 @@ fn client_options(timeout: Duration) -> ClientOptions {
         .with_connect_timeout(Duration::from_secs(5).min(timeout))
 }
 
-/// A few quick retries inside the client, after server errors and broken connections. This crate does the remaining retries.
+/// Returns the settings for a few quick retries inside the client, after server errors and broken connections. This
+/// crate does the remaining retries.
 fn client_retry() -> RetryConfig {
     RetryConfig { max_retries: 3, retry_timeout: Duration::from_secs(20), ..RetryConfig::default() }
 }

@@ -9,19 +9,20 @@ use futures::future::{join, join_all};
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// Number of names that one round races for at the same time. Each has only two racers, because some stores make every further writer of a
-/// name wait for seconds.
+/// Number of keys for which one round of the probe sends concurrent creates. Each key gets only two concurrent creates,
+/// because some stores delay every further writer for seconds.
 const NAMES: usize = 8;
-/// Number of rounds in the longer check. The startup probe has one.
+/// Number of rounds in the full check for operators. The startup probe runs only one round.
 const EXAMINED_ROUNDS: usize = 8;
-/// The smallest part that S3 accepts, and a small second part.
+/// The sizes of the two parts in the test of multipart uploads: the smallest first part that S3 accepts, and a small
+/// last part.
 const PARTS_BYTES: [usize; 2] = [5 << 20, 1 << 10];
 /// The version id that stores report if versioning is off or suspended.
 const NO_VERSION: &str = "null";
 
-/// The result of one check.
+/// The result of checking one feature of an object store.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Finding {
+pub struct FeatureCheck {
     /// The feature that was checked.
     pub what: &'static str,
     /// A description of the result. An error says what to do.
@@ -29,11 +30,12 @@ pub struct Finding {
 }
 
 impl Bucket {
-    /// Races two creates for each of several names, and then sends a third. Only one may win, the object must hold the winner's bytes, and
-    /// a listing must show it. Otherwise the error names the remedy. This takes about 40 small requests.
+    /// Checks that the store's conditional creates are atomic. For each of several keys, the probe sends two concurrent
+    /// creates and then a third. Only one may succeed, the object must hold its bytes, and a listing must show it.
+    /// Otherwise the error says what to do. This takes about 40 small requests.
     ///
-    /// A local folder on a full disk passes without being checked. Its data can still be read, and a folder that does not support hard
-    /// links could not create anything anyway.
+    /// A local folder on a full disk passes without being checked. Its data can still be read, and a folder that does
+    /// not support hard links could not create anything anyway.
     #[boxed]
     pub async fn probe_put_if_absent(&self) -> Result<(), StorageError> {
         let name = format!("{:032x}", rand::random::<u128>());
@@ -43,7 +45,10 @@ impl Bucket {
         let deleted = self.delete_all(&keys).await;
         match result {
             Err(error @ StorageError::OutOfSpace { .. }) if self.is_local() => {
-                tracing::warn!(error = &error as &dyn std::error::Error, "the disk is full: the store was not checked");
+                tracing::warn!(
+                    error = &error as &dyn std::error::Error,
+                    "the disk is full, so the startup check of the storage folder was skipped"
+                );
                 deleted
             }
             result => {
@@ -56,16 +61,16 @@ impl Bucket {
     /// Tests every feature that a server needs from a store. It bypasses the arbiter, so the result shows whether an arbiter is needed.
     /// Writes 5 MiB and deletes them again. Set `counts_versions` if a version id implies that old versions are kept, as on S3 and Azure.
     #[boxed]
-    pub async fn examine(&self, counts_versions: bool) -> Vec<Finding> {
+    pub async fn check_features(&self, counts_versions: bool) -> Vec<FeatureCheck> {
         let bucket = self.clone().without_arbiter();
         let folder = format!("probe/{:032x}", rand::random::<u128>());
-        let finding = |what, outcome: Result<String, StorageError>| Finding {
+        let finding = |what, outcome: Result<String, StorageError>| FeatureCheck {
             what,
             outcome: outcome.map_err(|error| with_causes(&error)),
         };
         let creates = bucket.probe_rounds(&folder).await;
         let creates =
-            creates.map(|()| "of several creates of one name, one wins; log.arbiter can stay empty".to_owned());
+            creates.map(|()| "only one of several concurrent creates succeeds; log.arbiter can stay empty".to_owned());
         let mut findings = vec![
             finding("conditional creates", creates),
             finding("uploads in parts", bucket.probe_parts(&format!("{folder}/parts")).await),
@@ -74,7 +79,7 @@ impl Bucket {
             findings.push(finding(
                 "old versions",
                 bucket.keeps_versions().await.map(|keeps| match keeps {
-                    true => KEEPS_VERSIONS.to_owned(),
+                    true => VERSIONING_WARNING.to_owned(),
                     false => "not kept".to_owned(),
                 }),
             ));
@@ -91,11 +96,12 @@ impl Bucket {
         }
         upload.finish().await?;
         let seam = PARTS_BYTES[0] as u64;
-        let [first, second] = [seam - 2..seam, seam..seam + PARTS_BYTES[1] as u64];
+        let first = seam - 2..seam;
+        let second = seam..seam + PARTS_BYTES[1] as u64;
         if self.get_ranges(key, &[first, second]).await? == [parts[0].slice(..2), parts[1].clone()] {
-            return Ok("the object has the bytes of its parts".to_owned());
+            return Ok("a multipart upload was read back correctly".to_owned());
         }
-        Err(StorageError::Unusable { reason: "an object does not hold the bytes of its parts".to_owned() })
+        Err(StorageError::Unusable { reason: "a multipart upload was read back with different content".to_owned() })
     }
 
     async fn probe_deletes(&self, folder: &str) -> Result<String, StorageError> {
@@ -140,7 +146,7 @@ impl Bucket {
         if keys.iter().all(|key| listed.contains(key)) {
             return Ok(());
         }
-        refuse("its LIST does not show objects just written; it must be strongly consistent")
+        refuse("LIST does not show objects that were just written, but listings must be strongly consistent")
     }
 
     async fn probe_name(&self, key: &str) -> Result<(), StorageError> {
@@ -157,12 +163,13 @@ impl Bucket {
                 if self.get(key).await? == *winner {
                     return Ok(());
                 }
-                refuse("an object does not hold the bytes of the create that won")
+                refuse("after concurrent creates, the object does not contain the data of the successful request")
             }
-            // After a lost response, no create may report success. The listing must then show the object all the same.
+            // If a response was lost, it is possible that no create reports success. The caller still checks that the
+            // object is listed.
             [] => Ok(()),
             _ => refuse(
-                "it does not honour conditional creates (If-None-Match: *): of several creates of one name more than one won",
+                "it does not honour conditional creates (If-None-Match: *): more than one create of the same object succeeded",
             ),
         }
     }
@@ -173,13 +180,13 @@ fn names_in(folder: &str) -> Vec<String> {
 }
 
 /// The warning for a bucket that keeps old versions.
-pub const KEEPS_VERSIONS: &str = "the bucket keeps old versions: without the lifecycle rules of docs/operations/storage.md, everything that is \
-    deleted stays and costs, and listings get slower until ingesters cannot start";
+pub const VERSIONING_WARNING: &str = "the bucket keeps old versions: without the lifecycle rules of docs/operations/storage.md, everything that is \
+    deleted is still stored and billed, and listings get slower until ingesters cannot start";
 
 fn refuse(fault: &str) -> Result<(), StorageError> {
     let reason = format!(
-        "the object store failed the probe at start: {fault}. Use a store with atomic conditional creates \
-         (AWS S3, GCS, Azure, MinIO, Cloudflare R2, Ceph from Squid on, or a local folder), or set log.arbiter: etcd, with which etcd decides whose create wins"
+        "the object store failed the startup check: {fault}. Use a store with atomic conditional creates \
+         (AWS S3, GCS, Azure, MinIO, Cloudflare R2, Ceph from Squid on, or a local folder), or set log.arbiter: etcd, so that etcd decides between concurrent writers"
     );
     Err(StorageError::Unusable { reason })
 }

@@ -23,6 +23,7 @@ pub(crate) fn plan(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
                 last.end = last.end.max(range.end);
                 continue;
             }
+            // Skip the bytes that the previous request already fetches.
             start = start.max(last.end);
         }
         while start < range.end {
@@ -35,11 +36,11 @@ pub(crate) fn plan(ranges: &[Range<u64>]) -> Vec<Range<u64>> {
 }
 
 /// Slices the wanted ranges out of the fetched requests. Only ranges that span several requests are copied.
-pub(crate) fn cut(ranges: &[Range<u64>], requests: &[Range<u64>], fetched: &[Bytes]) -> Vec<Bytes> {
-    ranges.iter().map(|range| cut_one(range, requests, fetched)).collect()
+pub(crate) fn extract(ranges: &[Range<u64>], requests: &[Range<u64>], fetched: &[Bytes]) -> Vec<Bytes> {
+    ranges.iter().map(|range| extract_one(range, requests, fetched)).collect()
 }
 
-fn cut_one(range: &Range<u64>, requests: &[Range<u64>], fetched: &[Bytes]) -> Bytes {
+fn extract_one(range: &Range<u64>, requests: &[Range<u64>], fetched: &[Bytes]) -> Bytes {
     if range.start >= range.end {
         return Bytes::new();
     }
@@ -81,7 +82,7 @@ mod tests {
     #[test]
     fn empty_ranges_ask_for_nothing() {
         assert!(plan(&[5..5]).is_empty());
-        assert_eq!(cut(&[5..5], &[], &[]), [Bytes::new()]);
+        assert_eq!(extract(&[5..5], &[], &[]), [Bytes::new()]);
     }
 
     proptest! {
@@ -95,7 +96,7 @@ mod tests {
             prop_assert!(requests.windows(2).all(|pair| pair[0].end <= pair[1].start));
             prop_assert!(requests.iter().all(|request| request.end - request.start <= REQUEST_BYTES_MAX));
             let fetched: Vec<_> = requests.iter().map(content).collect();
-            let got = cut(&ranges, &requests, &fetched);
+            let got = extract(&ranges, &requests, &fetched);
             for (range, bytes) in ranges.iter().zip(got) {
                 prop_assert_eq!(bytes, content(range));
             }

@@ -8,10 +8,10 @@ use futures::future::{Either, select};
 
 use crate::StorageError;
 
-/// The shortest pause after status 429. Google Cloud Storage and Cloudflare R2 allow one write per second and name.
+/// The shortest pause after status 429. Google Cloud Storage and Cloudflare R2 allow one write per second to each key.
 const THROTTLED_PAUSE: Duration = Duration::from_secs(1);
 
-/// How often and how long an operation is tried.
+/// The number of attempts, the backoff and the timeouts of requests to the object store.
 #[derive(Clone, Debug)]
 pub struct RetryPolicy {
     /// Maximum number of attempts. At least one is always made.
@@ -44,13 +44,15 @@ impl RetryPolicy {
         Self { attempts_max: 1, ..Self::default() }
     }
 
-    /// Returns the pause after an attempt, counted from 1.
+    /// Returns the backoff, with jitter, after the given attempt. Attempts are counted from 1.
     pub(crate) fn pause(&self, attempt: u32, clock: &SharedClock) -> Duration {
         let full = Backoff::new(self.backoff, self.backoff_max).pause_after(attempt.saturating_sub(1));
         full.mul_f64(0.5 + jitter(clock) / 2.0)
     }
 
-    /// Returns the pause after status 429, if the operation has taken less than the timeout of one attempt. Such an attempt does not count.
+    /// Returns the pause before retrying a throttled request (status 429). Such a retry does not count against
+    /// `attempts_max`. Returns `None` for other errors, and once the operation has taken longer than the timeout of one
+    /// attempt.
     pub(crate) fn throttled_pause(
         &self,
         error: &StorageError,

@@ -1,6 +1,7 @@
 //! Measures the age of objects so that a wrong wall clock cannot overstate it.
 //!
-//! Logs and catalogs rely on names that stay taken for a stated time. A process whose clock is ahead would delete them too early.
+//! Logs and catalogs require that some objects are kept for a minimum time, so that their keys cannot be reused. A
+//! process whose clock is ahead would delete them too early.
 
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -18,7 +19,7 @@ pub struct StoreTime {
 }
 
 impl StoreTime {
-    /// Until the first listing is observed, no object counts as old.
+    /// Creates an estimate without any information. Until the first listing is observed, no object counts as old.
     pub fn new(clock: SharedClock) -> Self {
         Self { clock, origin_ms: AtomicI64::new(i64::MIN) }
     }

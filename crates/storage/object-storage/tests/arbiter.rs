@@ -265,7 +265,7 @@ async fn a_real_store_without_creates_passes_the_suite_by_etcd() {
     let Some(etcd) = Etcd::start("arbiter") else { return };
     let proxy = S3WithoutCreate::before(&s3.endpoint()).unwrap();
     let refused = bucket(proxy.endpoint(), "").probe_put_if_absent().await.unwrap_err().to_string();
-    assert!(refused.contains("more than one won") && refused.contains("set log.arbiter: etcd"), "{refused}");
+    assert!(refused.contains("more than one create") && refused.contains("set log.arbiter: etcd"), "{refused}");
     suite::run(&bucket(proxy.endpoint(), "deep").with_arbiter(names(&etcd))).await;
 
     // Use separate clients, as separate processes would.

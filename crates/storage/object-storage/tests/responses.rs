@@ -1,4 +1,5 @@
-//! Checks what a bucket makes of S3 responses that no store in the tests sends. They go through the real client, whose error texts we parse.
+//! Checks how a bucket handles S3 responses that none of the real test stores sends. The responses go through the real
+//! client, whose error texts this crate parses.
 #![allow(missing_docs)]
 
 use std::sync::Arc;
@@ -14,7 +15,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpListener;
 
-/// The status line, which further header lines may follow, and the body.
+/// A mock response: the status, optionally followed by header lines, and the body.
 type Response = (&'static str, &'static str);
 
 /// Starts a mock server and returns its URL. `respond` gets the head and the body of each request.
@@ -96,7 +97,8 @@ async fn patience_with_status_429_ends_at_the_timeout() {
     assert!(text.contains("limits the rate of requests") && text.ends_with("/b/a: 429 Too Many Requests)"), "{text}");
 }
 
-/// Cloudflare R2 responds like this: <https://github.com/rustfs/rustfs/issues/7999>.
+/// Cloudflare R2 reports a version id for a put although it has no versioning:
+/// <https://github.com/rustfs/rustfs/issues/7999>.
 #[tokio::test]
 async fn a_version_id_that_only_the_put_reports_is_not_versioning() {
     let bucket = responding(|method| match method {

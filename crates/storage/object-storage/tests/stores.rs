@@ -1,4 +1,5 @@
-//! Runs the conformance suite on the stores of other makers, and checks that a wrong setting ends in a message that names it.
+//! Runs the conformance suite on third-party object stores, and checks that a wrong setting causes an error that names
+//! the setting.
 #![allow(missing_docs)]
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ fn open(store: &Store, more: &[&str]) -> Bucket {
     Bucket::open(&StorageConfig::load(&mut values).unwrap(), BucketDeps::default()).unwrap()
 }
 
-/// Checks that the startup probe fails with one short line, which has `advice` and has `cause` exactly once.
+/// Checks that the startup probe fails with one short line that contains `advice`, and contains `cause` exactly once.
 async fn check_refused(bucket: Bucket, advice: &str, cause: &str) {
     let text = with_causes(&bucket.probe_put_if_absent().await.unwrap_err());
     assert!(text.contains(advice) && text.matches(cause).count() == 1, "{text}");
@@ -57,7 +58,8 @@ async fn minio_with_versioning_passes_the_suite() {
     assert!(bucket.keeps_versions().await.unwrap());
 }
 
-/// AWS refuses such uploads without a checksum. MinIO accepts them, so the test asks which checksum it has verified and stored.
+/// AWS rejects uploads without a checksum if the bucket has Object Lock. MinIO accepts them, so the test reads back the
+/// checksum that MinIO has stored.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn uploads_to_minio_with_object_lock_carry_a_checksum() {
     let Some(store) = Store::start("uploads_to_minio_with_object_lock", StoreKind::MinioLocked) else { return };
@@ -98,7 +100,7 @@ async fn azurite_passes_the_suite_and_names_wrong_settings() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_gcs_mock_passes_the_suite_and_names_wrong_settings() {
     let Some(store) = Store::start("the_gcs_mock_passes_the_suite", StoreKind::GcsMock) else { return };
-    // The mock accepts one write per second and name. Waiting for that does not use up attempts.
+    // The mock accepts one write per second to each key. Retries after its status 429 must not count as attempts.
     let bucket = open(&store, &["storage.attempts-max=1"]);
     let puts = try_join_all((0..3).map(|_| bucket.put("often/1", Bytes::new())));
     tokio::join!(suite::run(&bucket), async { puts.await.unwrap() });

@@ -22,14 +22,15 @@ use flamelake_runtime::boxed;
 
 use crate::{Bucket, PutOutcome, StorageError};
 
-/// The folder for staged objects, whose name has not been decided yet.
+/// The folder for staged objects, which hold a writer's bytes until the arbiter has decided who creates the final key.
 pub(crate) const FOLDER: &str = "arbiter/";
-/// Pauses between polls for the object of a name that another writer has won.
+/// The pauses between checks whether another writer, which has won a key, has created its object.
 const POLL_PAUSES_MS: [u64; 7] = [10, 20, 40, 80, 160, 320, 640];
 /// Maximum number of attempts to bind a name. Another attempt is needed only if the name was deleted meanwhile.
 const ATTEMPTS_MAX: usize = 8;
 
-/// Decides which writer gets a name. Names and holders are both keys in the bucket; a holder is the key of a staged object.
+/// Decides which of several writers may create an object, for stores without conditional creates. A *name* is the key
+/// to create, and its *holder* is the key of the winner's staged object.
 #[async_trait]
 pub trait Arbiter: fmt::Debug + Send + Sync {
     /// Binds the name to `holder` unless it is already bound, and returns its holder. After an error, the name may or may not be bound.
@@ -70,15 +71,17 @@ impl Bucket {
             match outcome {
                 Some(PutOutcome::Created) if holder == own => return Ok(PutOutcome::Created),
                 Some(_) => return Ok(PutOutcome::AlreadyExists),
-                // The name was bound to a finished put whose object has been deleted since, so the name is free again.
+                // The binding remains from a finished put whose object has since been deleted. Release it, and try
+                // again.
                 None => arbiter.release(key, &holder).await.map_err(|source| undecided(key, source))?,
             }
         }
-        Err(undecided(key, "the name changed hands again and again".into()))
+        Err(undecided(key, "other writers kept creating and deleting the object".into()))
     }
 
-    /// Waits for the winner of a name to create its object, so that a live winner learns that it has won. Returns false if the object does
-    /// not appear, for example because the winner has crashed.
+    /// Waits for the writer that has won a key to create its object. If another writer created it instead, the winner
+    /// would wrongly conclude that it had lost. Returns false if the object does not appear, for example because the
+    /// winner has crashed.
     async fn wait_for_object(&self, key: &str) -> Result<bool, StorageError> {
         for pause in POLL_PAUSES_MS {
             if self.head(key).await?.is_some() {
@@ -89,7 +92,8 @@ impl Bucket {
         Ok(false)
     }
 
-    /// Ensures that the object of a bound name exists. Returns `None` if the staged object has been deleted.
+    /// Creates the object `key` by copying the staged object `holder`, unless it exists already. Returns `None` if the
+    /// staged object has been deleted.
     async fn complete(&self, key: &str, holder: &str) -> Result<Option<PutOutcome>, StorageError> {
         if self.head(key).await?.is_some() {
             return Ok(Some(PutOutcome::AlreadyExists));
@@ -97,7 +101,8 @@ impl Bucket {
         match self.copy(holder, key).await {
             Ok(()) => Ok(Some(PutOutcome::Created)),
             Err(StorageError::NotFound { .. }) => Ok(None),
-            // Callers take `OutOfSpace` to mean "definitely not written". But the name is bound, and another writer may complete it.
+            // Do not return `OutOfSpace`, which promises callers that nothing was written. The key is bound, so another
+            // writer may still complete the put.
             Err(StorageError::OutOfSpace { key }) => {
                 Err(StorageError::Other { operation: "copy", key, source: "no space left".into() })
             }
@@ -110,7 +115,11 @@ impl Bucket {
     async fn release_and_clean_up(&self, arbiter: &dyn Arbiter, key: &str, holder: &str) {
         match arbiter.release(key, holder).await {
             Ok(()) => self.delete_staged(holder).await,
-            Err(error) => tracing::debug!(key, error = &*error as &dyn Error, "a bound name was not freed"),
+            Err(error) => tracing::debug!(
+                key,
+                error = &*error as &dyn Error,
+                "cannot release a key in etcd after creating its object; a later cleanup will release it"
+            ),
         }
     }
 
@@ -120,7 +129,11 @@ impl Bucket {
             return;
         }
         if let Err(error) = self.delete(holder).await {
-            tracing::debug!(key = holder, error = &error as &dyn Error, "an arbitrated object was not deleted");
+            tracing::debug!(
+                key = holder,
+                error = &error as &dyn Error,
+                "cannot delete a temporary object; a later cleanup will delete it"
+            );
         }
     }
 

@@ -1,4 +1,4 @@
-//! Put-if-absent, the only way to create an object whose name several writers may want.
+//! Put-if-absent, which is the only safe way to create an object that several writers may try to create.
 
 use std::time::Duration;
 
@@ -9,10 +9,10 @@ use object_store::{Error, PutMode, PutPayload};
 
 use super::{Bucket, PutOutcome};
 use crate::error::StorageError;
-use crate::failure::Cause;
+use crate::failure::RootCause;
 
 impl Bucket {
-    /// Writes an object unless the name is taken. After an error, the object may or may not have been written.
+    /// Writes an object unless it already exists. After an error, the object may or may not have been written.
     #[boxed]
     pub async fn put_if_absent(&self, key: &str, bytes: Bytes) -> Result<PutOutcome, StorageError> {
         if let Some(arbiter) = self.arbiter() {
@@ -42,11 +42,12 @@ impl Bucket {
         Err(StorageError::Other { operation: "put_if_absent", key: key.to_owned(), source: reason.into() })
     }
 
-    /// Returns `None` for status 409. Azure uses it for a name that is taken, but S3 for a race that no writer may have won.
+    /// Sends one conditional create. Returns `None` for status 409, which is ambiguous: on Azure the object exists, but
+    /// on S3 concurrent creates conflicted and may all have failed.
     async fn try_create(&self, path: &Path, bytes: Bytes) -> Result<Option<PutOutcome>, Error> {
         match self.inner.store.put_opts(path, PutPayload::from_bytes(bytes), PutMode::Create.into()).await {
             Ok(_) => Ok(Some(PutOutcome::Created)),
-            Err(error) if Cause::of(&error).status() == Some(409) => Ok(None),
+            Err(error) if RootCause::from_error(&error).status() == Some(409) => Ok(None),
             Err(Error::AlreadyExists { .. } | Error::Precondition { .. }) => Ok(Some(PutOutcome::AlreadyExists)),
             Err(error) => Err(error),
         }

@@ -1,5 +1,5 @@
-//! Removes the folders that deletes have emptied, in an Azure account with a hierarchical namespace. There, a folder outlasts its last
-//! object, so a removed tenant or log would be listed for ever.
+//! Removes the folders that deletes have emptied, in an Azure account with a hierarchical namespace. Such an account
+//! keeps a folder after its last object is deleted, so a removed tenant or log would be listed forever.
 //!
 //! Azure refuses to delete a folder that is not empty, so this cannot destroy an object.
 

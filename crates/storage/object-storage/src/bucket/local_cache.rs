@@ -30,7 +30,7 @@ use crate::ranges;
 const PAGE_BYTES: u64 = 256 * 1024;
 /// How often expired pages are removed.
 const SWEEP_EVERY: Duration = Duration::from_secs(60);
-/// Keeps a second process out of the folder.
+/// Name of the lock file that keeps a second process from using the cache folder.
 const LOCK_FILE: &str = "lock";
 /// The highest subfolder number. Pages are spread over the subfolders `00` to `ff`.
 const LAST_FOLDER: u8 = u8::MAX;
@@ -130,11 +130,12 @@ impl LocalCache {
             old.iter().for_each(|id| inner.pages.invalidate(id));
             inner.run_maintenance();
         });
-        // This fails only while the process shuts down.
+        // Ignore the error, which occurs only while the process shuts down.
         let _ = swept.await;
     }
 
-    /// See [`Bucket::get_immutable_ranges`].
+    /// Reads byte ranges through the cache, and fetches the missing pages from the bucket. See
+    /// [`Bucket::get_immutable_ranges`].
     pub(crate) async fn get_ranges(
         &self,
         bucket: &Bucket,
@@ -159,7 +160,7 @@ impl LocalCache {
         }
         let extents: Vec<Range<u64>> = wanted.iter().map(|page| extent(*page, object_bytes)).collect();
         let pages: Vec<Bytes> = pages.into_iter().map(Option::unwrap_or_default).collect();
-        Ok(ranges::cut(ranges, &extents, &pages))
+        Ok(ranges::extract(ranges, &extents, &pages))
     }
 
     /// Reads pages from the disk, with `None` for each miss.
@@ -263,7 +264,7 @@ impl Inner {
             let _ = fs::remove_file(&temporary);
             // Warn only once, because a full disk would fail on every read.
             if self.metrics.failures.get() == 0 {
-                warn!(%error, dir = %self.dir.display(), "local cache cannot be written: the bucket is read instead");
+                warn!(%error, dir = %self.dir.display(), "cannot write to the local cache folder; reading from the bucket instead");
             }
             self.metrics.failures.inc();
             return;

@@ -32,7 +32,7 @@ fn parse_rule(rule: &str) -> Result<Plan, String> {
     let (operation, key, fault, when) = match parts[..] {
         [operation, key, fault] => (operation, key, fault, None),
         [operation, key, fault, when] => (operation, key, fault, Some(when)),
-        _ => return Err("a rule is <operation> <key> <fault> [<when>]".to_owned()),
+        _ => return Err("a rule must have the form <operation> <key> <fault> [<when>]".to_owned()),
     };
     Ok(Plan {
         operations: operations(operation)?,
@@ -60,7 +60,7 @@ fn operations(name: &str) -> Result<Vec<Operation>, String> {
 fn parse_fault(name: &str) -> Result<Fault, String> {
     Ok(match name.split_once(':') {
         Some(("delay", time)) => {
-            Fault::Delay(Duration::from_text(time).ok_or_else(|| format!("{time:?} is not a time"))?)
+            Fault::Delay(Duration::from_text(time).ok_or_else(|| format!("{time:?} is not a valid duration"))?)
         }
         None if name == "fail" => Fault::Fail,
         None if name == "lose-answer" => Fault::LoseAnswer,

@@ -41,7 +41,7 @@ async fn each_change_builds_on_the_one_before() {
 
 /// Two writers were suspended, so that the first one's stale state looks like the predecessor of the second one's.
 #[tokio::test]
-async fn who_slept_into_a_deleted_name_is_not_acknowledged() {
+async fn a_suspended_writer_that_reuses_a_deleted_number_gets_an_error() {
     let (words, a) = words();
     let mut places = Vec::new();
     for word in ["1", "2", "3", "4", "5", "6"] {
@@ -54,7 +54,7 @@ async fn who_slept_into_a_deleted_name_is_not_acknowledged() {
     }
     for slept in &places[..2] {
         let error = words.put_after(slept, &a, &Content::default()).await.unwrap_err();
-        assert!(error.message.contains("slept"), "{error}");
+        assert!(error.message.contains("may not have been saved"), "{error}");
     }
     assert_eq!(read(&words, &a).await, (6, "123456".to_owned()));
     assert_eq!(words.put_after(&places[2], &a, &Content::default()).await.unwrap(), None, "4 is there");

@@ -28,7 +28,9 @@ pub(super) fn open(
     }
     if !config.endpoint.is_empty() {
         let url = endpoint::parse("storage.azure.endpoint", &config.endpoint, "https")?;
-        builder = builder.with_endpoint(endpoint::base_of(&url).to_owned()).with_allow_http(url.scheme() == "http");
+        builder = builder
+            .with_endpoint(endpoint::without_trailing_slash(&url).to_owned())
+            .with_allow_http(url.scheme() == "http");
     }
     builder.build().map_err(|error| unusable(with_causes(&error)))
 }

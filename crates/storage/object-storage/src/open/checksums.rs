@@ -1,6 +1,8 @@
-//! Leaves out checksums where an S3-compatible store refuses them. Buckets with Object Lock require them, so they are tried first.
+//! Omits checksums from requests if an S3-compatible store rejects them. Buckets with Object Lock require checksums, so
+//! they are sent at first.
 //!
-//! Each kind of request is judged by itself: Cloudflare R2 accepts the checksum of a whole object, but not that of a part.
+//! Each kind of request is tested separately: Cloudflare R2 accepts the checksum of a whole object, but not the
+//! checksum of a part.
 
 use std::fmt;
 use std::ops::Range;
@@ -18,19 +20,19 @@ use tokio::sync::OnceCell;
 
 use super::Remote;
 use crate::StorageError;
-use crate::failure::Cause;
+use crate::failure::RootCause;
 
-/// A client that differs from the usual one.
+/// How an alternative S3 client differs from the default client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Variant {
-    /// Sends no checksums. It deletes objects one by one, because the request for many always has a checksum.
+pub(super) enum ClientVariant {
+    /// The client sends no checksums. It deletes objects one by one, because a bulk delete always has a checksum.
     WithoutChecksums,
-    /// The usual client repeats a part for 25 seconds, also after status 501.
+    /// The client does not retry. The default client would retry a part for 25 seconds, even after status 501.
     WithoutRetries,
 }
 
 type Client = Arc<dyn Remote>;
-type BuildClient = dyn Fn(Variant) -> Result<Client, StorageError> + Send + Sync;
+type BuildClient = dyn Fn(ClientVariant) -> Result<Client, StorageError> + Send + Sync;
 
 /// An S3 client that finds out which checksums the store accepts.
 #[derive(Clone)]
@@ -39,9 +41,10 @@ pub(super) struct ChecksumStore(Arc<Inner>);
 struct Inner {
     usual: Client,
     build: Box<BuildClient>,
-    /// Built when it is first needed, because most stores accept all checksums.
+    /// The client without checksums. It is built on first use, because most stores accept all checksums.
     plain: OnceCell<Client>,
-    /// Each is set once the store has refused the checksum of this kind of request, and has accepted the request without one.
+    /// `plain_puts` and `plain_deletes` are set once the store has rejected that kind of request with a checksum, and
+    /// accepted it without one.
     plain_puts: OnceLock<()>,
     plain_deletes: OnceLock<()>,
     accepts_parts: OnceCell<bool>,
@@ -59,20 +62,21 @@ impl ChecksumStore {
         }))
     }
 
-    fn build(&self, variant: Variant) -> Result<Client> {
+    fn build(&self, variant: ClientVariant) -> Result<Client> {
         (self.0.build)(variant).map_err(|error| Error::Generic { store: "S3", source: Box::new(error) })
     }
 
     async fn plain(&self) -> Result<&Client> {
-        self.0.plain.get_or_try_init(|| async { self.build(Variant::WithoutChecksums) }).await
+        self.0.plain.get_or_try_init(|| async { self.build(ClientVariant::WithoutChecksums) }).await
     }
 
-    /// An upload cannot drop its checksums halfway, so one small part is tried first. That upload is never completed.
+    /// Tests whether the store accepts checksums of parts, by uploading one small part and aborting the upload. A real
+    /// upload cannot stop sending checksums halfway through.
     async fn test_parts(&self, location: &Path) -> Result<bool> {
         let tested = async {
-            let mut upload = self.build(Variant::WithoutRetries)?.put_multipart(location).await?;
+            let mut upload = self.build(ClientVariant::WithoutRetries)?.put_multipart(location).await?;
             let sent = upload.put_part(PutPayload::from_static(b"test")).await;
-            // An upload that stays is removed by the bucket's rule for incomplete uploads.
+            // If the abort fails, the bucket's lifecycle rule for incomplete uploads removes the part.
             let _ = upload.abort().await;
             sent
         };
@@ -102,14 +106,18 @@ impl ChecksumStore {
     }
 }
 
-/// Status 501 does not always name the header. If it has another cause, the request fails without the checksum too.
+/// Whether an error may mean that the store rejects checksums. Status 501 counts even if it does not name the header.
+/// If it has another cause, the request fails without the checksum too.
 fn is_refusal(error: &Error) -> bool {
-    let cause = Cause::of(error);
+    let cause = RootCause::from_error(error);
     cause.refuses_checksum() || cause.status() == Some(501)
 }
 
 fn log_refusal(requests: &str) {
-    tracing::info!(requests, "the object store refuses the checksums of these requests, so they are left out");
+    tracing::info!(
+        requests,
+        "the object store rejects checksums for this kind of request; sending such requests without checksums"
+    );
 }
 
 impl fmt::Debug for ChecksumStore {
@@ -139,7 +147,7 @@ impl ObjectStore for ChecksumStore {
     }
 
     async fn put_multipart_opts(&self, location: &Path, opts: PutMultipartOptions) -> Result<Box<dyn MultipartUpload>> {
-        // A test that fails for another reason decides nothing, and is repeated before the next upload.
+        // If the test fails for another reason, keep the checksums and repeat the test before the next upload.
         let client = match self.0.accepts_parts.get_or_try_init(|| self.test_parts(location)).await {
             Ok(false) => self.plain().await?,
             Ok(true) | Err(_) => &self.0.usual,

@@ -6,7 +6,8 @@ use url::{Host, Url};
 use super::{require, unusable};
 use crate::StorageError;
 
-/// Parses the endpoint that the setting `key` names. Without a scheme, it gets `default_scheme`.
+/// Parses the endpoint `text`, which is the value of the setting `key`. An endpoint without a scheme gets
+/// `default_scheme`.
 pub(super) fn parse(key: &str, text: &str, default_scheme: &str) -> Result<Url, StorageError> {
     let wrong = |why: &str| {
         let text = flamelake_config::without_passwords(text);
@@ -28,11 +29,11 @@ pub(super) fn parse(key: &str, text: &str, default_scheme: &str) -> Result<Url, 
 }
 
 /// Returns the URL without a final slash, so that a client can append a path.
-pub(super) fn base_of(url: &Url) -> &str {
+pub(super) fn without_trailing_slash(url: &Url) -> &str {
     url.as_str().trim_end_matches('/')
 }
 
-/// Checks that the setting `key` has a name that a URL can contain as it is.
+/// Checks that `name`, the value of the setting `key`, is not empty and can be used in a URL without escaping.
 pub(super) fn check_name(key: &str, name: &str) -> Result<(), StorageError> {
     require(key, name)?;
     match name.chars().find(|&char| !u8::try_from(char).is_ok_and(is_in_path)) {
@@ -59,7 +60,7 @@ mod tests {
 
     #[test]
     fn endpoints_become_urls_or_are_refused() {
-        let parsed = |text: &str| parse("key", text, "https").map(|url| base_of(&url).to_owned());
+        let parsed = |text: &str| parse("key", text, "https").map(|url| without_trailing_slash(&url).to_owned());
         for (text, url) in [
             ("minio:9000", "https://minio:9000"),
             ("http://my_minio:9000/", "http://my_minio:9000"),

@@ -1,7 +1,8 @@
-//! Google's workload identity federation, whose credentials have the type `external_account` (<https://google.aip.dev/auth/4117>). The
-//! client of `object_store` does not know them.
+//! Implements Google's workload identity federation, whose credentials have the type `external_account`
+//! (<https://google.aip.dev/auth/4117>). The `object_store` client does not support these credentials.
 //!
-//! A token of another provider is exchanged for one of Google, and perhaps that for the token of a service account.
+//! A token from another identity provider is exchanged for a Google access token. If a service account is to be
+//! impersonated, that token is then exchanged for the service account's token.
 
 use std::collections::BTreeMap;
 use std::error::Error;
@@ -26,7 +27,8 @@ use super::unusable;
 use crate::StorageError;
 
 const SCOPE: &str = "https://www.googleapis.com/auth/cloud-platform";
-/// The lifetime that is requested for the token of a service account, and assumed where a response states none.
+/// The token lifetime that is requested for a service account. It is also assumed if a response does not state a
+/// lifetime.
 const LIFETIME_SECONDS: u64 = 3600;
 /// Maximum length of a response body in a message.
 const BODY_CHARS_MAX: usize = 500;
@@ -43,7 +45,7 @@ struct ExternalAccount {
     credential_source: TokenSource,
 }
 
-/// Where the token of the other provider is.
+/// The file or URL from which the other identity provider's token is read.
 #[derive(Deserialize)]
 struct TokenSource {
     file: Option<String>,
@@ -52,7 +54,7 @@ struct TokenSource {
     headers: BTreeMap<String, String>,
     #[serde(default)]
     format: TokenFormat,
-    /// Set for the keys of an AWS machine, whose `url` does not return a token.
+    /// This field is set for AWS credentials, which are not supported because their `url` does not return a token.
     environment_id: Option<String>,
 }
 
@@ -62,7 +64,7 @@ struct TokenFormat {
     subject_token_field_name: Option<String>,
 }
 
-/// Provides tokens, and keeps each for half of its lifetime.
+/// Provides Google access tokens through workload identity federation, and caches each token for half of its lifetime.
 pub(super) struct Federation {
     account: ExternalAccount,
     http: HttpClient,
@@ -72,8 +74,8 @@ pub(super) struct Federation {
 }
 
 impl Federation {
-    /// Returns `None` if `credentials` have another type.
-    pub(super) fn of(
+    /// Creates a provider from JSON credentials. Returns `None` if their type is not `external_account`.
+    pub(super) fn from_credentials(
         credentials: &[u8],
         options: ClientOptions,
         clock: &SharedClock,
@@ -91,13 +93,14 @@ impl Federation {
                        service account, or the key of a Google service account";
             return Err(wrong(&why));
         }
-        // The services that give a machine its token use plain HTTP.
+        // Allow plain HTTP, because the metadata services that issue a machine's token do not use TLS.
         let http =
             ReqwestConnector::default().connect(&options.with_allow_http(true)).map_err(|error| wrong(&error))?;
         Ok(Some(Self { account, http, clock: Arc::clone(clock), current: Mutex::default() }))
     }
 
-    /// The file is read for each exchange, because its token is short-lived too.
+    /// Reads the other identity provider's token from its file or URL. It is read again for each exchange, because it
+    /// is short-lived too.
     async fn read_subject_token(&self) -> Result<String, Failure> {
         let source = &self.account.credential_source;
         let bytes = match &source.file {

@@ -23,8 +23,9 @@ pub(super) fn open(
     let environment = environment();
     let mut builder = builder(config, timeout, &environment)?;
     let credentials = read_credentials(&builder, &environment).unwrap_or_default();
-    if let Some(federation) = Federation::of(&credentials, client_options(timeout), clock)? {
-        // The client would refuse the same credentials as a key, and cannot forget a key, so it is configured again.
+    if let Some(federation) = Federation::from_credentials(&credentials, client_options(timeout), clock)? {
+        // The builder would reject these credentials as a service account key, and a key cannot be removed from it. So
+        // start with a new builder.
         let base_url = builder.get_config_value(&GoogleConfigKey::BaseUrl);
         let config =
             GcsConfig { service_account: Secret::default(), endpoint: base_url.unwrap_or_default(), ..config.clone() };
@@ -63,13 +64,14 @@ fn builder(
     if let Some((key, text)) = given {
         let url = endpoint::parse(key, &text, "https")?;
         options = options.with_allow_http(url.scheme() == "http");
-        builder = builder.with_base_url(endpoint::base_of(&url));
+        builder = builder.with_base_url(endpoint::without_trailing_slash(&url));
     }
     Ok(builder.with_client_options(options))
 }
 
-/// Applies the variables that the configuration does not override. The client's own `from_env` takes every `SERVICE_ACCOUNT` for the path
-/// of a key, though pods and build jobs often use that variable for the name of an account.
+/// Applies the environment variables that the configuration does not override. The client's own `from_env` always
+/// treats `SERVICE_ACCOUNT` as the path of a key file, although pods and build jobs often use that variable for the
+/// name of an account.
 fn from_environment(config: &GcsConfig, environment: &[(String, String)]) -> GoogleCloudStorageBuilder {
     use GoogleConfigKey::{BearerToken, ServiceAccount, ServiceAccountKey};
     let mut builder = GoogleCloudStorageBuilder::new();

@@ -8,14 +8,14 @@ use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum, S3Conditio
 use object_store::{Certificate, ClientOptions, RetryConfig};
 use url::Url;
 
-use super::checksums::{ChecksumStore, Variant};
+use super::checksums::{ChecksumStore, ClientVariant};
 use super::{Remote, client_options, endpoint, environment, unusable};
 use crate::address_style::{AddressStyle, AutoStyleStore, DetectedStyle};
 use crate::{S3Config, StorageError};
 
 /// The `object_store` configuration key that requests server-side encryption.
 const SERVER_SIDE_ENCRYPTION: &str = "aws_server_side_encryption";
-/// The variable with which the SDKs of AWS leave out checksums.
+/// The environment variable that tells AWS SDKs whether to send checksums.
 const CHECKSUM_CALCULATION: &str = "AWS_REQUEST_CHECKSUM_CALCULATION";
 
 impl S3Config {
@@ -46,7 +46,7 @@ pub(super) fn open(
     Ok(Arc::new(ChecksumStore::new(usual, Box::new(move |variant| clients.build(Some(variant))))))
 }
 
-/// What the clients of one store are built from.
+/// The settings from which all S3 clients of one store are built.
 struct Clients {
     config: S3Config,
     timeout: Duration,
@@ -56,16 +56,16 @@ struct Clients {
 }
 
 impl Clients {
-    fn build(&self, variant: Option<Variant>) -> Result<Arc<dyn Remote>, StorageError> {
+    fn build(&self, variant: Option<ClientVariant>) -> Result<Arc<dyn Remote>, StorageError> {
         let mut environment = self.environment.clone();
         let mut retry = self.retry.clone();
         match variant {
-            Some(Variant::WithoutChecksums) => {
+            Some(ClientVariant::WithoutChecksums) => {
                 environment.retain(|(name, _)| name != "AWS_CHECKSUM_ALGORITHM");
                 environment.push((CHECKSUM_CALCULATION.to_owned(), "when_required".to_owned()));
                 environment.push(("AWS_DISABLE_BULK_DELETE".to_owned(), "true".to_owned()));
             }
-            Some(Variant::WithoutRetries) => retry.max_retries = 0,
+            Some(ClientVariant::WithoutRetries) => retry.max_retries = 0,
             None => {}
         }
         let client = |style| {
@@ -97,7 +97,7 @@ fn endpoint_of(config: &S3Config, environment: &[(String, String)]) -> Result<Op
     given.map(|(key, text)| endpoint::parse(key, text, scheme)).transpose()
 }
 
-/// Returns the name, the meaning and the value of each variable that the client knows.
+/// Returns the name, the configuration key and the value of each `AWS_…` variable that the client supports.
 fn variables(environment: &[(String, String)]) -> impl Iterator<Item = (&str, AmazonS3ConfigKey, &str)> {
     let of_aws = environment.iter().filter(|(name, _)| name.starts_with("AWS_"));
     of_aws.filter_map(|(name, value)| {
@@ -106,7 +106,7 @@ fn variables(environment: &[(String, String)]) -> impl Iterator<Item = (&str, Am
     })
 }
 
-/// Returns the address style, or `None` if only the store can tell.
+/// Returns the address style if the settings determine it, or `None` if it must be detected with a request.
 fn known_style(config: &S3Config, endpoint: Option<&Url>) -> Option<AddressStyle> {
     let bucket = &config.bucket_name;
     // AWS has a wildcard certificate, which does not match a bucket name with dots.
@@ -156,9 +156,9 @@ fn builder(
     with_encryption(builder, config)
 }
 
-/// Applies the `AWS_…` environment variables that the configuration does not override, except for the endpoint. The client's own `from_env`
-/// would let them win or mix them with ours. Data could then go to another store, and the session token of another key would invalidate
-/// ours.
+/// Applies the `AWS_…` environment variables that the configuration does not override, except for the endpoint. The
+/// client's own `from_env` would let the variables override or mix with the settings. Data could then go to another
+/// store, or a session token could be sent with the wrong access key.
 fn from_environment(config: &S3Config, environment: &[(String, String)]) -> AmazonS3Builder {
     use AmazonS3ConfigKey::{AccessKeyId, Endpoint, S3Endpoint, SecretAccessKey, Token};
     // Buckets with Object Lock refuse uploads without a checksum. SHA-256 costs nothing, because the signature needs it too.
@@ -184,7 +184,7 @@ fn check_headers(builder: &AmazonS3Builder) -> Result<(), StorageError> {
     Ok(())
 }
 
-/// On AWS, the region is part of the host name.
+/// Checks that the region is valid in a host name, because AWS endpoints contain the region.
 fn check_aws_region(builder: &AmazonS3Builder) -> Result<(), StorageError> {
     let region = builder.get_config_value(&AmazonS3ConfigKey::Region).unwrap_or_default();
     if region.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
@@ -193,7 +193,8 @@ fn check_aws_region(builder: &AmazonS3Builder) -> Result<(), StorageError> {
     Err(unusable(format!("storage.s3.region or AWS_REGION is {region:?}: write it like eu-central-1")))
 }
 
-/// For the virtual-hosted style, the client requires the bucket to be in the host name already.
+/// Returns the endpoint for an address style. For the virtual-hosted style, the client requires the bucket to be in the
+/// host name already.
 fn endpoint_for(style: AddressStyle, mut url: Url, bucket: &str) -> Result<String, StorageError> {
     let host = url.host_str().unwrap_or_default().to_owned();
     if style == AddressStyle::Host && !host.starts_with(&format!("{bucket}.")) {
@@ -201,7 +202,7 @@ fn endpoint_for(style: AddressStyle, mut url: Url, bucket: &str) -> Result<Strin
             unusable(format!("{bucket}.{host} is not a host name ({error}): set storage.s3.force-path-style=true"))
         })?;
     }
-    Ok(endpoint::base_of(&url).to_owned())
+    Ok(endpoint::without_trailing_slash(&url).to_owned())
 }
 
 /// Configures the server-side encryption headers, which are sent with every put.
@@ -213,14 +214,16 @@ fn with_encryption(builder: AmazonS3Builder, config: &S3Config) -> Result<Amazon
         ("sse-kms", "") => "aws:kms",
         ("sse-kms", key) => return Ok(builder.with_sse_kms_encryption(key)),
         ("" | "sse-s3", _) => {
-            let text = "storage.s3.sse.kms-key-id is set: storage.s3.sse.type must be SSE-KMS then";
+            let text = "storage.s3.sse.type must be SSE-KMS if storage.s3.sse.kms-key-id is set";
             return Err(unusable(text.to_owned()));
         }
         (other, _) => {
             return Err(unusable(format!("storage.s3.sse.type is {other:?}; use SSE-S3, SSE-KMS or nothing")));
         }
     };
-    let key: AmazonS3ConfigKey = SERVER_SIDE_ENCRYPTION.parse().map_err(|_| unusable("no such key".to_owned()))?;
+    let key: AmazonS3ConfigKey = SERVER_SIDE_ENCRYPTION
+        .parse()
+        .map_err(|_| unusable("the S3 client does not support the option for server-side encryption".to_owned()))?;
     Ok(builder.with_config(key, algorithm))
 }
 
@@ -233,7 +236,7 @@ fn with_ca_certificates(options: ClientOptions, file: &str) -> Result<ClientOpti
     let pem = std::fs::read(file).map_err(|error| wrong(error.to_string()))?;
     let authorities = Certificate::from_pem_bundle(&pem).map_err(|error| wrong(error.to_string()))?;
     if authorities.is_empty() {
-        return Err(wrong("holds no certificate in PEM".to_owned()));
+        return Err(wrong("the file contains no certificate in PEM format".to_owned()));
     }
     Ok(authorities.into_iter().fold(options, ClientOptions::with_root_certificate))
 }
