@@ -91,7 +91,7 @@ impl SymbolSnapshot {
         Self { rows: Arc::new(rows) }
     }
 
-    /// The memory of its rows, which it may share with the table.
+    /// Returns the memory of the snapshot's rows in bytes, which may be shared with the table.
     pub fn memory_bytes(&self) -> usize {
         self.rows.memory_bytes()
     }

@@ -65,7 +65,7 @@ pub enum SymbolDetail {
     Locations,
 }
 
-/// Tells one table of symbols from all others in this process. The default is a new id.
+/// A process-wide unique id of a symbol table. `TableId::default()` generates a new id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TableId(u64);
 
@@ -93,8 +93,8 @@ pub trait SymbolSource: Send + Sync {
     fn stack_location(&self, stack: u32) -> u32;
     /// Returns the node of the function tree in which a stack ends.
     fn function_node(&self, stack: u32) -> u32;
-    /// Replaces each stack by its [`function_node`](Self::function_node). Most of these lookups miss the CPU's cache. In a loop without
-    /// calls, it waits for many at once.
+    /// Replaces each stack id by its [`function_node`](Self::function_node). Most of these lookups miss the CPU's
+    /// cache. Doing them in one tight loop, without dynamic calls, lets the CPU overlap the memory accesses.
     fn replace_by_function_nodes(&self, values: &mut [(u32, i64)]) {
         values.iter_mut().for_each(|(id, _)| *id = self.function_node(*id));
     }
@@ -108,11 +108,12 @@ pub trait SymbolSource: Send + Sync {
     fn name_count(&self) -> u32;
     /// Returns the text of a name id.
     fn name(&self, name: u32) -> &str;
-    /// Returns the function tree with the same ids, if the source has it in preorder.
+    /// Returns the function tree as a [`CallTrie`] with the same node ids, if the source stores the tree in preorder.
     fn trie(&self) -> Option<Arc<CallTrie>> {
         None
     }
-    /// Identifies symbols that can only grow. Two sources with the same id and the same number of stacks have the same stacks.
+    /// Returns the id of the append-only table behind this source, if there is one. Two sources with the same id and
+    /// the same number of stacks have the same stacks.
     fn table_id(&self) -> Option<TableId> {
         None
     }

@@ -12,7 +12,7 @@ use std::ops::Range;
 use flamelake_pprof::frame::{Frame, Line, Mapping};
 use flamelake_pprof::unnamed_frame;
 
-use self::children::{Children, Edge};
+use self::children::{ChildIndex, Edge};
 use self::fingerprint::{Fingerprint, FingerprintIndex};
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, FunctionRow, LocationRow, MappingRow, Rows, StackNode};
@@ -43,9 +43,9 @@ struct Index {
     mappings: Interner,
     locations: Interner,
     /// Children in the location tree by (parent, location).
-    stacks: Children,
+    stacks: ChildIndex,
     /// Children in the function tree by (parent, name).
-    function_nodes: Children,
+    function_nodes: ChildIndex,
     location_names: LocationNames,
     /// String ids of the build ids of locations without lines.
     native_build_ids: Vec<u32>,
@@ -58,14 +58,14 @@ struct Index {
 /// locations, lines and functions would miss the CPU's caches three times.
 #[derive(Debug, Default)]
 struct LocationNames {
-    /// String ids.
+    /// The string ids of the function names, concatenated over all locations.
     names: Vec<u32>,
-    /// The end of each location's names.
+    /// For each location, the index in `names` at which its names end.
     ends: Vec<u32>,
 }
 
-/// Maps the ids of the current frame to ids of the table, with [`UNKNOWN`] until an id is needed. It outlives a frame only to reuse its
-/// allocations.
+/// Maps the ids in the current profile frame to ids in the table. An entry is [`UNKNOWN`] until it is needed. The
+/// struct is kept between frames only to reuse its allocations.
 #[derive(Debug, Default)]
 struct Scratch {
     strings: Vec<u32>,
@@ -151,7 +151,7 @@ impl SymbolTable {
             let first = start;
             let locations = &frame.stack_locations[first..ends[ends.len() - 1] as usize];
             translated.clear();
-            // Eight at a time, because the compiler does not unroll a loop that checks bounds.
+            // Process eight locations at a time, because the compiler does not unroll a loop with bounds checks.
             let id = |location: u32| ids[location as usize].to_le_bytes();
             let (eights, rest) = locations.as_chunks::<8>();
             translated.extend(eights.iter().flat_map(|eight| eight.map(id)));
@@ -285,7 +285,7 @@ impl LocationNames {
         self.ends.push(u32::try_from(self.names.len()).expect("fewer than 2^32 lines: heads are bounded by bytes"));
     }
 
-    /// The positions of a location's names. It is empty for a location without lines.
+    /// Returns the indexes of a location's names. The range is empty for a location without lines.
     fn range(&self, location: u32) -> Range<usize> {
         let start = location.checked_sub(1).map_or(0, |before| self.ends[before as usize]);
         start as usize..self.ends[location as usize] as usize

@@ -1,4 +1,5 @@
-//! Step 1 of a filter: finds the frames that each location keeps, and what it means for the stacks through it.
+//! Step 1 of a stack filter: determines which frames of each location are kept, and which flags the location gives to
+//! the stacks that contain it.
 
 use std::ops::Range;
 
@@ -7,43 +8,49 @@ use flamelake_model::stack_filter::{Action, FOCUS_RULES_MAX, StackFilter};
 
 use crate::{LineView, SymbolSource, unnamed_frame};
 
-/// The lowest bits say which of the `focus` rules match.
+/// Flag: an `ignore` rule matches. The bits below this flag record which `focus` rules match.
 pub(super) const IGNORED: u32 = 1 << FOCUS_RULES_MAX;
-/// The frames from here on are shown.
+/// Flag: the visible part of the stack has begun, because a `show_from` rule matches or the filter has no such rule.
 pub(super) const STARTS: u32 = IGNORED << 1;
+/// Flag: a `prune_from` rule matches, so the frames that this frame calls are removed.
 pub(super) const PRUNES: u32 = IGNORED << 2;
-/// The location has a function.
+/// Flag: the location has at least one function, and is not just an address.
 pub(super) const NAMED: u32 = IGNORED << 3;
+/// Flag: the frame is hidden, by a `hide` rule or because only own code is shown.
 const HIDDEN: u32 = IGNORED << 4;
+/// Flag: a `show` rule matches, or the filter has no such rule.
 const SHOWN: u32 = IGNORED << 5;
+/// Flag: the rules have been evaluated. It distinguishes a result from an empty cache entry.
 const TESTED: u32 = IGNORED << 6;
 
-/// The function of the one frame that a location without lines has.
+/// The placeholder function id for the single frame of a location without lines.
 pub(super) const UNNAMED: u32 = u32::MAX;
-/// How many tests of a rule one call of [`LocationMatcher::advance`] makes.
+/// Approximate number of rule evaluations in one call of [`LocationMatcher::advance`].
 const TESTS_PER_STEP: usize = 512;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct MatchedLocation {
     pub(super) flags: u32,
-    /// The frames that it keeps, as positions in `LocationMatcher::frames`.
+    /// The frames that the location keeps, as indexes into `LocationMatcher::frames`.
     pub(super) frames: Range<u32>,
 }
 
-/// Tests the rules of a filter in steps, between which a caller can give up.
+/// Matches the rules of a stack filter against all locations. It works incrementally, so that the caller can cancel
+/// between steps.
 pub struct LocationMatcher<'a> {
     pub(super) symbols: &'a dyn SymbolSource,
     pub(super) filter: &'a StackFilter,
     service: &'a str,
     needs_origins: bool,
-    /// The flags of every frame, for the actions that the filter does not have.
+    /// The flags that every frame gets by default. For example, without a `show` rule all frames are shown.
     given: u32,
     /// The parent and the location of each stack that was visited.
     pub(super) stacks: Vec<(u32, u32)>,
     pub(super) locations: Vec<MatchedLocation>,
-    /// Those of each location are listed from the caller to the innermost inlined function.
+    /// The kept frames of all locations. The frames of one location are ordered from the caller to the innermost
+    /// inlined function.
     pub(super) frames: Vec<LineView>,
-    /// The flags of each function, with the mapping in which it was tested.
+    /// The cached flags of each function, with the id of the mapping for which they were computed.
     functions: Vec<(u32, u32)>,
     tests: usize,
 }
@@ -55,17 +62,17 @@ impl std::fmt::Debug for LocationMatcher<'_> {
 }
 
 impl<'a> LocationMatcher<'a> {
-    /// The working memory of all steps, for each stack.
+    /// Estimated working memory per stack, over all steps of a filter.
     pub const STACK_BYTES: usize = 64;
 
-    /// The symbols must have their [locations](crate::SymbolDetail::Locations).
+    /// Creates a matcher. The symbols must have been read with their [locations](crate::SymbolDetail::Locations).
     pub fn new(symbols: &'a dyn SymbolSource, filter: &'a StackFilter, service: &'a str) -> Self {
         let unless =
             |action: Action, flag: u32| if filter.rules.iter().any(|rule| rule.0 == action) { 0 } else { flag };
         let given = TESTED | unless(Action::Show, SHOWN) | unless(Action::ShowFrom, STARTS);
         let mut stacks = Vec::with_capacity(symbols.stack_count() as usize);
         stacks.push((0, 0));
-        let (locations, frames, functions) = Default::default();
+
         Self {
             symbols,
             filter,
@@ -73,14 +80,14 @@ impl<'a> LocationMatcher<'a> {
             needs_origins: filter.needs_origins(),
             given,
             stacks,
-            locations,
-            frames,
-            functions,
+            locations: Vec::new(),
+            frames: Vec::new(),
+            functions: Vec::new(),
             tests: 0,
         }
     }
 
-    /// Matches some more locations. Returns whether any are left.
+    /// Matches the next batch of locations. Returns true if the caller must call it again.
     pub fn advance(&mut self) -> bool {
         self.tests = 0;
         for stack in self.stacks.len() as u32..self.symbols.stack_count() {
@@ -96,7 +103,8 @@ impl<'a> LocationMatcher<'a> {
         false
     }
 
-    /// As in pprof, `focus` and `ignore` see all frames, and each cut sees what the actions before it have left.
+    /// Applies the rules to the frames of one location. As in pprof, `focus` and `ignore` are tested on all frames,
+    /// while each action that removes frames applies only to the frames that earlier actions have kept.
     fn match_location(&mut self, location: u32) -> MatchedLocation {
         let view = self.symbols.location(location);
         let (lines, mut flags) = if view.lines.is_empty() {
@@ -114,7 +122,8 @@ impl<'a> LocationMatcher<'a> {
             }
             if of_frame & !flags & STARTS != 0 {
                 self.frames.truncate(start);
-                (flags, pruned_end) = (flags | STARTS, None);
+                flags |= STARTS;
+                pruned_end = None;
             }
             self.frames.push(*line);
             if of_frame & PRUNES != 0 {
@@ -165,7 +174,7 @@ impl<'a> LocationMatcher<'a> {
         if self.filter.is_own_only && origin != Origin::Own { flags | HIDDEN } else { flags }
     }
 
-    /// The lines that a location keeps, innermost first.
+    /// Returns the lines of a location that the filter keeps, innermost first.
     pub fn lines(&self, location: u32) -> impl Iterator<Item = LineView> {
         self.frames_of(location).iter().rev().copied().filter(|line| line.function != UNNAMED)
     }
@@ -176,6 +185,7 @@ impl<'a> LocationMatcher<'a> {
     }
 }
 
+/// Returns the entry for `id`, and grows the vector with default values if necessary.
 pub(super) fn slot<T: Clone + Default>(slots: &mut Vec<T>, id: u32) -> &mut T {
     if slots.len() <= id as usize {
         slots.resize(id as usize + 1, T::default());

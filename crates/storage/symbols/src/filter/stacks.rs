@@ -1,16 +1,16 @@
-//! Step 2 of a filter: finds the stacks that count, and where each of them begins and ends.
+//! Step 2 of a stack filter: determines which stacks pass the filter, and where their visible part begins and ends.
 
 use flamelake_model::stack_filter::Action;
 
 use super::LocationMatcher;
 use super::locations::{IGNORED, PRUNES, STARTS};
 
-/// What the locations of a stack mean together.
+/// The result of the filter for one stack.
 #[derive(Clone, Copy, Default)]
 pub(super) struct MatchedStack {
-    /// The flags of all its locations.
+    /// The combined flags of all locations in the stack.
     pub(super) flags: u32,
-    /// The stack that is left after pruning, or 0 if it does not count.
+    /// The id of the stack that remains after pruning, or 0 if the filter rejects the stack.
     pub(super) end: u32,
 }
 
@@ -27,6 +27,7 @@ impl LocationMatcher<'_> {
             let end = if above.flags & !own & PRUNES == 0 { stack } else { above.end };
             stacks.push(MatchedStack { flags: above.flags | own, end });
         }
+        // Reject each stack that is ignored, misses a `focus` rule, or has no visible part.
         let focus_rules = self.filter.rules.iter().filter(|rule| rule.0 == Action::Focus).count();
         let required = STARTS | ((1 << focus_rules) - 1);
         stacks
@@ -36,7 +37,8 @@ impl LocationMatcher<'_> {
         stacks
     }
 
-    /// Returns a function that lists the locations that a stack keeps, leaf first. Call it when [`advance`](Self::advance) is done.
+    /// Returns a function that lists the locations of a stack that the filter keeps, leaf first. Call this only after
+    /// [`advance`](Self::advance) has returned false.
     pub fn kept_locations(&self) -> impl Fn(u32, &mut Vec<u32>) {
         let stacks = self.match_stacks();
         move |stack, out| {

@@ -1,4 +1,5 @@
-//! Step 3 of a filter: builds the tree of the frames that are left, with the names of the filter's granularity.
+//! Step 3 of a stack filter: builds the tree of the remaining frames, and names them according to the filter's
+//! granularity.
 
 use std::borrow::Cow;
 use std::collections::HashMap;
@@ -17,7 +18,7 @@ use crate::{FunctionView, LineView, LocationView, MappingView, SymbolSource, unn
 const NO_FILE: &str = "(no file)";
 const NO_LOCATIONS: &str = "filtered symbols have only the detail of functions";
 
-/// The function tree of a partition after a filter. A stack that does not count ends in the root.
+/// The function tree of a partition after a filter was applied. A stack that the filter rejects is mapped to the root.
 #[derive(Debug)]
 pub struct FilteredSymbols {
     stack_nodes: Vec<u32>,
@@ -25,9 +26,11 @@ pub struct FilteredSymbols {
 }
 
 impl FilteredSymbols {
-    /// Builds the tree when [`LocationMatcher::advance`] is done.
+    /// Builds the filtered tree. Call this only after [`LocationMatcher::advance`] has returned false.
     pub fn new(matcher: &LocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
+        // Mark the stacks that pass the filter, and their ancestors. Parents have lower ids, so one backward pass is
+        // enough.
         let mut is_needed = vec![false; stacks.len()];
         for at in (1..stacks.len()).rev() {
             is_needed[stacks[at].end as usize] = true;
@@ -40,7 +43,7 @@ impl FilteredSymbols {
         for at in (1..stacks.len()).filter(|at| is_needed[*at] && stacks[*at].flags & STARTS != 0) {
             let (parent, location) = matcher.stacks[at];
             let shown = names.of_location(matcher, location);
-            // As without a filter, addresses above the outermost function are left out.
+            // Leave out unsymbolised addresses above the outermost function, as the unfiltered tree does.
             let is_outermost = stacks[at].flags & !stacks[parent as usize].flags & NAMED != 0 && !shown.is_empty();
             let above = if is_outermost { 0 } else { nodes[parent as usize] };
             let descend = |node: u32, name: &u32| match joins_repeats && paths.nodes[node as usize].name == *name {
@@ -49,11 +52,13 @@ impl FilteredSymbols {
             };
             nodes[at] = shown.iter().fold(above, descend);
         }
+        // Renumber the nodes in preorder, as `CallTrie` requires.
         let ids = paths.number_in_preorder();
         let mut parents = vec![0; ids.len()];
         let mut node_names = vec![0; ids.len()];
         for (node, id) in paths.nodes.iter().zip(&ids) {
-            (parents[*id as usize], node_names[*id as usize]) = (ids[node.parent as usize], node.name);
+            parents[*id as usize] = ids[node.parent as usize];
+            node_names[*id as usize] = node.name;
         }
         let trie =
             CallTrie::in_preorder(parents, node_names, names.text, names.ends).expect("the nodes are in preorder");
@@ -61,7 +66,8 @@ impl FilteredSymbols {
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 
-    /// Like [`new`](Self::new), but all stacks that count end in the same unnamed node. That is enough for totals, and reads no names.
+    /// Like [`new`](Self::new), but maps all stacks that pass the filter to the same unnamed node. That is enough to
+    /// compute totals, and reads no names.
     pub fn without_names(matcher: &LocationMatcher<'_>) -> Self {
         let stacks = matcher.match_stacks();
         let mut has_frames = vec![false; stacks.len()];
@@ -74,7 +80,7 @@ impl FilteredSymbols {
         Self { stack_nodes, trie: Arc::new(trie) }
     }
 
-    /// Keeps all frames. This gives a call trie to symbols that have none.
+    /// Builds the tree with all frames. This provides a [`CallTrie`] for a symbol source that does not have one.
     pub fn unfiltered(symbols: &dyn SymbolSource) -> Self {
         let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
         let nodes = Vec::from_iter(
@@ -93,9 +99,10 @@ struct Names<'a> {
     ends: Vec<usize>,
     ids: HashMap<Cow<'a, str>, u32, RandomState>,
     of_functions: Vec<Option<u32>>,
-    /// By function and line. Each version of a program has locations of its own, but mostly the same lines.
+    /// The cached name id for each function and line. Each build of a program has its own locations, but mostly the
+    /// same lines.
     of_lines: HashMap<LineView, u32, RandomState>,
-    /// Positions in `lists`.
+    /// For each location, the range in `lists` that holds the name ids of its frames.
     of_locations: Vec<Option<Range<u32>>>,
     lists: Vec<u32>,
 }
@@ -162,11 +169,12 @@ impl<'a> Names<'a> {
 struct Node {
     parent: u32,
     name: u32,
-    /// Most nodes have one child, which then needs no entry in a hash table. 0 if it does not exist.
+    /// The id of the first child, or 0 if the node has no children. Most nodes have only one child, which then needs no
+    /// entry in a hash table.
     first_child: u32,
 }
 
-/// A tree of names that grows.
+/// A tree of call paths that is being built. Each node has a name id.
 struct Paths {
     nodes: Vec<Node>,
     later_children: HashMap<(u32, u32), u32, RandomState>,

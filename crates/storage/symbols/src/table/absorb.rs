@@ -11,7 +11,8 @@ struct IdMap {
     mappings: Vec<u32>,
     locations: Vec<u32>,
     lines: Vec<LineView>,
-    /// Whether a location with lines is the same in every build that has these lines.
+    /// Whether addresses and build ids are ignored, so that a location with the same lines gets the same id in every
+    /// build.
     ignores_builds: bool,
 }
 
@@ -32,9 +33,11 @@ impl SymbolTable {
         out
     }
 
-    /// Like [`absorb`](Self::absorb), for only the stacks of some values, which get this table's ids. Code that a new build has not
-    /// changed keeps its ids, because a mapping keeps only the name of its binary, and a location with lines has no address.
+    /// Like [`absorb`](Self::absorb), but interns only the stacks in `values`, and replaces their ids with ids of this
+    /// table. Code that is unchanged in a new build keeps its ids, because build ids, memory ranges and the addresses
+    /// of symbolised locations are dropped.
     pub fn absorb_code(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
+        // Mark the stacks in `values` and their ancestors as `UNKNOWN`. Only those are interned.
         let mut ids = vec![ROOT; source.stack_count() as usize];
         values.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);
         for stack in (1..source.stack_count()).rev() {

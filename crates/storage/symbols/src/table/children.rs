@@ -7,15 +7,15 @@ use crate::append::AppendVec;
 use crate::interner::Interner;
 use crate::snapshot::{FunctionNode, StackNode};
 
-/// What identifies a node other than the root.
+/// The parent and the label of a node, which together identify any node other than the root.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Edge {
     pub(super) parent: u32,
-    /// What distinguishes the node from its siblings: a location or a name.
+    /// The id of the location or name that distinguishes the node from its siblings.
     pub(super) label: u32,
 }
 
-/// A row of a tree.
+/// A node of the location tree or of the function tree.
 pub(super) trait Node: Copy {
     fn edge(&self) -> Edge;
 }
@@ -32,19 +32,19 @@ impl Node for FunctionNode {
     }
 }
 
-/// The index of one tree. All nodes but the root must be added with [`push`](Self::push).
+/// An index that finds the children of a tree's nodes. All nodes but the root must be added with [`push`](Self::push).
 #[derive(Debug, Default)]
-pub(super) struct Children {
-    /// The nodes that do not directly follow their parent.
+pub(super) struct ChildIndex {
+    /// A hash index of the nodes that are not stored directly after their parent.
     branches: Interner,
 }
 
-impl Children {
+impl ChildIndex {
     /// Returns the id of the node with this edge.
     #[inline(always)]
     pub(super) fn find(&self, nodes: &AppendVec<impl Node>, edge: Edge) -> Option<u32> {
         let next = edge.parent + 1;
-        // Children come after their parent, so the newest node has none.
+        // Children are stored after their parent, so the last node cannot have children.
         if next == nodes.len() {
             return None;
         }
@@ -83,10 +83,10 @@ mod tests {
 
     use super::*;
 
-    fn tree() -> (Children, AppendVec<FunctionNode>) {
+    fn tree() -> (ChildIndex, AppendVec<FunctionNode>) {
         let mut nodes = AppendVec::default();
         nodes.push(FunctionNode { parent: 0, name: 0 });
-        (Children::default(), nodes)
+        (ChildIndex::default(), nodes)
     }
 
     proptest! {

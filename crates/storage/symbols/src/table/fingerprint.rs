@@ -45,11 +45,11 @@ pub(super) fn of_locations(frame: &Frame, mappings: &[u32]) -> Vec<Fingerprint> 
     frame.locations.iter().map(of_location).collect()
 }
 
-/// Maps fingerprints to ids. The tables of many services do not fit in the CPU's caches, so each entry is in its own slot or soon after
-/// it: a lookup then waits for memory once.
+/// A hash table from fingerprints to ids, with linear probing. The tables of many services do not fit in the CPU's
+/// caches. With linear probing, a lookup usually causes only one cache miss.
 #[derive(Debug, Default)]
 pub(super) struct FingerprintIndex {
-    /// A power of two of them, at most three quarters of which are used.
+    /// The slots of the table. Their number is a power of two, and at most three quarters of them are used.
     slots: Vec<(Fingerprint, u32)>,
     used: usize,
 }
@@ -59,7 +59,7 @@ impl FingerprintIndex {
     pub(super) fn find_all(&self, prints: &[Fingerprint], ids: &mut Vec<u32>) {
         let start = ids.len();
         let mask = self.slots.len().saturating_sub(1);
-        // This loop does not branch on what it reads, so many reads are under way at once.
+        // The first loop does not branch on the values that it reads, so the CPU can overlap many cache misses.
         ids.extend(
             prints.iter().map(|print| self.slots.get(hash(*print) as usize & mask).map_or(UNKNOWN, |slot| slot.1)),
         );
@@ -78,7 +78,7 @@ impl FingerprintIndex {
         at
     }
 
-    /// Adds a fingerprint. It may be known by now, if [`find_all`](Self::find_all) was given it twice.
+    /// Adds a fingerprint. It may already be present, if it occurred twice in one call of [`find_all`](Self::find_all).
     pub(super) fn insert(&mut self, print: Fingerprint, id: u32) {
         if self.used * 4 >= self.slots.len() * 3 {
             let larger = Self { slots: vec![([0; 16], UNKNOWN); (self.slots.len() * 2).max(4)], used: 0 };
