@@ -85,14 +85,14 @@ mod tests {
     #[test]
     fn readings_are_written_as_in_the_shared_cases() {
         #[derive(serde::Deserialize)]
-        struct Case {
+        struct AmountCase {
             value: f64,
             unit: String,
             text: String,
         }
-        let cases: Vec<Case> = serde_json::from_str(include_str!("../testdata/amounts.json")).unwrap();
+        let cases: Vec<AmountCase> = serde_json::from_str(include_str!("../testdata/amounts.json")).unwrap();
         assert!(cases.len() > 30);
-        for Case { value, unit, text } in cases {
+        for AmountCase { value, unit, text } in cases {
             assert_eq!(format_reading(value, &unit), text, "{value} {unit}");
         }
     }

@@ -1,13 +1,15 @@
 //! Answers whether the code became more expensive between two sets of profiles (docs/comparisons.md).
 //!
-//! A comparison keeps facts and estimates apart. The change of the total is measured. The change of work is estimated, and can be
-//! unknown. Each function's cost is divided by its work, and then tested. All of it is a pure function of the [`Observations`] of both
-//! sides and of their [`Table`].
+//! A comparison keeps facts and estimates apart. The change of the total is measured. The change of work (how many
+//! requests or jobs ran) is estimated, and can be unknown. Each function's cost is divided by its work, and then
+//! tested. The result is a pure function of the [`Observations`] of both sides and of their [`Table`].
 //!
 //! 1. `totals` chooses the two numbers that are compared.
-//! 2. `work` estimates the work of each kind, and `work_change` gives the whole its interval.
-//! 3. `function_tests` tests each function, for its own cost and for that with its callees.
-//! 4. `review` decides which growth is a regression, and `outcome` applies the bound of a gate.
+//! 2. `work` estimates how each kind of work changed, and `work_change` adds a confidence interval for all work
+//!    together.
+//! 3. `function_tests` tests each function twice: its own cost, and its cost including callees.
+//! 4. `review` decides which growth is a regression, and `outcome` compares that growth with the threshold of a CI
+//!    gate.
 //! 5. `summary`, `markdown` and `picture` present the result.
 
 mod observations;
@@ -54,11 +56,12 @@ pub use crate::percent::format_change;
 use crate::percent::{format_percent, sign};
 use crate::reading::{Measure, Note};
 
-/// A difference within the noise is listed if it is this fraction of the total, and this fraction of the function's own cost.
+/// A difference within the noise is still listed if it reaches `UNCERTAIN_OF_TOTAL` of the total cost and
+/// `UNCERTAIN_OF_FUNCTION` of the function's own cost.
 const UNCERTAIN_OF_TOTAL: f64 = 0.02;
 const UNCERTAIN_OF_FUNCTION: f64 = 0.2;
 const UNCERTAIN_MAX: usize = 3;
-/// A note says so if the mix of work moved this fraction of the cost.
+/// The result gets a note if a change in the mix of requests moved at least this fraction of the cost.
 const MIX_NOTED: f64 = 0.02;
 /// The speed of a machine differs between two sets of runs by up to this many standard errors of their totals.
 const MACHINE_ERRORS: f64 = 3.0;
@@ -74,7 +77,7 @@ pub struct CompareOptions {
     pub change_min: f64,
     /// Maximum number of functions in each list of the result.
     pub limit: usize,
-    /// Whether both sides did the same work, so that cost itself counts.
+    /// Whether both sides are known to have done the same work, so that costs are compared without estimating the work.
     pub same_load: bool,
     /// Whether [`Comparison::functions`] is filled.
     pub all_functions: bool,
@@ -152,16 +155,16 @@ pub fn compare(
     found
 }
 
-/// What kind of data the sides have.
+/// Properties of the compared profiles that decide which estimates and tests can be applied.
 #[derive(Clone, Copy)]
 struct DataShape {
-    /// Whether the values are states, such as memory in use.
+    /// Whether the values are snapshots of a state, such as memory in use, instead of amounts that add up.
     is_state: bool,
     /// Whether both sides have enough profiles for a test.
     is_testable: bool,
     /// Whether each profile is a whole run of a process.
     are_runs: bool,
-    /// Whether the slices of the baseline can show the kinds of work.
+    /// Whether the baseline's time slices can serve as a history from which the kinds of work are learnt.
     has_history: bool,
 }
 
@@ -174,7 +177,8 @@ impl DataShape {
     }
 }
 
-/// The candidate's total as a multiple of the baseline's. A candidate that costs nothing is as good as one that costs next to nothing.
+/// Returns the candidate's total divided by the baseline's. The ratio is kept above zero, so that callers can divide by
+/// it.
 fn total_ratio(found: &Comparison) -> f64 {
     found.total_change.map_or(1.0, |change| (1.0 + change).max(1e-9))
 }
@@ -193,7 +197,7 @@ fn estimate_work<'a>(
         Some(contrast) => contrast.kinds.get(1..).unwrap_or_default(),
         None => &[],
     };
-    // The function that outgrew its controls most must not be a control itself.
+    // The function that grew most must not be used to estimate the work, so search for it first.
     let searched = contrast.filter(|_| data.is_testable);
     let leads = searched.filter(|_| setup.cost.is_some()).and_then(|contrast| contrast.find_leads().ok());
     let lead_paths = leads.iter().flatten().next().map_or(&[][..], |lead| &lead.measured.function.paths);
@@ -214,19 +218,20 @@ fn estimate_work<'a>(
 /// Tests the total under the same load, and sets `total_changed` and `ceiling`.
 fn test_total(noise: Variance, comparisons: f64, found: &mut Comparison) {
     let ratio = total_ratio(found);
-    let result = TestResult::of([1.0, ratio], (noise.value * ratio).sqrt(), noise.freedom);
+    let result = TestResult::from_t_test([1.0, ratio], (noise.value * ratio).sqrt(), noise.freedom);
     // The functions are tested too, so the total gets half of the significance level.
     found.total_changed = result.p * comparisons < (1.0 - found.confidence) / 2.0;
-    found.ceiling = Some(Ceiling::of(result, 0.0, found.confidence));
+    found.ceiling = Some(Ceiling::from_test(result, 0.0, found.confidence));
 }
 
-/// Adds up the changes of the functions that changed beyond their noise.
+/// Adds up the changes of the functions whose change is statistically significant.
 fn add_up_changes(tests: &[FunctionTests; 2], found: &Comparison) -> f64 {
     let changes = |by: usize| tests[by].list_changed(1.0 - found.confidence).map(|estimate| estimate.change());
-    // Only own costs add up.
+    // Only own costs can be summed, because total costs include callees and so overlap.
     let mut growth: f64 = changes(OWN).filter(|change| *change > 0.0).sum();
     let mut saving: f64 = changes(OWN).filter(|change| *change < 0.0).sum();
-    // But a function can show a change that is too small in each of its callees.
+    // A function's total cost can change significantly although the change in each of its callees is too small to
+    // detect.
     growth = growth.max(found.release.as_ref().map_or(0.0, |release| release.growth));
     if found.by == FunctionValue::Total {
         growth = changes(TOTAL).fold(growth, f64::max);
@@ -284,7 +289,7 @@ fn add_notes(work: &Work<'_>, noise: &Noise<'_>, found: &mut Comparison) {
 struct RowWriter<'a> {
     work: &'a Work<'a>,
     options: &'a CompareOptions,
-    /// The amount that a fraction of 1 stands for.
+    /// The cost, in `unit`, that corresponds to a fraction of 1. It is normally the baseline's total.
     whole: f64,
     unit: String,
 }
@@ -338,7 +343,7 @@ impl RowWriter<'_> {
         let [baseline, candidate] = self.shares(test.estimate, self.options.by);
         let [low, high] = test.result.interval(self.options.confidence);
         let change = candidate - baseline;
-        // The interval is as wide in proportion to the share as it is in proportion to the cost.
+        // Convert the confidence interval from cost to share of the total, keeping its relative width.
         let reach = (high - low) / 2.0 * (baseline + candidate) / (test.estimate.before + test.estimate.after);
         Change {
             function: self.work.name(test.estimate),
@@ -370,7 +375,7 @@ impl RowWriter<'_> {
     }
 }
 
-/// Removes the errors of floating point, so that a function that did not change shows exactly 0.
+/// Rounds away floating-point errors, so that a function that did not change shows exactly 0.
 fn round(fraction: f64) -> f64 {
     (fraction * 1e12).round() / 1e12 + 0.0
 }

@@ -8,7 +8,7 @@ use flamelake_model::function_series::FunctionPoint;
 use crate::reading::Reading;
 use crate::report::Amount;
 
-/// A stored sum, and what it contributes to a reading.
+/// The cost of some samples: the sum of their stored values, and their contribution to a rate or average.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Cost {
     /// The wrapping sum of the stored values.
@@ -28,7 +28,7 @@ impl Cost {
         self.sum == 0 && self.value == 0.0
     }
 
-    /// Returns the cost as a part of `total`.
+    /// Converts the cost to an [`Amount`], which includes its share of `total`.
     pub fn to_amount(self, total: &Reading) -> Amount {
         Amount::new(self.sum, self.value, total)
     }
@@ -50,7 +50,7 @@ impl Sum for Cost {
     }
 }
 
-/// The two costs of a function.
+/// The own and the total cost of a function.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Costs {
     /// The cost of the stacks that end in the function.
@@ -61,7 +61,7 @@ pub struct Costs {
 
 impl Costs {
     /// Creates the costs of a function in profiles that all have the weight `factor`.
-    pub fn of_point(point: &FunctionPoint, factor: f64) -> Self {
+    pub fn from_point(point: &FunctionPoint, factor: f64) -> Self {
         Self { own: Cost::weighted(point.self_value, factor), total: Cost::weighted(point.total, factor) }
     }
 }

@@ -14,8 +14,10 @@ use crate::compare::{
     CompareOptions, Comparison, ComparisonSetup, Observations, ProcessCost, Row, SLICES_MAX, Table, compare,
 };
 use crate::reading::{Measure, Reading};
-use crate::recorded_runs::{Run, read_recording};
-use crate::watch::{CELL_MS, Fleet, Part, Point, Process, Regression, Search, Span, Subject};
+use crate::recorded_runs::{RecordedRun, read_recording};
+use crate::watch::{
+    CELL_MS, CellPoint, Fleet, FleetProcess, ProfileSelection, Regression, RegressionSearch, Subject, TimeSpan,
+};
 
 const PROFILES_PER_MINUTE: usize = 4;
 const PROFILE_MS: i64 = 15_000;
@@ -30,35 +32,37 @@ const FAULTS: [(&str, &str, &str); 3] = [
 ];
 
 /// The profiles of both pods for each fault.
-static RECORDINGS: LazyLock<BTreeMap<&str, [Vec<Run>; 2]>> = LazyLock::new(|| {
+static RECORDINGS: LazyLock<BTreeMap<&str, [Vec<RecordedRun>; 2]>> = LazyLock::new(|| {
     let read =
         |fault: &'static str| (fault, [0, 1].map(|pod| read_recording(&format!("verdicts/library-{fault}-{pod}"))));
     ["none", "regexp", "buffer", "append"].map(read).into()
 });
 
-struct Profile {
+struct RecordedProfile {
     labels: Labels,
     at_ms: i64,
-    stacks: &'static Run,
+    stacks: &'static RecordedRun,
 }
 
-/// Version 1 without a fault, and then version 2.
+/// A simulated deployment: version 1 runs without a fault, and is followed by version 2.
 struct Deploy {
-    profiles: Vec<Profile>,
-    /// Each profile stands for this many times its real length, with the same number of samples.
+    profiles: Vec<RecordedProfile>,
+    /// The factor by which the duration of each profile is stretched. The number of samples stays the same.
     stretch: i64,
-    /// The watch takes each profile to stand for this many, as if the agents sent only some. The service is then that much larger.
+    /// The number of profiles that each profile represents in the watch, as if the agents sampled them. It makes the
+    /// service that much larger.
     weight: f64,
 }
 
 impl Deploy {
-    /// Each version runs for its number of `minutes`. The seed chooses which part of its recording that is.
+    /// Builds a deployment in which each version runs for its number of `minutes`. The seed chooses which part of the
+    /// recording is used.
     fn cut(fault: &str, minutes: [usize; 2], stretch: i64, seed: u64) -> Self {
         let mut random = StdRng::seed_from_u64(seed);
         let lengths = minutes.map(|minutes| minutes * PROFILES_PER_MINUTE);
         let mut profiles = Vec::new();
         for (side, recording) in ["none", fault].into_iter().enumerate() {
-            // The pods without a fault ran through both halves of the time.
+            // The recording without a fault is twice as long, so its second half serves as version 2.
             let half = if side == 1 && fault == "none" { PROFILES } else { 0 };
             let first = half + random.random_range(0..=PROFILES - lengths[side]);
             for (pod, runs) in RECORDINGS[recording].iter().enumerate() {
@@ -66,7 +70,7 @@ impl Deploy {
                 let labels = Labels::from_pairs([("pod", &*format!("{version}-{pod}")), ("version", &version)]);
                 for (number, stacks) in runs[first..first + lengths[side]].iter().enumerate() {
                     let at_ms = (side * lengths[0] + number) as i64 * PROFILE_MS * stretch;
-                    profiles.push(Profile { labels: labels.clone(), at_ms, stacks });
+                    profiles.push(RecordedProfile { labels: labels.clone(), at_ms, stacks });
                 }
             }
         }
@@ -77,16 +81,16 @@ impl Deploy {
         PROFILE_MS * self.stretch
     }
 
-    fn sum(&self, profile: &Profile) -> f64 {
+    fn sum(&self, profile: &RecordedProfile) -> f64 {
         profile.stacks.iter().map(|(_, value)| (value * self.stretch) as f64).sum()
     }
 
-    fn select(&self, part: &Part) -> Vec<&Profile> {
-        let is_in_span = |profile: &Profile| (part.span.from_ms..part.span.until_ms).contains(&profile.at_ms);
+    fn select(&self, part: &ProfileSelection) -> Vec<&RecordedProfile> {
+        let is_in_span = |profile: &RecordedProfile| (part.span.from_ms..part.span.until_ms).contains(&profile.at_ms);
         self.profiles.iter().filter(|it| is_in_span(it) && part.selector.matches(&it.labels)).collect()
     }
 
-    fn merge(&self, profiles: &[&Profile]) -> Tree {
+    fn merge(&self, profiles: &[&RecordedProfile]) -> Tree {
         let mut tree = Tree::new();
         for (stack, value) in profiles.iter().flat_map(|profile| profile.stacks) {
             tree.add(stack.split(';'), value * self.stretch);
@@ -94,8 +98,8 @@ impl Deploy {
         tree
     }
 
-    fn select_version(version: &str) -> Part {
-        Part::new(Selector::all().with_equal("version", version), Span::new(0, i64::MAX))
+    fn select_version(version: &str) -> ProfileSelection {
+        ProfileSelection::new(Selector::all().with_equal("version", version), TimeSpan::new(0, i64::MAX))
     }
 
     fn compare_versions(&self) -> Comparison {
@@ -103,7 +107,7 @@ impl Deploy {
     }
 
     /// Reads both sides as the querier does.
-    fn compare(&self, parts: &[Part; 2]) -> Comparison {
+    fn compare(&self, parts: &[ProfileSelection; 2]) -> Comparison {
         let setup = ComparisonSetup {
             unit: "nanoseconds".to_owned(),
             has_two_selections: true,
@@ -128,8 +132,8 @@ impl Deploy {
         compare(sides.each_ref(), &table, &setup, &CompareOptions::default())
     }
 
-    fn observe(&self, side: usize, profiles: &[&Profile]) -> Observations {
-        let to_process = |(pod, own): (usize, &[&Profile])| {
+    fn observe(&self, side: usize, profiles: &[&RecordedProfile]) -> Observations {
+        let to_process = |(pod, own): (usize, &[&RecordedProfile])| {
             let levels = Vec::from_iter(own.iter().map(|profile| self.sum(profile)));
             let sum = levels.iter().sum();
             ProcessCost { fingerprint: (2 * side + pod) as u64, cost: sum, sum, levels }
@@ -152,20 +156,20 @@ impl Deploy {
         Observations { reading: Some(reading), processes, ..Observations::default() }
     }
 
-    fn to_point(&self, cell: &[Profile]) -> Point {
-        let span = Span::new(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
+    fn to_point(&self, cell: &[RecordedProfile]) -> CellPoint {
+        let span = TimeSpan::new(cell[0].at_ms, cell[cell.len() - 1].at_ms + self.profile_ms());
         let sum: f64 = cell.iter().map(|profile| self.sum(profile)).sum();
-        Point { span, pushes: cell.len() as u64, value: self.weight * sum * 1000.0 / span.length_ms() as f64 }
+        CellPoint { span, pushes: cell.len() as u64, value: self.weight * sum * 1000.0 / span.length_ms() as f64 }
     }
 
     fn watch(&self) -> Vec<Regression> {
-        let to_process = |own: &[Profile]| {
+        let to_process = |own: &[RecordedProfile]| {
             let cells = own.chunk_by(|left, right| left.at_ms / CELL_MS == right.at_ms / CELL_MS);
-            Process { labels: own[0].labels.clone(), points: cells.map(|cell| self.to_point(cell)).collect() }
+            FleetProcess { labels: own[0].labels.clone(), points: cells.map(|cell| self.to_point(cell)).collect() }
         };
         let processes = self.profiles.chunk_by(|left, right| left.labels == right.labels).map(to_process).collect();
         let fleet = Fleet::new(Selector::all(), processes, &["version".to_owned()]);
-        let mut search = Search {
+        let mut search = RegressionSearch {
             subject: Subject::Cpu,
             span: fleet.span().unwrap(),
             due: vec![("2".to_owned(), String::new())],
@@ -174,7 +178,7 @@ impl Deploy {
             regressions: Vec::new(),
             rollouts: Vec::new(),
         };
-        // Without an answer about own code, names decide.
+        // An empty tree for own code makes the search guess own code from function names.
         search.run(&fleet, &|part| if part.is_own_only { Tree::new() } else { self.merge(&self.select(part)) });
         search.regressions
     }
@@ -182,7 +186,8 @@ impl Deploy {
 
 #[test]
 fn under_a_constant_load_the_stated_work_includes_zero() {
-    // The cuts of one recording overlap and share its slow minutes, so the rate is that of all recordings together.
+    // Excerpts of one recording overlap and are not independent, so the error rate is checked over all recordings
+    // together.
     let mut stated = 0;
     let mut wrong = Vec::new();
     for fault in ["none", "regexp", "buffer", "append"] {
@@ -207,7 +212,8 @@ fn the_comparison_of_a_findings_evidence_names_its_function() {
     let mut count = 0;
     let mut wrong = Vec::new();
     for (fault, ..) in FAULTS {
-        // The longer profiles give the watch its whole hour, with its lower thresholds. With the weight, all faults reach its minimum.
+        // Stretched profiles give the watch a whole hour, for which its thresholds are lower. The weight makes all
+        // faults large enough to be reported.
         for (minutes, stretch, weight) in (1..=MINUTES).flat_map(|it| [(it, 1, 1.0), (it, 8, 1.0), (it, 8, 10.0)]) {
             for seed in 0..flamelake_testkit::rounds(1, 8) {
                 let deploy = Deploy { weight, ..Deploy::cut(fault, [MINUTES, minutes], stretch, seed) };

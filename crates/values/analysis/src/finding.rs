@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::money::Prices;
 use crate::waste::Waste;
 
-/// What a finding is about.
+/// The category of a finding.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum FindingKind {
@@ -24,7 +24,7 @@ pub enum FindingKind {
     Leak,
     /// One process costs more than its peers.
     Outlier,
-    /// A known kind of waste. It never alerts.
+    /// A known pattern of wasted CPU time. Advice never triggers an alert.
     Advice,
 }
 
@@ -56,47 +56,49 @@ pub enum FindingState {
     Dismissed,
 }
 
-/// Something that the server has found in the profiles of one service.
+/// A problem that the server has found in the profiles of one service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Finding {
     /// Identifies the finding within its tenant. It consists of hexadecimal digits, and never changes.
     pub id: String,
-    /// Its tenant, if the list is that of several.
+    /// The tenant of the finding. It is set only if the request names several tenants.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
-    /// What the finding is about.
+    /// The category of the finding.
     pub kind: FindingKind,
-    /// Whether it still needs attention.
+    /// Whether the finding still needs attention.
     pub state: FindingState,
     /// The value of `service_name`.
     pub service: String,
-    /// The release that brought a regression, or the first version in which anything else was seen. Empty without a version label.
+    /// For a regression, the release that introduced it. For other findings, the first version in which they were seen.
+    /// Empty if the service has no version label.
     pub version: String,
-    /// The ID of the profile type that shows it.
+    /// The ID of the profile type in which the problem was found.
     pub profile_type: String,
-    /// The labels by which teams route alerts, such as `namespace`, as far as the affected processes share them.
+    /// Labels for routing alerts, such as `namespace`. Only labels that all affected processes share are included.
     pub labels: BTreeMap<String, String>,
-    /// The function that explains it best. Empty if all code costs more alike.
+    /// The function that best explains the finding. Empty if the cost of all code grew evenly.
     pub function: String,
     /// Further functions: those that explain the rest of a regression, or the callers of known waste.
     pub other_functions: Vec<String>,
-    /// The process of an outlier.
+    /// For an outlier, the name of the process.
     pub process: String,
-    /// The name of the rule that gave advice.
+    /// For advice, the name of the rule that matched.
     pub rule: String,
-    /// Who the finding is about: `checkout 1.42.0`, `sessions` or `search-3`.
+    /// The name of the affected release, service or process: `checkout 1.42.0`, `sessions` or `search-3`.
     pub title: String,
-    /// One sentence of plain text that contains `function`, but neither the title, a time nor a price.
+    /// One sentence of plain text that contains `function`. It does not contain the title, a time or a price.
     pub summary: String,
-    /// What to do about known waste.
+    /// For known waste, how to fix it.
     pub remedy: String,
-    /// The details of advice.
+    /// For advice, the details of the waste.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub waste: Option<Waste>,
     /// The additional cost in `unit`.
     pub amount: f64,
-    /// `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The amounts of leaks per hour are those of one process.
+    /// The unit of `amount`: `cores`, `seconds/s`, `bytes/s`, `bytes/h`, `goroutines/h` or `goroutines`. The hourly
+    /// amounts of leaks are per process.
     pub unit: String,
     /// The additional CPU use of all processes together.
     pub cores: f64,
@@ -104,21 +106,21 @@ pub struct Finding {
     pub memory_bytes: f64,
     /// What `cores` and `memory_bytes` cost per year at the current prices, or `None` if they have no price.
     pub cost_per_year: Option<f64>,
-    /// `cost_per_year` for people, such as `about $48 a year`. Empty if there is no price.
+    /// `cost_per_year` formatted for display, such as `about $48 a year`. Empty if there is no price.
     pub cost_text: String,
-    /// When the profiles first show it.
+    /// When the problem first appears in the profiles.
     pub since_ms: i64,
-    /// The end of the newest profiles that show it.
+    /// The end of the newest profiles that show the problem.
     pub seen_ms: i64,
-    /// When the server found it.
+    /// When the server created the finding.
     pub found_ms: i64,
     /// When the cost went away.
     pub resolved_ms: Option<i64>,
-    /// The queries that show it.
+    /// The queries that show the problem.
     pub evidence: Evidence,
 }
 
-/// Queries at fixed times that show a finding. They read the finding's `profile_type`.
+/// The selectors and time ranges with which a client can display a finding. They apply to the finding's `profile_type`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Evidence {
@@ -128,11 +130,12 @@ pub struct Evidence {
     pub candidate: Scope,
     /// For a leak or an outlier: the profiles to draw as one line per process.
     pub timeline: Option<Scope>,
-    /// The labels that tell the processes apart. Empty if there is only one series.
+    /// The labels that distinguish the processes. Empty if there is only one series.
     pub process_labels: Vec<String>,
     /// The restarts within `timeline`.
     pub restarts: Vec<Restart>,
-    /// For a regression or an outlier: the numbers that made the finding, in a few sentences of plain text. It can be empty.
+    /// For a regression or an outlier, the measurements on which the finding is based, in a few sentences of plain
+    /// text. It can be empty.
     #[serde(skip_serializing_if = "String::is_empty")]
     pub basis: String,
 }
@@ -141,7 +144,7 @@ pub struct Evidence {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Scope {
-    /// What people call these profiles, such as `1.41.0`, `early` or `peers`.
+    /// A display name for these profiles, such as `1.41.0`, `early` or `peers`.
     pub name: String,
     /// A label selector, such as `{service_name="checkout",version="1.42.0"}`.
     pub selector: String,
@@ -151,17 +154,17 @@ pub struct Scope {
     pub until_ms: i64,
 }
 
-/// A moment at which a process lost what it had kept.
+/// A restart of a process, inferred from a sudden drop in its memory or goroutines.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Restart {
     /// The values of the evidence's `process_labels`, joined by `/`.
     pub process: String,
-    /// When the new life began.
+    /// When the process restarted.
     pub at_ms: i64,
 }
 
-/// The answer of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`.
+/// The response of `GET /api/v1/findings` and of `POST /api/v1/findings/refresh`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FindingList {
@@ -171,25 +174,26 @@ pub struct FindingList {
     pub total: usize,
     /// What the server has checked.
     pub checked: Checked,
-    /// The prices behind `cost_per_year` as a sentence, because they are an assumption.
+    /// A sentence that states the prices assumed for `cost_per_year`.
     pub price_note: String,
-    /// Those prices.
+    /// The prices assumed for `cost_per_year`.
     pub prices: Prices,
 }
 
-/// What the server has checked, so that an empty list means something.
+/// What the server has checked so far. It shows whether an empty list of findings means "no problems" or "not checked
+/// yet".
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Checked {
-    /// Whether the watch is on for the tenant.
+    /// Whether the background checks for findings are enabled for the tenant.
     pub enabled: bool,
     /// The end of the newest profiles that were checked, or `None` before the first check.
     pub until_ms: Option<i64>,
     /// Number of services that are watched.
     pub services: usize,
-    /// Number of them that have a version label.
+    /// Number of watched services that have a version label.
     pub services_with_versions: usize,
-    /// Number of them that have profiles of memory in use or of goroutines.
+    /// Number of watched services that have profiles of memory in use or of goroutines.
     pub services_with_memory: usize,
     /// Number of releases of the last seven days that passed or failed.
     pub releases_judged: usize,
@@ -197,21 +201,21 @@ pub struct Checked {
     pub releases_not_judged: usize,
     /// Number of releases that have not run for long enough to pass.
     pub releases_too_early: usize,
-    /// When all of these will have run for long enough.
+    /// When all releases in `releases_too_early` will have run for long enough.
     pub releases_ready_ms: Option<i64>,
     /// Number of services that have enough profiles to show a leak, and that were checked for leaks.
     pub leaks_checked: usize,
-    /// Number of them that have enough profiles only for steep leaks.
+    /// Number of services in `leaks_checked` that have only enough profiles to show steep leaks.
     pub leaks_only_steep: usize,
     /// Number of services that have too few hours of profiles to show a leak.
     pub leaks_too_early: usize,
-    /// When all of these will have enough.
+    /// When all services in `leaks_too_early` will have enough profiles.
     pub leaks_ready_ms: Option<i64>,
-    /// All of this in a few sentences, without `until_ms`.
+    /// The other fields, except `until_ms`, summarised in a few sentences.
     pub summary: String,
 }
 
-/// What the server says about a release.
+/// The result of checking a release for regressions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Verdict {
@@ -228,33 +232,34 @@ pub enum Verdict {
 }
 
 impl Verdict {
-    /// Whether it is a pass or a failure.
+    /// Whether the verdict is `Pass` or `Fail`.
     pub fn is_final(self) -> bool {
         matches!(self, Self::Pass | Self::Fail)
     }
 }
 
-/// What the server says about a release in one environment.
+/// The verdict on a release in one environment.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct EnvironmentVerdict {
     /// The values of the labels of the environment, joined by `/`. It can be empty.
     pub name: String,
-    /// When the release's first profile was taken there.
+    /// When the release's first profile was taken in this environment.
     pub since_ms: i64,
-    /// The verdict.
+    /// The verdict in this environment.
     pub verdict: Verdict,
-    /// As in [`Release::reason`].
+    /// A sentence that explains the verdict, as in [`Release::reason`].
     pub reason: String,
-    /// After a pass: a regression of this fraction of the service's cost would have been seen in most functions.
+    /// For a release that passed, the smallest regression that would have been detected in most functions, as a
+    /// fraction of the service's cost.
     pub detectable: Option<f64>,
 }
 
-/// A new value of a service's version label.
+/// A release of a service, which is detected as a new value of its version label.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Release {
-    /// Its tenant, if the list is that of several.
+    /// The tenant of the release. It is set only if the request names several tenants.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub tenant: String,
     /// The value of `service_name`.
@@ -263,11 +268,11 @@ pub struct Release {
     pub version: String,
     /// The name of the version label.
     pub version_label: String,
-    /// The version that it was compared with. Empty if it was not compared.
+    /// The version that this release was compared with. Empty if it was not compared.
     pub previous_version: String,
-    /// When its first profile was taken.
+    /// When the release's first profile was taken.
     pub since_ms: i64,
-    /// What the server says about it.
+    /// The verdict on the release across all environments.
     pub verdict: Verdict,
     /// One sentence of plain text: the regression, what was compared, why the release was not judged, or what it is waiting for.
     pub reason: String,
@@ -275,15 +280,15 @@ pub struct Release {
     pub environments: Vec<EnvironmentVerdict>,
     /// The IDs of the profile types that were compared.
     pub profile_types: Vec<String>,
-    /// The two sides of the comparison, if there was one. They read the first of `profile_types`.
+    /// The two sides of the comparison, if there was one. They apply to the first of `profile_types`.
     pub evidence: Option<Evidence>,
     /// The regression, if the verdict is `fail`.
     pub finding: Option<Finding>,
-    /// The verdict for a pull request. It is only filled if the request names a version.
+    /// The verdict in Markdown, for a comment on a pull request. It is only filled if the request names a version.
     pub markdown: String,
 }
 
-/// The answer of `GET /api/v1/releases?service=&version=&limit=`.
+/// The response of `GET /api/v1/releases?service=&version=&limit=`.
 ///
 /// If the request names a service and a version, the list has exactly one entry. For a version that the server has not seen, the entry is
 /// `pending`, or `not_judged` if the service has no version label or is not watched.

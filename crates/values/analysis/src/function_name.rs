@@ -1,4 +1,4 @@
-//! Finds the functions that a person means by a part of a name.
+//! Finds the functions that match a partial name typed by a user.
 
 /// Returns the names that `text` may refer to, in their given order. The first of these rules that matches anything decides:
 ///

@@ -40,7 +40,7 @@ impl FunctionTable {
             |[own, total]: [i64; 2]| Costs { own: Cost::weighted(own, factor), total: Cost::weighted(total, factor) };
         let rows = part.iter().map(|(name, sums)| (name.to_owned(), weigh(sums)));
         self.own += Cost::weighted(part.iter().fold(0, |sum, (_, [own, _])| own.wrapping_add(sum)), factor);
-        // The rows are sorted, so the first ones need no search.
+        // The rows are sorted, so an empty table can be built from them in bulk, without a look-up per row.
         if self.costs.is_empty() {
             self.costs = rows.collect();
         } else {
@@ -48,7 +48,7 @@ impl FunctionTable {
         }
     }
 
-    /// The names of its functions.
+    /// The names of all functions in the table.
     pub fn names(&self) -> impl Iterator<Item = &str> {
         self.costs.keys().map(String::as_str)
     }
@@ -64,7 +64,8 @@ impl FunctionTable {
         self.costs.keys().map(|name| name.len() + FUNCTION_BYTES).sum()
     }
 
-    /// Ranks the matching functions. Ties are broken by the other cost, then by name. The rows do not count services yet.
+    /// Ranks the matching functions by the cost that `by` selects. Ties are broken by the other cost, then by name. The
+    /// rows' counts of services are left at 0; see [`count_services`].
     pub fn functions(
         &self,
         which: &FunctionMatch,
@@ -97,7 +98,8 @@ impl FunctionTable {
         Ranking { rows: ranked.iter().map(row).collect(), found }
     }
 
-    /// Ranks the packages by the own costs of their functions. The rows do not count services yet.
+    /// Ranks the packages by the own costs of their functions. The rows' counts of services are left at 0; see
+    /// [`count_services`].
     pub fn packages(&self, limit: usize, total: &Reading) -> Ranking<PackageRow> {
         let mut packages: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
@@ -118,7 +120,7 @@ impl FunctionTable {
         let mut binaries: BTreeMap<&str, Cost> = BTreeMap::new();
         for (name, costs) in self.with_own_cost() {
             let parts = name.rsplit_once("!0x").filter(|(_, address)| address.bytes().all(|it| it.is_ascii_hexdigit()));
-            // Users cannot upload a mapping of the kernel, such as `[vdso]`.
+            // Skip mappings of the kernel, such as `[vdso]`, because users cannot upload debug information for them.
             if let Some((binary, _)) = parts.filter(|(binary, _)| !binary.starts_with('[')) {
                 *binaries.entry(binary).or_default() += costs.own;
             }
@@ -144,7 +146,8 @@ impl FunctionTable {
     }
 }
 
-/// Adds the services of `by_service` to the counts of the rows. It must be grouped by service, and hold services that no earlier call had.
+/// Increases each row's count of services by the services in `by_service` that use its function or package.
+/// `by_service` must be grouped by service, and must not repeat a service from an earlier call.
 pub fn count_services(by_service: &FunctionSeries, functions: &mut [FunctionRow], packages: &mut [PackageRow]) {
     let mut of_functions = HashMap::<&str, usize>::new();
     let mut of_packages = HashMap::<&str, usize>::new();
@@ -170,7 +173,7 @@ mod tests {
     use super::*;
     use crate::report::tests::cores;
 
-    /// Each entry has a service, a function, its own sum and its total.
+    /// Builds a series from entries of service, function, own sum and total.
     fn part(functions: &[(&str, &str, i64, i64)]) -> FunctionSeries {
         let series = |&(service, function, self_value, total): &(&str, &str, i64, i64)| PartialFunctionSeries {
             group: vec![Some(service.to_owned())],

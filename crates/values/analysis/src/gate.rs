@@ -2,7 +2,7 @@
 //!
 //! 1. `benchmarks` sorts the runs into benchmarks, by the paths of their files and by Go's `Benchmark…` functions.
 //! 2. Each benchmark that both builds have gets a comparison under the same load. The comparisons share the chance of a false alarm.
-//! 3. The worst outcome is that of the gate, and `text` states it.
+//! 3. The worst outcome of any benchmark is the outcome of the gate. `text` formats it.
 //!
 //! The result depends only on the stacks and paths of the files, so the same files always give the same numbers.
 
@@ -24,12 +24,12 @@ use crate::compare::{
 use crate::judge::subject::Subject;
 use crate::reading::{Measure, Reading};
 
-/// The profile in one file.
+/// One run of a benchmark: the profile that was read from one file.
 #[derive(Clone, Debug)]
 pub struct Run {
     /// The path of the file below the folder of its build, with forward slashes. Empty if the build is a single file.
     pub path: String,
-    /// All its stacks.
+    /// All stacks of the profile.
     pub whole: Tree,
     /// The stacks that pass the user's filter.
     pub filtered: Tree,
@@ -46,7 +46,7 @@ pub struct GateSetup {
     pub is_state: bool,
     /// The growth that fails the gate, as a fraction of a benchmark's old total.
     pub bound: f64,
-    /// The own functions of the new build.
+    /// The functions of the new build that are the program's own code.
     pub own_code: OwnCode,
 }
 
@@ -70,13 +70,13 @@ pub struct GateReport {
 /// The result for one benchmark.
 #[derive(Clone, Debug, Serialize)]
 pub struct BenchmarkReport {
-    /// It can be empty if there is only one benchmark.
+    /// The name of the benchmark. It can be empty if there is only one benchmark.
     pub name: String,
     /// `slower`, `not slower` or `cannot tell`.
     pub outcome: &'static str,
-    /// The function that has the growth of a slower benchmark. It can be empty.
+    /// If the benchmark is slower, the function that explains the growth. It can be empty.
     pub function: String,
-    /// The comparison of its runs.
+    /// The comparison of the benchmark's old and new runs.
     pub comparison: Comparison,
 }
 
@@ -85,7 +85,7 @@ pub struct BenchmarkReport {
 pub struct Skipped {
     /// The path of the file, or the name of the benchmark.
     pub name: String,
-    /// Why it was not judged.
+    /// Why the file or benchmark was not judged.
     pub reason: &'static str,
 }
 
@@ -94,7 +94,7 @@ pub fn judge_builds(mut builds: [Vec<Run>; 2], setup: &GateSetup) -> GateReport 
     let skipped = drop_stray_files(&mut builds);
     let files = builds.each_ref().map(Vec::len);
     let mut report = GateReport { bound: setup.bound, skipped, files, ..GateReport::default() };
-    let subject = Subject::of(&setup.profile_type).filter(|subject| Subject::COSTS.contains(subject));
+    let subject = Subject::from_profile_type(&setup.profile_type).filter(|subject| Subject::COSTS.contains(subject));
     let mut comparison_setup =
         ComparisonSetup { unit: setup.unit.clone(), has_two_selections: true, cost: subject, ..Default::default() };
 
@@ -134,7 +134,7 @@ impl GateReport {
                     continue;
                 }
                 _ if benchmark.is_mixed => "it includes the cost of added or removed benchmarks",
-                // Its noise is unknown, so it would fail the gate by chance.
+                // The noise of a single run is unknown, so this benchmark could fail the gate by chance.
                 _ if has_repeated_runs && count_runs(&benchmark) == 1 => "a build has only one run of it",
                 runs if !runs.iter().all(has_cost) => "a build has no samples of it that pass the filter",
                 _ => {
@@ -153,7 +153,8 @@ impl GateReport {
     }
 }
 
-/// Within one outcome, benchmarks with a function come first, and then those that grew most.
+/// Orders benchmarks from the worst outcome to the best. Within one outcome, benchmarks that name a function come
+/// first, and then those that grew most.
 fn order_worst_first(left: &BenchmarkReport, right: &BenchmarkReport, bound: f64) -> Ordering {
     let rank = |benchmark: &BenchmarkReport| {
         let outcome = match benchmark.comparison.decide(bound) {

@@ -1,6 +1,7 @@
 //! Decides which frame a goroutine is attributed to.
 //!
-//! Nearly every goroutine is parked, so its innermost frame is `runtime.gopark`. A person wants to know which code is waiting.
+//! Nearly every goroutine is parked, so its innermost frame is `runtime.gopark`. Users want to see which of their code
+//! is waiting instead.
 
 use std::sync::LazyLock;
 
@@ -9,14 +10,16 @@ use flamelake_model::function_series::FunctionRegex;
 /// The packages of the runtime, and the hooks that the runtime implements for other packages.
 const RUNTIME: &str =
     r"(runtime|internal/runtime)[./].*|(sync|internal/sync|internal/poll|syscall)\.runtime_\w+|os/signal\.signal_recv";
-/// The functions with which the runtime suspends a goroutine. They say nothing about the job of one of its own goroutines.
+/// The functions with which the runtime suspends a goroutine. They are skipped even in the runtime's own goroutines,
+/// because they do not show what a goroutine is for.
 const PARKING: &str =
     r"runtime\.(gopark|goparkunlock|notetsleep\w*|futex\w*|chanrecv\d?|selectgo|semacquire\d?|mcall|park_m)";
 
 static SKIPS: LazyLock<Vec<FunctionRegex>> =
     LazyLock::new(|| [RUNTIME, PARKING].into_iter().filter_map(with_any_place).collect());
 
-/// A frame that stands for a line has its place after the name.
+/// Builds a regular expression that matches `names`, optionally followed by a source location, as in frames that
+/// represent a line.
 fn with_any_place(names: &str) -> Option<FunctionRegex> {
     FunctionRegex::new(&format!(r"({names})([ \x00].*)?")).ok()
 }

@@ -18,7 +18,8 @@ struct Tally {
     weighted: f64,
 }
 
-/// The measure of the joined report, and the rules that follow from it.
+/// The rules for weighting and averaging the pieces. They depend on whether the joined report is a rate, an average or
+/// a sum.
 #[derive(Clone, Copy, Debug)]
 struct Weighing(Measure);
 
@@ -80,7 +81,8 @@ pub fn join_reports(pieces: &[Report], by: FunctionValue, limit: usize) -> Optio
     Some(report)
 }
 
-/// Each part is a reading with the total of its piece. `whole` is the joined total if the readings share its denominator.
+/// Joins the readings of several pieces. Each entry of `parts` pairs a reading with the total of its piece. Pass the
+/// joined total as `whole` if the result must be divided by the same time or push count as that total.
 fn join_readings(
     parts: &[(&Reading, &Reading)],
     whole: Option<&Reading>,
@@ -115,7 +117,8 @@ fn join_readings(
     Reading { text: format_reading(joined.value, value_unit), value_unit: value_unit.to_owned(), ..joined }
 }
 
-/// A step is in several pieces only if it is longer than they are. Each of these pieces then has no other step.
+/// Joins the series of several pieces. A step occurs in several pieces only if it is longer than a piece, and it is
+/// then the only step of each.
 fn join_series<'a>(
     lines: impl Iterator<Item = (&'a Report, &'a [Option<f64>], &'a [Option<i64>])>,
     timestamps: &[i64],
@@ -143,7 +146,8 @@ fn join_groups(pieces: &[&Report], joined: &Report, weighing: Weighing) -> Vec<G
     for piece in pieces {
         piece.groups.iter().for_each(|group| parts.entry(&group.labels).or_default().push((piece, group)));
     }
-    // If a push counts in several groups, they are those of a sample label, and a group is zero in the pieces that lack it.
+    // If a push counts in several groups, the report is grouped by a sample label. A group then counts as zero in the
+    // pieces that lack it.
     let shares_pushes =
         |piece: &&Report| piece.groups.iter().map(|it| it.reading.profiles).sum::<u64>() > piece.total.profiles;
     let whole = (weighing.0 != Measure::Average || pieces.iter().any(shares_pushes)).then_some(&joined.total);
@@ -211,7 +215,7 @@ fn join_lines(pieces: &[&Report], whole: &Reading, weighing: Weighing) -> Vec<Li
     rows.collect()
 }
 
-/// Matches the rows of trees in preorder by their call path.
+/// Joins call trees that are listed in preorder, matching their rows by call path.
 fn join_calls<'a>(
     trees: impl Iterator<Item = (&'a [CallRow], &'a Reading)>,
     whole: &Reading,
@@ -250,17 +254,19 @@ fn join_calls<'a>(
     rows
 }
 
-/// The coverage is that of the whole range. Of each other kind of note, the first is kept.
+/// Joins the notes of the pieces. The note on coverage is recomputed for the whole range. For each other kind of note,
+/// the first is kept.
 fn join_notes(pieces: &[Report], joined: &Report) -> Vec<Note> {
     let range_ms = joined.until_ms.saturating_sub(joined.from_ms) as f64;
     let mut notes: Vec<Note> =
         coverage_note(joined.total.measure, joined.total.seconds * 1000.0, range_ms).into_iter().collect();
-    // A piece without the requested type lists the types that it has instead, which says nothing about the whole range.
+    // Ignore the notes of a piece that lacks the requested type. They list the types that the piece has instead, which
+    // would be misleading for the whole range.
     let is_read = |piece: &&Report| !piece.profile_types.is_empty() || joined.profile_types.is_empty();
     for note in pieces.iter().filter(is_read).flat_map(|piece| &piece.notes) {
         if note.kind != "partial_coverage" && notes.iter().all(|known| known.kind != note.kind) {
             let text = match note.kind.as_str() {
-                // The server has counted the profiles of one piece.
+                // The original texts contain numbers that apply to one piece only, so use texts without numbers.
                 "no_duration" if joined.total.measure == Measure::Sum => {
                     "Profiles without a duration are shown as sums instead of rates."
                 }

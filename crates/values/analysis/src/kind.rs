@@ -1,4 +1,4 @@
-//! Gives each kind of measurement one name for people, whichever agent measured it.
+//! Maps profile types to readable kinds of measurement, such as `cpu` or `memory`, whichever agent recorded them.
 //!
 //! Agents store the same measurement under different type IDs. A kind covers only types with the same meaning and the same unit, so their
 //! values can be added. A type of the same family, such as CPU samples beside CPU time, is never a part of the kind.
@@ -18,11 +18,12 @@ struct Known {
     sample_types: &'static [&'static str],
     /// If true, the profile name must be the name of the kind, because another kind has the same sample type.
     is_named: bool,
-    /// Patterns of `name:sample_type` for types that measure something similar. A part matches the start of a text.
+    /// Patterns of the form `name:sample_type` for types that measure something similar. Each of the two parts matches
+    /// as a prefix.
     family: &'static [&'static str],
 }
 
-/// The known kinds, in the order in which they are offered.
+/// The known kinds, in the order in which they are listed to users.
 const KNOWN: [Known; 9] = [
     Known {
         names: &["cpu"],
@@ -43,7 +44,8 @@ const KNOWN: [Known; 9] = [
         usual: "memory:inuse_space:bytes:space:bytes",
         sample_types: &["inuse_space", "space", "heap_space", "heap_live_size"],
         is_named: false,
-        // The JVM's live objects are a small sample of its heap.
+        // The JVM's live objects are only a small sample of its heap, so they are related to this kind but not a part
+        // of it.
         family: &[":live_bytes", ":inuse_space", ":inuse_bytes"],
     },
     Known {
@@ -101,7 +103,7 @@ const KNOWN: [Known; 9] = [
 fn parts(id: &str) -> [&str; 3] {
     let mut parts = id.split(':');
     match [(); 4].map(|()| parts.next().unwrap_or_default()) {
-        // fgprof names its clock only in the period.
+        // The profiler fgprof marks wall-clock time only in the period type.
         [_, "time", unit, "wallclock"] => ["wall", "wallclock", unit],
         [_, "samples", unit, "wallclock"] => ["wall", "samples", unit],
         [name, sample_type, unit, _] => [name, sample_type, unit],
@@ -136,7 +138,8 @@ impl Known {
     }
 }
 
-/// What a type measures. Types outside the known kinds measure the same if they differ only in their period.
+/// Identifies what a profile type measures. Types outside the known kinds measure the same thing if they differ only in
+/// their period.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Measurement<'a> {
     Known(usize),
@@ -194,11 +197,13 @@ pub fn resolve_kind(name: &str, types: &[String]) -> Result<Vec<String>, Vec<Kin
         }
         // The name of a kind never matches just any part of an ID, or `cpu` would find wall time that has a period of CPU time.
         Some(known) => {
-            // Time in another unit is nearer to the kind than the number of samples beside it.
+            // Prefer a related type that measures an amount, such as time in another unit, to one that only counts
+            // samples.
             let is_amount = |id: &str| known.has_relative(id) && parts(id)[2] != "count";
             let mut found =
                 vec![having(&|id| known.rank(id).is_some()), having(&is_amount), having(&|id| known.has_relative(id))];
-            // Some profilers, such as plain JFR, measure no memory in use. Then bytes of memory are meant, and allocations first.
+            // Some profilers, such as plain JFR, do not measure memory in use. Fall back to allocations, and then to
+            // any memory type in bytes.
             if "memory".starts_with(&lower) {
                 found.push(having(&|id| {
                     parts(id)[0] == "memory" && Known::of(id).is_some_and(|own| own.names[0] == "alloc")
@@ -231,7 +236,7 @@ pub fn missing_type(name: &str, types: &[String]) -> Option<&'static str> {
     Known::named(name).filter(|known| types.iter().all(|id| known.rank(id).is_none())).map(|known| known.usual)
 }
 
-/// If a name asks for memory in use and has been resolved to `types` that are not states, returns a sentence that says so.
+/// Returns a warning if `name` requests memory in use, but was resolved to `types` that measure allocations.
 pub fn warn_of_allocations(name: &str, types: &[String]) -> Option<&'static str> {
     let wants_use = Known::named(name).is_some_and(|known| known.names[0] == "memory");
     (wants_use && types.first().is_some_and(|id| !is_state(id))).then_some(

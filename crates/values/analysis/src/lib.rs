@@ -1,4 +1,5 @@
-//! What a profile means to a person: amounts, comparisons, times, top functions, callers and callees.
+//! Turns profiles into results for users: formatted amounts, rates, comparisons, findings, top functions, callers and
+//! callees.
 //!
 //! The crate does no I/O. Only crates that read or write text for people depend on it, so a change of wording does not recompile the storage.
 

@@ -1,11 +1,11 @@
-//! Keeps names from profiles from becoming markup in Markdown.
+//! Escapes names from profiles, so that Markdown does not interpret them as markup.
 
-/// Keeps each word of a sentence from becoming markup.
+/// Escapes each word of a sentence for Markdown.
 pub(crate) fn format_words(text: &str) -> String {
     text.split(' ').map(format_text).collect::<Vec<_>>().join(" ")
 }
 
-/// Keeps an amount or a word of a note from becoming markup, because it can hold a unit or a name from a profile.
+/// Escapes an amount or a single word for Markdown. It can contain a unit or a name that comes from a profile.
 pub(crate) fn format_text(text: &str) -> String {
     let is_plain = |char: char| char.is_alphanumeric() || " ./,:%()+−".contains(char);
     if text.chars().all(is_plain) && !text.contains("://") && !text.contains("www.") {

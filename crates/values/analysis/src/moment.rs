@@ -31,7 +31,7 @@ pub fn moment_ns(text: &str, now_ns: i64) -> Option<i64> {
 }
 
 /// Parses a duration such as `2h`, `1h30m` or `2 hours ago` into milliseconds.
-pub fn span_ms(text: &str) -> Option<i64> {
+pub fn parse_span_ms(text: &str) -> Option<i64> {
     parse_span(text).map(|ns| saturate(ns / 1_000_000))
 }
 

@@ -8,7 +8,7 @@ const GIB: f64 = (1_u64 << 30) as f64;
 /// The currencies that are written with a sign before the amount. All others follow the amount.
 const SIGNS: [(&str, &str); 5] = [("USD", "$"), ("EUR", "€"), ("GBP", "£"), ("JPY", "¥"), ("INR", "₹")];
 
-/// What a tenant assumes that its machines cost.
+/// The prices of CPU time and memory that are assumed for a tenant.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Prices {
     /// A code such as `USD`.
@@ -17,11 +17,11 @@ pub struct Prices {
     pub core_hour: f64,
     /// The price of one GiB of memory for one hour. 0 means that memory has no price.
     pub gib_hour: f64,
-    /// The prices for people: `$0.0425 per core-hour`. Empty if nothing has a price.
+    /// The prices formatted for display: `$0.0425 per core-hour`. Empty if nothing has a price.
     pub text: String,
 }
 
-/// What something costs if it goes on for a year.
+/// The cost of a resource usage that continues for a year.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct YearlyCost {
     /// The amount in the currency of the prices, not rounded. A saving is negative.
@@ -49,16 +49,16 @@ impl Prices {
     }
 
     /// The cost of keeping this many cores busy. `None` if CPU time has no price.
-    pub fn of_cores(&self, cores: f64) -> Option<YearlyCost> {
+    pub fn price_cores(&self, cores: f64) -> Option<YearlyCost> {
         (self.core_hour > 0.0).then(|| self.cost(cores * self.core_hour * HOURS_PER_YEAR))
     }
 
     /// The cost of keeping this many bytes in use. `None` if memory has no price.
-    pub fn of_memory(&self, bytes: f64) -> Option<YearlyCost> {
+    pub fn price_memory(&self, bytes: f64) -> Option<YearlyCost> {
         (self.gib_hour > 0.0).then(|| self.cost(bytes / GIB * self.gib_hour * HOURS_PER_YEAR))
     }
 
-    /// Adds the text to an amount per year.
+    /// Creates a yearly cost from an amount in this currency, and formats it.
     pub fn cost(&self, per_year: f64) -> YearlyCost {
         let text = match per_year.abs() {
             amount if amount > 0.0 && amount < 0.005 => format!("<{}", self.with_currency("0.01")),
@@ -110,7 +110,7 @@ mod tests {
 
     #[test]
     fn two_cores_cost_744_60_a_year() {
-        let cost = Prices::default().of_cores(2.0).unwrap();
+        let cost = Prices::default().price_cores(2.0).unwrap();
         assert!((cost.per_year - 744.60).abs() < 1e-9, "{cost:?}");
         assert_eq!(cost.text, "$740");
         assert_eq!(Prices::default().assumption(), "Costs assume $0.0425 per core-hour.");
@@ -139,10 +139,10 @@ mod tests {
     fn currency_and_memory_are_settings() {
         let prices = Prices::new(0.04, 0.005, " eur ");
         assert_eq!(prices.text, "€0.04 per core-hour and €0.005 per GiB-hour");
-        assert_eq!(prices.of_memory(2.0 * GIB).unwrap().text, "€88");
-        assert_eq!(Prices::new(1.0, 0.0, "CHF").of_cores(1.0).unwrap().text, "8,800 CHF");
-        assert_eq!(Prices::default().of_memory(GIB), None);
+        assert_eq!(prices.price_memory(2.0 * GIB).unwrap().text, "€88");
+        assert_eq!(Prices::new(1.0, 0.0, "CHF").price_cores(1.0).unwrap().text, "8,800 CHF");
+        assert_eq!(Prices::default().price_memory(GIB), None);
         let free = Prices::new(-1.0, 0.0, "USD");
-        assert_eq!((free.of_cores(1.0), free.assumption()), (None, String::new()));
+        assert_eq!((free.price_cores(1.0), free.assumption()), (None, String::new()));
     }
 }

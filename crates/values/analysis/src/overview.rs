@@ -1,7 +1,8 @@
-//! The documents that lead from an alert to a line of code: the overview of a service, the samples of a trace, and the reason for an
-//! empty result (docs/design/overview.md).
+//! The API responses that guide a user from an alert to a line of code: the overview of a service, the samples of a
+//! trace, and the reason for an empty result (docs/design/overview.md).
 //!
-//! The server writes every sentence, and names the profiles that show it. Clients turn these into links, commands or tool calls.
+//! The server writes every sentence, and includes a reference to the profiles that support it. Clients turn these
+//! references into links, commands or tool calls.
 
 pub mod level;
 pub mod request_id;
@@ -24,13 +25,13 @@ pub struct Overview {
     pub service: String,
     /// The start of the range that was read.
     pub from_ms: i64,
-    /// The end of that range.
+    /// The end of the range that was read.
     pub until_ms: i64,
-    /// The open findings of the service, whatever the range.
+    /// The open findings of the service, regardless of the range.
     pub findings: Vec<Finding>,
-    /// Its newest releases, with their verdicts.
+    /// The newest releases of the service, with their verdicts.
     pub releases: Vec<Release>,
-    /// What stands out in the range and is not a finding. Unlike findings, these are measured but not tested.
+    /// Notable changes in the range that are not findings. Unlike findings, they have not passed a statistical test.
     pub leads: Vec<Lead>,
     /// Each kind of measurement that the service sends.
     pub kinds: Vec<KindOverview>,
@@ -38,24 +39,24 @@ pub struct Overview {
     pub endpoints: Vec<LabelCosts>,
     /// The costliest pods, or else instances or hosts.
     pub pods: Vec<LabelCosts>,
-    /// How to turn on what the service does not send.
+    /// Instructions for enabling the kinds of profile that the service does not send.
     pub missing: Vec<MissingKind>,
-    /// What a person must know to read the numbers correctly.
+    /// Caveats that help to interpret the numbers.
     pub notes: Vec<Note>,
 }
 
-/// The profiles that show something.
+/// A reference to a set of profiles, which a client turns into a link or a command.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Destination {
     /// The value of `service_name`. Empty for all services.
     pub service: String,
     /// The name of the kind of measurement.
     pub kind: String,
-    /// Further matchers, without braces.
+    /// Additional label matchers, without braces.
     pub labels: String,
-    /// If not empty, the profiles are to be compared with those that have these matchers in place of `labels`.
+    /// Label matchers that select a baseline when used in place of `labels`. Empty if no comparison is intended.
     pub baseline: String,
-    /// The filter of stacks.
+    /// The stack filter to apply.
     pub stacks: String,
     /// The function to look at. It can be empty.
     pub function: String,
@@ -65,27 +66,27 @@ pub struct Destination {
     pub until_ms: i64,
 }
 
-/// Something that stands out.
+/// A notable change or wait that is worth investigating.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Lead {
     /// `spike`, `rise`, `growth`, `waiting` or `release`.
     pub kind: String,
-    /// One sentence of plain text, which contains the function of `to`.
+    /// One sentence of plain text, which contains the name in `to.function`.
     pub text: String,
-    /// The costliest line of that function.
+    /// The costliest line of the function in `to.function`.
     pub place: Option<Place>,
-    /// The profiles that show it.
+    /// The profiles that support the sentence.
     pub to: Destination,
 }
 
 /// One kind of measurement of a service.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindOverview {
-    /// What it is about.
+    /// The topic to which the measurement belongs.
     pub topic: Topic,
-    /// Its name for people.
+    /// The display name of the measurement.
     pub title: String,
-    /// Its reading over the whole range.
+    /// The rate, average or sum over the whole range.
     pub total: Reading,
     /// The length of a step.
     pub step_ms: i64,
@@ -95,95 +96,98 @@ pub struct KindOverview {
     pub series: Vec<Option<f64>>,
     /// The median of the same range a day earlier, or else of the first third of this range. `None` with too few profiles.
     pub usual: Option<f64>,
-    /// Where it differs from that level, the largest difference first.
+    /// The periods in which the series differs from `usual`, the largest difference first.
     pub deviations: Vec<Deviation>,
-    /// The costliest own functions, each with the libraries that it calls. Without own code, any functions.
+    /// The costliest functions of the service's own code, each including the libraries that it calls. If no own code is
+    /// found, all functions are considered.
     pub functions: Vec<PlacedFunction>,
-    /// All its profiles.
+    /// A reference to all profiles of this measurement.
     pub to: Destination,
 }
 
-/// A function with its own cost.
+/// A function with its own cost and its costliest source line.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct PlacedFunction {
-    /// Its name.
+    /// The name of the function.
     pub function: String,
-    /// Its costliest line.
+    /// The costliest line of the function.
     pub place: Option<Place>,
-    /// Its cost, in the unit of the reading.
+    /// The cost of the function, in the unit of the reading.
     pub value: f64,
-    /// `value` for people.
+    /// `value` formatted for display.
     pub text: String,
 }
 
-/// An endpoint or a pod.
+/// The costs of one endpoint or pod.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct LabelCosts {
-    /// The value of its label.
+    /// The label value that identifies the endpoint or pod.
     pub value: String,
-    /// Its cost in each kind that has it, in the order of `kinds`.
+    /// The cost in each kind of measurement in which the endpoint or pod occurs, in the order of `kinds`.
     pub costs: Vec<KindCost>,
 }
 
 /// The cost of an endpoint or a pod in one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct KindCost {
-    /// The cost for people.
+    /// The cost formatted for display.
     pub text: String,
-    /// Its part of the service's cost, from 0 to 1.
+    /// The share of the service's cost, from 0 to 1.
     pub share: f64,
-    /// Its profiles.
+    /// A reference to the profiles that have this cost.
     pub to: Destination,
 }
 
-/// Something that a service does not send.
+/// A kind of profile that a service does not send.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct MissingKind {
     /// The value of `service_name`.
     pub service: String,
-    /// What is missing.
+    /// The topic for which the service has no profiles.
     pub topic: Topic,
-    /// How to turn it on in the service's SDK. Backticks enclose code.
+    /// How to enable these profiles in the service's SDK. Backticks enclose code.
     pub text: String,
 }
 
 /// The response of `/api/v1/traces`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TraceReport {
-    /// The trace that was asked for, or that of the span. Empty if it is unknown.
+    /// The requested trace, or the trace of the requested span. Empty if it is unknown.
     pub trace_id: String,
-    /// The span that was asked for. Empty for a trace.
+    /// The requested span. Empty if a trace was requested.
     pub span_id: String,
-    /// What was found, or why nothing was.
+    /// A summary of the samples, or the reason why none were found.
     pub summary: String,
-    /// Its samples, by service and kind of measurement. CPU time comes first, and within it the largest.
+    /// The samples of the request, by service and kind of measurement. CPU time comes first, and within a kind the
+    /// largest part.
     pub parts: Vec<TracePart>,
-    /// What its pods waited for at that moment. Without samples, what services waited for in the whole range.
+    /// What the request's pods were waiting for at that time. If the request has no samples, what services waited for
+    /// in the whole range.
     pub waits: Vec<Lead>,
-    /// Those of these services that do not record waiting.
+    /// The services among those examined that do not record waiting time.
     pub missing: Vec<MissingKind>,
-    /// What a person must know to read the result correctly.
+    /// Caveats that help to interpret the result.
     pub notes: Vec<Note>,
 }
 
 /// The samples of a request in one service and one kind of measurement.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct TracePart {
-    /// The name of the kind for people.
+    /// The display name of the kind of measurement.
     pub title: String,
     /// The endpoint of most of the samples. It can be empty.
     pub endpoint: String,
-    /// Their pod. It can be empty.
+    /// The pod in which the samples were taken. It can be empty.
     pub pod: String,
-    /// Their span. It can be empty.
+    /// The span to which the samples belong. It can be empty.
     pub span_id: String,
     /// When the first profile with such samples began.
     pub first_ms: i64,
-    /// The sum of the samples for people.
+    /// The sum of the samples, formatted for display.
     pub text: String,
-    /// The costliest own functions.
+    /// The costliest functions of the service's own code.
     pub functions: Vec<PlacedFunction>,
-    /// The samples.
+    /// A reference to the profiles with these samples.
     pub to: Destination,
 }
 
@@ -194,15 +198,15 @@ pub struct EmptyReason {
     pub reason: String,
     /// The reason in a few sentences of plain text. Backticks enclose code.
     pub text: String,
-    /// What to look at instead, the best first.
+    /// Suggested alternative queries, the best first.
     pub steps: Vec<NextStep>,
 }
 
-/// A way out of an empty result.
+/// A suggested query to try after an empty result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NextStep {
-    /// What it shows, in the imperative.
+    /// The suggestion, as an instruction to the user.
     pub text: String,
-    /// Its profiles.
+    /// A reference to the suggested profiles.
     pub to: Destination,
 }

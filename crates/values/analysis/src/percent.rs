@@ -1,11 +1,11 @@
 //! Formats changes as percentages.
 
-/// A smaller fraction is written as 0.
-pub(crate) const NEGLIGIBLE: f64 = 0.0005;
+/// Fractions smaller than this are formatted as 0 %.
+pub(crate) const NEGLIGIBLE_FRACTION: f64 = 0.0005;
 
 /// Formats a fraction with its sign: `+30 %`, `−3.6 %`, `0 %`.
 pub fn format_change(fraction: f64) -> String {
-    format!("{}{}", sign(if fraction.abs() < NEGLIGIBLE { 0.0 } else { fraction }), format_percent(fraction))
+    format!("{}{}", sign(if fraction.abs() < NEGLIGIBLE_FRACTION { 0.0 } else { fraction }), format_percent(fraction))
 }
 
 pub(crate) fn sign(value: f64) -> &'static str {

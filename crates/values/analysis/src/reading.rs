@@ -1,4 +1,5 @@
-//! The number that a person reads for a selection and its groups: a rate, an average or a sum (docs/concepts.md#rate).
+//! Computes *readings*: the rate, average or sum that is shown for a selection and for each of its groups
+//! (docs/concepts.md#rate).
 //!
 //! This is the only place with these rules. The input is the pushes of each process. `periods` decides how much time each push stands for.
 //! `series` spreads the values over the steps of a chart. `weight_groups` applies the same weights to tables of functions.
@@ -32,26 +33,26 @@ use crate::amount::{format_reading, format_value};
 use crate::money::YearlyCost;
 use crate::percent::format_percent;
 
-/// If profiles cover less than this part of the range, a note says so.
+/// If profiles cover less than this fraction of the range, the reading gets a note.
 const COVERED_PART_MIN: f64 = 0.8;
-/// A note also appears if profiles last less than this part of the time that they stand for. A scrape of 30 s every five minutes is above
-/// the threshold.
+/// The reading also gets a note if the profiles last less than this fraction of the time that they represent. A scrape
+/// of 30 s every five minutes is above the threshold.
 const PROFILED_PART_MIN: f64 = 0.09;
 
-/// What the value of a [`Reading`] is.
+/// How the value of a [`Reading`] is aggregated: as a rate, an average or a sum.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Measure {
     /// An amount per second of the time that has profiles.
     Rate,
-    /// A state, averaged over the pushes of each process and then over the processes.
+    /// A state, such as memory in use, averaged over the pushes of each process and then over the processes.
     Average,
     /// The plain sum, for amounts without a duration.
     #[default]
     Sum,
 }
 
-/// What a selection or one of its groups amounts to.
+/// The rate, average or sum of a selection or of one of its groups.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Reading {
     /// The exact sum of the stored values.
@@ -60,18 +61,18 @@ pub struct Reading {
     pub profiles: u64,
     /// The time that these profiles cover.
     pub seconds: f64,
-    /// The sum of their own durations. It is not sent to clients.
+    /// The sum of the durations that the profiles themselves state. It is not sent to clients.
     #[serde(skip)]
     pub profiled_seconds: f64,
-    /// How many processes ran at once during that time, on average.
+    /// The average number of processes that ran at once during `seconds`.
     pub processes: f64,
-    /// What `value` is.
+    /// Whether `value` is a rate, an average or a sum.
     pub measure: Measure,
     /// The number to show.
     pub value: f64,
-    /// Its unit, such as `cores`, `bytes/s` or `bytes`.
+    /// The unit of `value`, such as `cores`, `bytes/s` or `bytes`.
     pub value_unit: String,
-    /// `value` for people.
+    /// `value` formatted for display.
     pub text: String,
     /// The value of one process while it runs.
     pub per_process: f64,
@@ -81,18 +82,20 @@ pub struct Reading {
     pub first_ms: i64,
     /// When the last profile began; 0 without profiles.
     pub last_ms: i64,
-    /// What `together` costs per year, if it has a price. Only the total and the groups of a report have it.
+    /// The yearly cost of `together`, if the measurement has a price. It is set only for the total and the groups of a
+    /// report.
     #[serde(flatten)]
     pub cost: Option<YearlyCost>,
 }
 
-/// Something that a person must know to read an answer correctly.
+/// A caveat that helps to interpret a result.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Note {
-    /// For programs: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`, `other_types`,
-    /// `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`, `several_versions` and others.
+    /// A machine-readable code: `partial_coverage`, `no_duration`, `range_cut`, `rows_left_out`, `data_left_out`,
+    /// `other_types`, `sampled`, `two_profilers`, `stacks_left_out`, `estimated_stacks`, `short_profiles`,
+    /// `several_versions` and others.
     pub kind: String,
-    /// One or two sentences for people.
+    /// The caveat in one or two sentences.
     pub text: String,
 }
 
@@ -102,7 +105,7 @@ impl Note {
         Self { kind: kind.to_owned(), text: text.into() }
     }
 
-    /// The note for formats that have calls instead of stacks.
+    /// Creates the note for profile formats that record caller-callee pairs instead of whole stacks.
     pub fn of_estimated_stacks() -> Self {
         Self::new(
             "estimated_stacks",
@@ -114,16 +117,16 @@ impl Note {
 /// The pushes of one process for one profile type.
 #[derive(Clone, Debug)]
 pub struct Process {
-    /// Its labels, without sample labels and those of the type.
+    /// The labels of the process, without sample labels and without the labels of the profile type.
     pub labels: Labels,
-    /// Ascending.
+    /// The periods in which the process pushed profiles, oldest first.
     pub periods: Vec<ActivePeriod>,
     /// The index of the profile type among those that were read.
     pub part: usize,
     groups: Vec<GroupSums>,
-    /// The weight of each of its snapshots in an average.
+    /// The weight of each of the process's snapshots in an average.
     snapshot_weight: f64,
-    /// The share of its profiles that sampling rules keep.
+    /// The fraction of the process's profiles that sampling rules keep.
     kept_share: f64,
 }
 
@@ -158,8 +161,8 @@ impl GroupTally {
 
 /// The parameters of the query whose readings are computed.
 #[derive(Clone, Debug)]
-pub struct Scope {
-    /// One of the types that were read. All of them have the same meaning and unit.
+pub struct ReadingScope {
+    /// One of the profile types that were read. All of them have the same meaning and unit.
     pub profile_type: ProfileType,
     /// The range and its steps.
     pub steps: Steps,
@@ -182,7 +185,7 @@ pub struct Readings {
     /// Number of profile types that were read.
     parts: usize,
     processes: Vec<Process>,
-    /// The time in which the selection has profiles. Every rate divides by its length.
+    /// The time spans in which the selection has profiles. Every rate is divided by their total length.
     spans: Vec<(i64, i64)>,
     covered_ms_by_step: OnceLock<Vec<f64>>,
     cohorts: Vec<Cohort>,
@@ -194,8 +197,8 @@ impl Readings {
     /// Computes the readings from the pushes of each profile type.
     ///
     /// To correct for sampling rules, group the pushes by [`label_name::SAMPLED_BY`] after the labels of the scope.
-    pub fn new(parts: Vec<Coverage>, scope: Scope) -> Self {
-        let Scope { profile_type, steps, group_by, sample_labels } = scope;
+    pub fn new(parts: Vec<Coverage>, scope: ReadingScope) -> Self {
+        let ReadingScope { profile_type, steps, group_by, sample_labels } = scope;
         let are_states = is_state(&profile_type.to_string()) || parts.iter().any(|part| part.has_states);
         let part_count = parts.len();
         let mut processes = Vec::new();
@@ -256,7 +259,8 @@ impl Readings {
         let mut numbers = HashMap::new();
         for (at, process) in self.processes.iter().enumerate() {
             let service = process.labels.value_or_empty(label_name::SERVICE_NAME);
-            // The server's own labels are not among those of a process, but they are the same for all its series of one type.
+            // Internal labels are missing from the labels of a process. They are the same for all its series of one
+            // type, so read them from its first group.
             let value = |(position, name): (usize, &String)| {
                 let of_series = || process.groups.first().and_then(|sums| sums.group[position].as_deref());
                 (!self.sample_labels.contains(service, name)).then(|| process.labels.get(name).or_else(of_series))
@@ -279,7 +283,8 @@ impl Readings {
             self.total.cohorts.insert(number);
             for (position, sums) in process.groups.iter().enumerate() {
                 self.total.members.push((at, position));
-                // An empty profile has no sample labels. It lowers the other groups, but it is not a group without the label.
+                // An empty profile has no sample labels. It lowers the averages of the other groups, but must not form
+                // a group that lacks the label.
                 if !group_by.is_empty() && (!cohort.is_split || sums.sums.iter().any(|(_, sum)| *sum != 0)) {
                     let tally = self.groups.entry(sums.group.clone()).or_default();
                     tally.members.push((at, position));
@@ -375,7 +380,8 @@ impl Readings {
         if self.measure == Measure::Average { process.snapshot_weight } else { period.weight }
     }
 
-    /// Amounts have a rate if at least half of their sum has a duration.
+    /// Decides whether a group is shown as an average, a rate or a sum. Amounts get a rate if at least half of their
+    /// sum comes from profiles with a duration.
     fn measure_of(&self, tally: &GroupTally) -> Measure {
         if self.measure == Measure::Average {
             return Measure::Average;
@@ -388,7 +394,7 @@ impl Readings {
         if has_time && self.contributions(tally).map(balance).sum::<i128>() >= 0 { Measure::Rate } else { Measure::Sum }
     }
 
-    /// Turns a weighted sum into a value of the whole selection.
+    /// Returns the factor that converts a weighted sum to the rate or average of the whole selection.
     fn scale(&self) -> f64 {
         match self.measure {
             Measure::Rate => self.rate_scale * 1000.0 / length(&self.spans) as f64,
@@ -460,7 +466,7 @@ impl Readings {
 pub(crate) fn coverage_note(measure: Measure, covered_ms: f64, range_ms: f64) -> Option<Note> {
     let measure = match measure {
         Measure::Rate => "rate",
-        // Single snapshots cover no time to speak of.
+        // Individual snapshots cover almost no time, so a note about their coverage would not be useful.
         Measure::Average if covered_ms >= 1000.0 => "average",
         Measure::Average | Measure::Sum => return None,
     };

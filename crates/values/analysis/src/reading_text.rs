@@ -1,4 +1,4 @@
-//! Presents a reading in the same way on the command line and in MCP.
+//! Formats the explanation of a reading, so that the command line and the MCP tools use the same text.
 
 use crate::amount::{count_nouns, format_reading, format_value};
 use crate::reading::{Measure, Reading};
@@ -6,8 +6,9 @@ use crate::reading::{Measure, Reading};
 /// Up to this average number of processes, a state is presented as that of one process. Restarts make processes overlap briefly.
 const ONE_PROCESS_MAX: f64 = 1.05;
 
-/// Returns what follows the text of a value so that it is not misread: ` (30.0 min in 360 profiles)` after a rate, and
-/// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `unit` is the unit of the sum.
+/// Returns a suffix that explains a formatted value: ` (30.0 min in 360 profiles)` after a rate, and
+/// ` per process (3.00GiB in 6 processes together)` after the average of several processes. `unit` is the unit of the
+/// sum.
 pub fn explain_value(reading: &Reading, unit: &str) -> String {
     match reading.measure {
         Measure::Rate => {
@@ -21,7 +22,7 @@ pub fn explain_value(reading: &Reading, unit: &str) -> String {
     }
 }
 
-/// Whether a value is the average of several processes, which a person may take for their sum.
+/// Whether a value is the average of several processes, which users may mistake for their sum.
 pub fn is_average_of_several(reading: &Reading) -> bool {
     reading.measure == Measure::Average && reading.processes > ONE_PROCESS_MAX
 }

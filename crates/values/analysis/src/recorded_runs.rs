@@ -4,15 +4,15 @@
 use std::io::Read as _;
 
 /// The stacks of one profile, with their stored values.
-pub(crate) type Run = Vec<(String, i64)>;
+pub(crate) type RecordedRun = Vec<(String, i64)>;
 
 /// Returns the runs of a build, in the order in which they were recorded.
-pub(crate) fn read_runs(build: &str) -> Vec<Run> {
+pub(crate) fn read_runs(build: &str) -> Vec<RecordedRun> {
     read_recording(&format!("runs/{build}"))
 }
 
 /// Returns the profiles of a file below `testdata`, in the order in which they were recorded.
-pub(crate) fn read_recording(name: &str) -> Vec<Run> {
+pub(crate) fn read_recording(name: &str) -> Vec<RecordedRun> {
     let folder = std::env::var("CARGO_MANIFEST_DIR").unwrap();
     let file = std::fs::File::open(format!("{folder}/testdata/{name}.gz")).unwrap();
     let mut text = String::new();

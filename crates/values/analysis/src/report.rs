@@ -1,4 +1,4 @@
-//! The documents of `/api/v1/readings`: what a person reads about a selection, by group, over time and by function.
+//! The responses of `/api/v1/readings`: the rate, average or sum of a selection, by group, over time and by function.
 //!
 //! The server writes these types and the clients read them. A part that the request did not include is empty.
 
@@ -15,11 +15,11 @@ use crate::reading::{Measure, Note, Reading};
 /// The response of `/api/v1/readings`.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Report {
-    /// The IDs of the stored types that were read. Empty if a name for people matched no profiles.
+    /// The IDs of the stored types that were read. Empty if the requested kind, such as `memory`, matched no profiles.
     pub profile_types: Vec<String>,
     /// The unit of all sums.
     pub unit: String,
-    /// The start of the range that was read, after limits.
+    /// The start of the range that was read, after the tenant's limits were applied.
     pub from_ms: i64,
     /// The end of the range that was read.
     pub until_ms: i64,
@@ -55,7 +55,8 @@ pub struct Report {
     /// The number of packages before the limit was applied.
     #[serde(default)]
     pub packages_found: usize,
-    /// The binaries whose frames are addresses for want of debug information, costliest first. They come with the functions.
+    /// The binaries whose frames are only addresses because debug information is missing, costliest first. They are
+    /// included if functions are requested.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unnamed_binaries: Vec<BinaryRow>,
     /// The function and its callers, in preorder. Empty if the function has no cost.
@@ -70,7 +71,8 @@ pub struct Report {
     /// The costliest line of each function, by its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub places: BTreeMap<String, Place>,
-    /// The filter of stacks of the request. A client checks it, because earlier releases ignore the parameter.
+    /// The stack filter of the request. Clients use it to verify that the filter was applied, because older servers
+    /// ignore the parameter.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
     /// The flame graph.
@@ -79,7 +81,7 @@ pub struct Report {
     /// The prices that the costs per year assume. `None` if the measurement has no price.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub prices: Option<Prices>,
-    /// What a person must know to read the numbers correctly.
+    /// Caveats that help to interpret the numbers.
     #[serde(default)]
     pub notes: Vec<Note>,
 }
@@ -119,8 +121,8 @@ impl Report {
     pub fn apply_prices(&mut self, prices: &Prices) {
         let is_heap = self.profile_types.iter().all(|id| is_same_kind(id, usual_type("memory")));
         let cost_of = |reading: &Reading| match reading.measure {
-            Measure::Rate if reading.value_unit == "cores" => prices.of_cores(reading.together),
-            Measure::Average if is_heap => prices.of_memory(reading.together),
+            Measure::Rate if reading.value_unit == "cores" => prices.price_cores(reading.together),
+            Measure::Average if is_heap => prices.price_memory(reading.together),
             _ => None,
         };
         let Some(total) = cost_of(&self.total).filter(|_| self.total.profiles > 0) else { return };
@@ -129,7 +131,8 @@ impl Report {
         for amount in of_functions.chain(self.packages.iter_mut().map(|row| &mut row.own)) {
             amount.cost = Some(prices.cost(amount.share * total.per_year));
         }
-        (self.total.cost, self.prices) = (Some(total), Some(prices.clone()));
+        self.total.cost = Some(total);
+        self.prices = Some(prices.clone());
     }
 }
 
@@ -160,9 +163,10 @@ pub struct Amount {
     pub value: f64,
     /// `value` divided by the value of the total.
     pub share: f64,
-    /// `value` for people.
+    /// `value` formatted for display.
     pub text: String,
-    /// What it costs per year in all processes together, if it has a price. Callers and callees do not have it.
+    /// The yearly cost in all processes together, if the measurement has a price. It is not set for callers and
+    /// callees.
     #[serde(flatten)]
     pub cost: Option<YearlyCost>,
 }
@@ -191,10 +195,10 @@ pub struct FunctionRow {
     /// processes push less often than once a step, the share is taken over their interval.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub self_series: Vec<Option<f64>>,
-    /// The same for the total cost.
+    /// Like `self_series`, for the cost including callees.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub total_series: Vec<Option<f64>>,
-    /// The sum of the total in each step.
+    /// The sum of the stored values, including callees, in each step.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub total_sums: Vec<Option<i64>>,
 }
@@ -202,9 +206,9 @@ pub struct FunctionRow {
 /// A line of source code.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Place {
-    /// The path that the profile states.
+    /// The path of the file, as recorded in the profile.
     pub file: String,
-    /// 0 if the profile states none.
+    /// The line number, or 0 if the profile has none.
     pub line: i64,
 }
 
@@ -227,7 +231,7 @@ pub struct LineRow {
     pub own: Amount,
     /// The cost including its calls, inlined or not.
     pub total: Amount,
-    /// The part of the total that each inlined function has.
+    /// The part of `total` that is spent in each inlined function, by its name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub inlined: BTreeMap<String, Amount>,
 }
@@ -237,7 +241,7 @@ pub struct LineRow {
 pub struct PackageRow {
     /// The name of the package.
     pub package: String,
-    /// The sum of the own costs of its functions.
+    /// The sum of the own costs of the package's functions.
     #[serde(rename = "self")]
     pub own: Amount,
     /// The number of services in which the package costs something.
@@ -249,10 +253,11 @@ pub struct PackageRow {
 pub struct BinaryRow {
     /// The name of the file.
     pub binary: String,
-    /// The sum of the own costs of its addresses.
+    /// The sum of the own costs of the binary's unnamed addresses.
     #[serde(rename = "self")]
     pub own: Amount,
-    /// The command that gives them names, for a POSIX shell in the folder of the file.
+    /// The command that uploads the binary's debug information. It is meant for a POSIX shell in the folder of the
+    /// file.
     pub command: String,
 }
 
@@ -276,7 +281,7 @@ pub struct CallRow {
 /// A flame graph that is weighted like the tables.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct ScaledTree {
-    /// The bars.
+    /// The bars of the flame graph.
     pub flamebearer: Flamebearer,
     /// The factor that turns the value of a bar into a value in `value_unit`.
     pub scale: f64,
@@ -301,7 +306,7 @@ pub struct Flamebearer {
 pub struct KindList {
     /// The kinds of measurement that the selection has, the most common kinds first.
     pub kinds: Vec<KindRow>,
-    /// What a person must know about the list.
+    /// Caveats about the list.
     #[serde(default)]
     pub notes: Vec<Note>,
 }
@@ -315,7 +320,8 @@ pub struct KindRow {
     pub profile_types: Vec<String>,
     /// The unit of sums.
     pub unit: String,
-    /// `average` for a state, otherwise `rate`. A query returns a sum if the profiles have no duration.
+    /// `average` for a state such as memory in use, otherwise `rate`. A query returns a sum if the profiles have no
+    /// duration.
     pub measure: Measure,
 }
 
@@ -325,7 +331,7 @@ pub(crate) mod tests {
 
     use super::*;
 
-    /// A total of `value` cores.
+    /// Returns a reading of `value` cores.
     pub(crate) fn cores(value: f64) -> Reading {
         Reading { measure: Measure::Rate, value, value_unit: "cores".to_owned(), ..Reading::default() }
     }

@@ -1,4 +1,4 @@
-//! Writes users' text into commands that people copy.
+//! Quotes user-supplied text for shell commands that users copy and paste.
 
 /// Quotes a word for a POSIX shell, unless it needs no quotes.
 pub fn quote_for_shell(text: &str) -> String {

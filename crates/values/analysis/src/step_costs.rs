@@ -1,7 +1,8 @@
-//! The weighted costs of samples by step, and how they turn the series of a whole selection into the series of a part of it.
+//! The weighted costs of samples in each step of a chart. They are used to derive the series of a function or filter
+//! from the series of the whole selection.
 //!
-//! A rate holds until the next profile, but samples belong to the step in which their profile starts. So a part's value in a step is its
-//! share of the samples in that step, multiplied by the step's value.
+//! A profile's rate applies until the next profile, but its samples belong to the step in which it starts. So the value
+//! of a subset in a step is its share of that step's samples, multiplied by the step's value.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -31,7 +32,7 @@ impl StepCosts {
     }
 
     /// Creates the costs of a single step without groups.
-    pub fn of_total(total: Cost) -> Self {
+    pub fn from_total(total: Cost) -> Self {
         let groups = (!total.is_zero()).then(|| (Group::new(), [(0, total)].into())).into_iter().collect();
         Self { steps: None, all: vec![total], groups, functions: HashMap::new() }
     }
@@ -51,7 +52,7 @@ impl StepCosts {
         for series in part.functions {
             let costs = self.functions.entry(series.function).or_insert_with(|| vec![Costs::default(); self.all.len()]);
             for (step, point) in series.points.iter().map(|point| (index(point.timestamp), point)) {
-                costs[step] += Costs::of_point(point, factor);
+                costs[step] += Costs::from_point(point, factor);
             }
         }
     }
@@ -95,7 +96,8 @@ impl StepCosts {
     }
 }
 
-/// Replaces the value of each step by that of the `round` steps that end with it. The first steps share the first whole round.
+/// Replaces each step's value with the sum of the `round` steps that end with it. The first `round` steps all get the
+/// sum of those steps.
 fn add_rounds(costs: impl Iterator<Item = Cost>, round: usize) -> Vec<Cost> {
     let costs: Vec<Cost> = costs.collect();
     if round <= 1 {
@@ -127,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    /// One bucket of a pod, in which the function `f` has `own` of `total`.
+    /// Builds one time bucket of a pod, in which the function `f` has the value `own` out of `total`.
     fn part(pod: &str, end_ms: i64, own: i64, total: i64) -> FunctionSeries {
         let group = vec![Some(pod.to_owned())];
         let timestamp = TimestampMs(end_ms);

@@ -16,9 +16,9 @@ use crate::step_costs::{StepCosts, apportion};
 pub enum Samples {
     /// All samples of the selected profiles.
     All,
-    /// The samples of some stacks. They are measured like the whole profiles.
+    /// Only the samples whose stacks pass a filter. They are shown as a rate or average, like the whole profiles.
     Stacks {
-        /// The weighted costs of these samples.
+        /// The weighted costs of the samples that pass the filter.
         kept: StepCosts,
         /// The weighted costs of all samples.
         all: StepCosts,
@@ -37,7 +37,7 @@ pub enum Samples {
 pub struct Totals {
     /// The readings of the whole profiles.
     pub readings: Readings,
-    /// The samples that count.
+    /// The samples that the report includes.
     pub samples: Samples,
 }
 
@@ -84,12 +84,12 @@ impl Totals {
         sums.into_iter().zip(kept.by_step(group)).map(restrict).collect()
     }
 
-    /// What a person must know about the rate or average. The sum of some spans does not depend on it.
+    /// Returns the caveats about the rate or average. Spans and traces are plain sums, so they have none.
     pub fn notes(&self) -> Vec<Note> {
         if matches!(self.samples, Samples::Spans { .. }) { Vec::new() } else { self.readings.notes() }
     }
 
-    /// Says how much of the cost a filter of stacks keeps, unless that is all.
+    /// Returns a note on how much of the cost the stack filter keeps, or `None` if it keeps everything.
     pub fn filter_note(&self) -> Option<Note> {
         let Samples::Stacks { kept, all } = &self.samples else { return None };
         let kept = kept.total(None);
@@ -125,8 +125,8 @@ impl Totals {
 
 /// Returns each group's part of the total. The parts add up to 1.
 ///
-/// Averages of different processes do not add up, but what they have together does. Groups without durations have no rate of their own,
-/// so they split what the other groups leave of the total.
+/// The averages of different processes do not add up, so shares are computed from `together`, the sum over all
+/// processes. Groups without durations have no rate, so they split the part of the total that the other groups leave.
 fn shares(total: &Reading, groups: &[&Reading]) -> Vec<f64> {
     let divide = |part: f64, whole: f64| if whole == 0.0 { 0.0 } else { part / whole };
     let by_sum = |group: &Reading| total.measure == Measure::Sum || group.measure == Measure::Sum;

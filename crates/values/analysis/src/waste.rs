@@ -14,7 +14,7 @@ use flamelake_model::package::{Origin, origin_of};
 
 /// Waste below this number of cores is not worth an engineer's time.
 pub const CORES_MIN: f64 = 0.1;
-/// At most this many callers are named, and only those that cause this part of the waste.
+/// At most `CALLERS_MAX` callers are named, and only those that cause at least `CALLER_SHARE_MIN` of the waste.
 const CALLERS_MAX: usize = 3;
 const CALLER_SHARE_MIN: f64 = 0.05;
 
@@ -25,13 +25,13 @@ pub struct Waste {
     pub rule: String,
     /// What happens, as the rest of a sentence that starts with the service: `compiles regular expressions`.
     pub title: String,
-    /// What to do about it, in two sentences.
+    /// How to fix the waste, in two sentences.
     pub remedy: String,
     /// The costliest function of the runtime or library that the rule matched. A flame graph can be searched for it.
     pub function: String,
     /// The cores that the matched functions use.
     pub cores: f64,
-    /// Their part of the service's CPU time, from 0 to 1.
+    /// The share of the matched functions in the service's CPU time, from 0 to 1.
     pub share: f64,
     /// The nearest callers in the service's own code, costliest first. Empty if the profiles show none.
     pub callers: Vec<Caller>,
@@ -42,14 +42,14 @@ pub struct Waste {
 pub struct Caller {
     /// The name of the function.
     pub function: String,
-    /// Its part of the waste, from 0 to 1.
+    /// The function's share of the waste, from 0 to 1.
     pub share: f64,
 }
 
 /// Applies all rules, and returns the costliest waste first.
 ///
-/// `cpu` holds the CPU time of all processes of a service, which together use `cores`. `allocations` holds their allocated bytes, and
-/// shows whose garbage is collected.
+/// `cpu` holds the CPU time of all processes of a service, which together use `cores`. `allocations` holds their
+/// allocated bytes, and is used to find the code that causes garbage collection.
 pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Waste> {
     if cores < CORES_MIN {
         return Vec::new();
@@ -85,7 +85,8 @@ pub fn find_waste(cpu: &Tree, cores: f64, allocations: Option<&Tree>) -> Vec<Was
     found
 }
 
-/// Returns advice for a single file, which has no size of a fleet. So every share above the usual one counts.
+/// Returns advice on known waste in a single profile file. The number of cores in production is unknown, so all waste
+/// above a rule's minimum share is reported.
 pub fn advise(cpu: &Tree) -> Vec<String> {
     find_waste(cpu, f64::MAX, None)
         .iter()
@@ -115,7 +116,7 @@ impl Waste {
     }
 }
 
-/// A call tree whose nodes know their nearest caller in the service's own code. Node 0 is the root.
+/// A call tree in which each node stores its nearest caller in the service's own code. Node 0 is the root.
 struct Calls<'a> {
     nodes: Vec<Node>,
     names: Vec<&'a str>,
@@ -158,12 +159,14 @@ impl<'a> Calls<'a> {
         calls
     }
 
-    /// A stack that contains several of the functions counts once, for the outermost.
+    /// Adds up the cost of `functions` and their callees. A stack that contains several of them counts once, for the
+    /// outermost.
     fn cost_below(&self, functions: &[&str], skips_constructors: bool) -> Shares<'a> {
         #[derive(Clone, Copy)]
-        enum Place {
+        enum NodeState {
             Outside,
-            /// Holds the name of the outermost of the functions, and the node that called it.
+            /// The node is inside one of the functions. The fields are the name index of the outermost such function,
+            /// and the node that called it.
             Below(usize, usize),
             Excused,
         }
@@ -173,18 +176,18 @@ impl<'a> Calls<'a> {
             self.names.iter().map(|name| skips_constructors && matches(name, &["<init>"])).collect();
         // `callers` has, for each node, the nearest node at or above it that is not skipped.
         let mut shares = Shares::default();
-        let mut places = vec![Place::Outside];
+        let mut places = vec![NodeState::Outside];
         let mut callers = vec![0];
         for (at, node) in self.nodes.iter().enumerate().skip(1) {
             let caller = callers[node.parent];
             callers.push(if is_skipped[node.name] { caller } else { at });
             let place = match (places[node.parent], kinds[node.name]) {
-                (_, (_, true)) => Place::Excused,
-                (Place::Outside, (true, _)) => Place::Below(node.name, caller),
+                (_, (_, true)) => NodeState::Excused,
+                (NodeState::Outside, (true, _)) => NodeState::Below(node.name, caller),
                 (above, _) => above,
             };
             places.push(place);
-            let Place::Below(function, caller) = place else { continue };
+            let NodeState::Below(function, caller) = place else { continue };
             shares.total += node.value;
             *shares.functions.entry(self.names[function]).or_default() += node.value;
             if let Some((_, owner)) = self.nodes[caller].owner {

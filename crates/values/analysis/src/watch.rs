@@ -1,9 +1,11 @@
-//! Decides what is worth telling: regressions, leaks and outliers (docs/design/findings.md).
+//! The rules of the *watch*, which checks services in the background for regressions, leaks and outliers
+//! (docs/design/findings.md).
 //!
-//! Each rule starts from the totals of a service's processes, a [`Fleet`], and asks its caller for the stacks of [`Part`]s. Releases,
-//! steps, drifts and outliers are all decided by `judge`.
+//! Each rule starts from the totals of a service's processes, a [`Fleet`], and requests the stacks of a [`ProfileSelection`] from
+//! its caller as needed. The module `judge` provides the statistics for releases, sudden changes, slow drifts and
+//! outliers.
 //!
-//! A false alarm costs more than a missed finding, so every doubt is decided in favour of silence.
+//! A false alarm does more harm than a missed finding, so the rules report nothing when in doubt.
 
 mod fleet;
 mod timeline;
@@ -15,13 +17,15 @@ mod uptime;
 mod leak;
 mod outlier;
 
-pub use self::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, Stacks, Version, name_environment};
-pub use self::leak::{LEAK_WINDOW_MS, Leak, LeakCoverage, LeakPlan, LeakVerdict, Site, find_sites};
+pub use self::fleet::{
+    CELL_MS, CellPoint, Fleet, FleetProcess, ProfileSelection, StackReader, TimeSpan, Version, name_environment,
+};
+pub use self::leak::{LEAK_WINDOW_MS, Leak, LeakCoverage, LeakPlan, LeakSite, LeakVerdict, find_sites};
 pub use self::outlier::{Outlier, find_outliers};
-pub use self::regression::{Cause, Course, Onset, Regression};
+pub use self::regression::{Regression, RegressionCause, RegressionCourse, RegressionOnset};
 pub use self::requests::RequestSeries;
-pub use self::search::{HISTORY_MS, JUDGED_AFTER_MS, Rollout, RolloutOutcome, Search};
-pub use crate::judge::growth::{Growth, Obstacle, Usage};
+pub use self::search::{HISTORY_MS, JUDGED_AFTER_MS, RegressionSearch, Rollout, RolloutOutcome};
+pub use crate::judge::growth::{CostGrowth, FleetUsage, NoVerdictReason};
 pub use crate::judge::subject::Subject;
 
 #[cfg(test)]

@@ -10,17 +10,18 @@ use crate::report::{Flamebearer, ScaledTree};
 
 /// The total of a flame graph whose profiles have different weights. JavaScript adds integers of this size exactly.
 const TICKS: f64 = (1_u64 << 46) as f64;
-/// Rounding changes a whole weight of this size by at most 0.05 %, which is below the digits that are shown.
+/// Minimum size of an integer weight. Rounding then changes it by at most 0.05 %, which does not affect the displayed
+/// digits.
 const WHOLE_WEIGHT_MIN: f64 = 1000.0;
-/// The first weight of a tree is this many units.
+/// The fixed-point resolution: the first weight that is added to a tree corresponds to this many units.
 const UNITS_PER_WEIGHT: f64 = (1_u64 << 48) as f64;
 
 /// A tree that holds the stored sum and the weighted value of each stack.
 #[derive(Debug, Default)]
 pub struct WeightedTree {
     sums: Tree,
-    /// The weighted own value of each node of `sums`. Node 0 is the root. They are whole numbers, because a sum of floats depends on the
-    /// order of the nodes, and so on where the profiles are stored.
+    /// The weighted own value of each node of `sums`, in multiples of `unit`. Node 0 is the root. Integers are used
+    /// because a sum of floats would depend on the order of the nodes, and so on where the profiles are stored.
     units: Vec<i128>,
     /// The value of one unit.
     unit: f64,
@@ -40,7 +41,8 @@ impl WeightedTree {
         let weight = (factor / self.unit).round() as i128;
         let units = std::iter::once(0).chain(tree.iter_ids().map(|(_, _, sum)| weight.saturating_mul(sum.into())));
         if self.sums.is_empty() {
-            (self.units, self.factor) = (units.collect(), Some(factor));
+            self.units = units.collect();
+            self.factor = Some(factor);
             self.sums = tree;
             return;
         }
@@ -96,8 +98,8 @@ pub fn draw_view(view: &TreeView<'_>, scale: f64) -> ScaledTree {
     ScaledTree { flamebearer: Flamebearer { names, levels, num_ticks: total, max_self }, scale }
 }
 
-/// Returns whole numbers in the proportions of `factors`, by which `sum` can be multiplied, and the value of one unit. Returns `None` if
-/// they would be too coarse.
+/// Converts `factors` to proportional integer weights, by which values up to `sum` can be multiplied without overflow.
+/// Also returns the value of one unit. Returns `None` if the integers would be too coarse.
 pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
     if let [only] = factors {
         return Some((vec![1], *only));
@@ -108,15 +110,18 @@ pub fn to_whole_weights(factors: &[f64], sum: i64) -> Option<(Vec<i64>, f64)> {
     Some((factors.iter().map(weight).collect::<Option<_>>()?, scale))
 }
 
-/// Makes the numbers of a flame graph small enough for JavaScript. It divides the edges of the bars, so that each stays within its parent.
+/// Scales down the numbers of a flame graph, so that JavaScript can represent them exactly. The edges of the bars are
+/// divided instead of their widths, so that each bar stays within its parent.
 pub fn reduce_ticks(ScaledTree { mut flamebearer, scale }: ScaledTree) -> ScaledTree {
     let divisor = flamebearer.num_ticks / TICKS as i64 + 1;
-    (flamebearer.num_ticks, flamebearer.max_self) = (flamebearer.num_ticks / divisor, 0);
+    flamebearer.num_ticks /= divisor;
+    flamebearer.max_self = 0;
     for level in &mut flamebearer.levels {
         let mut end = 0;
         for [gap, total, own, _] in level.as_chunks_mut().0 {
             let [before, start, own_end, after] = [end, end + *gap, end + *gap + *own, end + *gap + *total];
-            (*gap, end) = (start / divisor - before / divisor, after);
+            *gap = start / divisor - before / divisor;
+            end = after;
             [*total, *own] = [after, own_end].map(|edge| edge / divisor - start / divisor);
             flamebearer.max_self = flamebearer.max_self.max(*own);
         }

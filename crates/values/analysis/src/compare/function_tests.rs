@@ -5,26 +5,29 @@ use super::outcome::count_profiles_factor;
 use super::table::{OWN, Row, Table};
 use super::work::{Estimate, Work, WorkSource};
 use crate::amount::count_nouns;
-use crate::judge::noise::{Rows, Variance, quantile};
-use crate::judge::significance::{TestResult, holm};
+use crate::judge::noise::{Variance, WeightedLevels, quantile};
+use crate::judge::significance::{TestResult, adjust_by_holm};
 
 /// Minimum number of profiles for a test. Both sides need this many, and the function must occur in this many on at least one side.
 pub const PROFILES_MIN: usize = 5;
-/// Whole runs under the same load are independent and do the same work, so this many show their noise.
+/// Minimum number of runs per side for a test under the same load. Whole runs are independent and do the same work, so
+/// a few are enough to measure their noise.
 const RUNS_MIN: usize = 2;
 
 /// The fraction of the significance level that is held back, because the tests are only approximate.
 const RESERVE: f64 = 0.15;
 /// The fraction of the significance level that is divided among the functions by their cost. The rest is divided evenly.
 const BY_COST: f64 = 0.85;
-/// In that division by cost, the share of a function is capped at this. Otherwise one hot function would take most of the significance
-/// level.
+/// When the significance level is divided by cost, a function's share of the cost is capped at this value. Otherwise
+/// one hot function would take most of the level.
 const COST_CAP: f64 = 0.05;
 /// The fraction of the significance level that is spent on growth, because a missed regression costs more than a missed improvement.
 const FOR_GROWTH: f64 = 0.7;
-/// A function with this share has twice the scatter. Small functions depend on rare requests, and so stray further than others.
+/// For a function with this share of the total cost, the assumed scatter is doubled. Small functions depend on rare
+/// requests, and so vary more than large ones.
 const SMALL_SHARE: f64 = 0.003;
-/// Pods that share a load can get uneven parts of it, which cancel out in their sum. So only this much of their spread is noise.
+/// The largest relative spread between pods that counts as noise if the pods share one load. Uneven parts of the load
+/// cancel out in the sum of the pods.
 const SHARED_SPREAD_MAX: f64 = 0.1;
 
 /// A function with the result of its test.
@@ -38,45 +41,49 @@ pub(super) struct FunctionTest {
 }
 
 impl FunctionTest {
-    /// Returns how many times as many profiles would reduce the standard error to `wanted`, if any number would.
+    /// Returns the factor by which the number of profiles must grow to reduce the standard error to `wanted`, or `None`
+    /// if no number of profiles is enough.
     pub(super) fn count_profiles_factor(&self, wanted: f64) -> Option<f64> {
         count_profiles_factor(self.result.error, self.lasting_error, wanted)
     }
 }
 
-/// The outcome for all functions of one kind of cost.
+/// The test results of all functions, for either their own or their total cost.
 #[derive(Default)]
 pub(super) struct FunctionTests {
     pub(super) tested: Vec<FunctionTest>,
-    /// Each with the reason.
+    /// The functions that could not be tested, each with the reason.
     pub(super) untested: Vec<(Estimate, String)>,
     /// Number of functions that were not chosen for the test.
     pub(super) left_out: usize,
 }
 
 impl FunctionTests {
-    /// Lists the functions that changed at this significance level. If none could be tested, it lists all.
+    /// Lists the functions that changed at the significance level `level`. If no function could be tested, lists all
+    /// functions.
     pub(super) fn list_changed(&self, level: f64) -> impl Iterator<Item = Estimate> {
         let tested = self.tested.iter().filter(move |test| test.p_adjusted < level).map(|test| test.estimate);
         tested.chain(self.untested.iter().filter(|_| self.tested.is_empty()).map(|untested| untested.0))
     }
 }
 
-/// The noise of two sides. All variances are relative to the square of a function's cost.
+/// Estimates of the random variation between the two sides of a comparison. All variances are relative to the square of
+/// a function's cost.
 pub(super) struct Noise<'a> {
     sides: [&'a Observations; 2],
     work: &'a Work<'a>,
-    /// States may rise steadily on both sides, which is a change and not slow noise.
+    /// Whether the values are snapshots, such as memory in use. A steady rise on both sides is then a real change, not
+    /// slow noise.
     is_state: bool,
-    /// See [`Observations::process_weight`]. It is the sum of both sides.
+    /// The sum of [`Observations::process_weight`] over both sides.
     pub(super) process_weight: f64,
     scatter: Variance,
-    /// The relative variance that sampling causes, multiplied by the cost of the function. Jitter alone would miss it in a function that
-    /// most profiles lack.
+    /// The relative variance that sampling causes, multiplied by the cost of the function. The variation between time
+    /// slices would underestimate this noise for a function that most profiles lack.
     sampling: f64,
     /// Under the same load, the variance of the difference of the totals.
     of_total: Option<Variance>,
-    /// Whether the slices are whole processes.
+    /// Whether each slice is a whole run of a process, as in a benchmark.
     are_runs: bool,
 }
 
@@ -93,7 +100,8 @@ impl<'a> Noise<'a> {
         let mut noise = Self { sides, work, is_state, process_weight, scatter, sampling: 0.0, of_total, are_runs };
         let mut residuals = Vec::new();
         let mut samplings = Vec::new();
-        // Controls are presumed unchanged, so whatever they differ by is noise. Only those in most slices of both sides are used.
+        // Control functions are presumed unchanged, so their differences between the sides measure the noise. Only
+        // controls that occur in most slices of both sides are used.
         for &function in &work.controls {
             let is_common = |rows: &Vec<f64>| noise.count_seen(rows).iter().all(|(seen, of)| seen * 2 > *of);
             if !work.table.functions[function].1[OWN].rows.as_ref().is_some_and(is_common) {
@@ -102,17 +110,19 @@ impl<'a> Noise<'a> {
             let estimate = work.estimate(function, OWN);
             let [time, ..] = noise.of_function(function, OWN);
             let size = estimate.size().max(f64::MIN_POSITIVE);
-            // A few slices can agree by luck, which would make the noise of sampling look like scatter.
+            // A few slices can agree by chance. Assume at least the theoretical sampling noise, or it would be mistaken
+            // for scatter between functions.
             let of_sampling = work.table.totals.iter().map(|total| 1.0 / (size * total)).sum::<f64>();
             residuals.push((estimate.change() / size, time.value.max(of_sampling)));
             samplings.push(time.value * size);
         }
-        noise.scatter = Variance::of_scatter(&residuals);
+        noise.scatter = Variance::from_scatter(&residuals);
         noise.sampling = quantile(samplings, 0.5);
         noise
     }
 
-    /// Tests all functions that have rows. The chance of a false alarm is shared with other `comparisons`, including this one.
+    /// Tests all functions whose cost was recorded per slice. `comparisons` is the number of comparisons, including
+    /// this one, that share the accepted chance of a false alarm.
     pub(super) fn test_all(&self, by: usize, comparisons: f64) -> FunctionTests {
         let mut tests = FunctionTests::default();
         let table = self.work.table;
@@ -131,8 +141,8 @@ impl<'a> Noise<'a> {
             let size = estimate.size().max(f64::EPSILON);
             let sources = self.of_function(function, by);
             let Variance { value, freedom } = self.combine(sources, size);
-            let result = TestResult::of([estimate.before, estimate.after], value.sqrt() * size, freedom);
-            // Each further run is another process, so all noise of runs averages out.
+            let result = TestResult::from_t_test([estimate.before, estimate.after], value.sqrt() * size, freedom);
+            // Each additional run is a new process, so more runs reduce all of the noise and no lasting error remains.
             let [time, ..] = sources;
             let lasting = if self.are_runs { 0.0 } else { (value - time.value.max(self.sampling / size)).max(0.0) };
             tests.tested.push(FunctionTest { estimate, result, p_adjusted: 1.0, lasting_error: lasting.sqrt() * size });
@@ -147,26 +157,27 @@ impl<'a> Noise<'a> {
     fn combine(&self, [time, drift, processes]: [Variance; 3], size: f64) -> Variance {
         let floored = Variance { value: time.value.max(self.sampling / size), ..time };
         let Some(of_total) = self.of_total.filter(|_| self.work.source == WorkSource::SameLoad) else {
-            // The spread between whole runs holds all their noise.
+            // The variance between whole runs already includes every source of noise.
             let known = if self.are_runs { floored } else { time.plus(self.scatter.times(1.0 + SMALL_SHARE / size)) };
-            return known.plus(processes.beyond(known.value)).plus(drift.beyond(known.value));
+            return known.plus(processes.excess_over(known.value)).plus(drift.excess_over(known.value));
         };
         floored.plus(of_total).plus(processes.at_most(limit_spread(self.sides) * self.process_weight))
     }
 
-    /// Returns the variances that a function's slices, their drift and its processes show.
+    /// Returns three variances of a function's cost: between time slices, from slow drift, and between processes.
     fn of_function(&self, function: usize, by: usize) -> [Variance; 3] {
         let mut of_work = 0.0;
         let mut hidden = 1.0;
         for (kind, part) in self.work.split(function, by) {
             of_work += part * part * kind.variance;
-            // A function is among the controls of its kind, which hides some of its noise.
+            // The function is itself one of the controls for its kind of work, which makes its measured noise too
+            // small.
             hidden += part * 8.0 / kind.controls.max(2).pow(2) as f64;
         }
         let slices = self.work.rows(function, by, Row::Slice, usize::from(self.work.skips_warm_up)).unwrap_or_default();
         let processes = self.work.rows(function, by, Row::Process, 0).filter(|_| !self.are_runs).unwrap_or_default();
         let relative = f64::midpoint(slices[0].mean(), slices[1].mean()).max(1e-100).powi(-2);
-        let mut independent = Variance::of_slices(&slices);
+        let mut independent = Variance::from_slices(&slices);
         let [old_runs, new_runs] = self.sides.map(|side| side.processes.len());
         if self.are_runs && old_runs == new_runs {
             // If the code is the same, so is the variance of its runs. Student's test then has the degrees of freedom of both sides,
@@ -178,12 +189,12 @@ impl<'a> Noise<'a> {
             (true, true) => independent,
             (false, _) => independent.times(hidden),
         };
-        let drift = Variance::of_drift(&slices).times(if self.is_state { 0.0 } else { relative });
+        let drift = Variance::from_drift(&slices).times(if self.is_state { 0.0 } else { relative });
         let time = Variance { value: time.value * relative + of_work, ..time };
-        [time, drift, Variance::of_process(&processes).times(relative * self.process_weight)]
+        [time, drift, Variance::from_processes(&processes).times(relative * self.process_weight)]
     }
 
-    /// In how many of how many slices of each side a function has any cost.
+    /// Returns, for each side, the number of slices in which a function has any cost, and the number of all slices.
     fn count_seen(&self, rows: &[f64]) -> [(usize, usize); 2] {
         let slices = |side: usize| self.work.table.positions_of(Row::Slice(side));
         [0, 1].map(|side| (slices(side).filter(|at| rows[*at] > 0.0).count(), slices(side).count()))
@@ -198,10 +209,11 @@ impl<'a> Noise<'a> {
     }
 }
 
-/// The noise of the totals under the same load: the jitter of each process, and the spread between processes.
+/// Estimates the variance of the totals under the same load, from the jitter of each process and the spread between
+/// processes.
 pub(super) fn measure_total(sides: [&Observations; 2], table: &Table) -> Variance {
     let mut total = Variance::default();
-    let levels = |process: &ProcessCost| Rows::of_levels(process.levels.iter().copied());
+    let levels = |process: &ProcessCost| WeightedLevels::from_levels(process.levels.iter().copied());
     for side in sides {
         let whole: f64 = side.processes.iter().map(|process| process.cost).sum();
         for (cost, own) in side.processes.iter().map(|it| (it.cost, levels(it))).filter(|it| it.0 * it.1.mean() > 0.0) {
@@ -211,13 +223,13 @@ pub(super) fn measure_total(sides: [&Observations; 2], table: &Table) -> Varianc
     let are_runs = sides.iter().all(|side| side.has_runs());
     let logarithms = [0, 1].map(|side| {
         let own = sides[side].own_processes(sides[1 - side]).into_iter();
-        Rows::of_levels(
+        WeightedLevels::from_levels(
             own.map(|process| if are_runs { process.sum } else { levels(process).mean() }.ln())
                 .filter(|logarithm| logarithm.is_finite()),
         )
     });
     let total =
-        total.plus(Variance::of_process(&logarithms).at_most(limit_spread(sides)).times(weigh_processes(sides)));
+        total.plus(Variance::from_processes(&logarithms).at_most(limit_spread(sides)).times(weigh_processes(sides)));
     if !are_runs || table.totals.contains(&0.0) {
         return total;
     }
@@ -237,7 +249,7 @@ fn limit_spread(sides: [&Observations; 2]) -> f64 {
     if sides.iter().any(shares_load) { SHARED_SPREAD_MAX.powi(2) } else { f64::INFINITY }
 }
 
-/// Returns why no function can be tested, if that is so.
+/// Returns the reason if a side has too few profiles for any function to be tested.
 pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table, same_load: bool) -> Option<String> {
     let least = if same_load && sides.iter().all(|side| side.has_runs()) { RUNS_MIN } else { PROFILES_MIN };
     let count = |side: usize| table.columns_of(Row::Slice(side)).count();
@@ -250,7 +262,8 @@ pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table, same_loa
 
 /// Applies Holm's correction. Dividing the significance level mostly by cost makes changes of expensive functions easier to detect.
 ///
-/// Total costs overlap, so their level is divided among the `branchings` of a stack instead of among all its frames.
+/// The total costs of callers and callees overlap. For them, the significance level is divided by `branchings`, the
+/// number of places at which the average stack branches, instead of by the number of its frames.
 fn correct_p_values(tests: &mut [FunctionTest], branchings: Option<f64>) {
     // Both sides are pooled, so that the weight does not depend on the difference that is being tested.
     let cap = if branchings.is_some() { 1.0 } else { COST_CAP };
@@ -258,11 +271,11 @@ fn correct_p_values(tests: &mut [FunctionTest], branchings: Option<f64>) {
     let sum = branchings.unwrap_or_else(|| tests.iter().map(cost).sum::<f64>());
     let count = tests.len() as f64;
     let weight = |test: &FunctionTest| {
-        // By chance both directions are equally likely, so the mean of this factor is 1.
+        // Without a real change, growth and savings are equally likely, so this factor is 1 on average.
         let direction = 2.0 * if test.result.difference > 0.0 { FOR_GROWTH } else { 1.0 - FOR_GROWTH };
         (1.0 - RESERVE) * direction * (BY_COST * cost(test) / sum + (1.0 - BY_COST) / count)
     };
     let weights: Vec<f64> = tests.iter().map(weight).collect();
-    let adjusted = holm(&tests.iter().map(|test| test.result.p).collect::<Vec<_>>(), &weights);
+    let adjusted = adjust_by_holm(&tests.iter().map(|test| test.result.p).collect::<Vec<_>>(), &weights);
     tests.iter_mut().zip(adjusted).for_each(|(test, p_adjusted)| test.p_adjusted = p_adjusted);
 }

@@ -50,9 +50,10 @@ impl Comparison {
         out.push('\n');
     }
 
-    /// Counts the changes: `2 of 50 functions changed their own cost for the same work`.
+    /// Returns a headline that counts the changed functions:
+    /// `2 of 50 functions changed their own cost for the same work`.
     pub fn headline(&self) -> String {
-        // A regression can be spread so widely that no single row shows it.
+        // A regression can be spread over so many functions that none of them has a significant change.
         let has_growth = self.changed.iter().any(|change| change.same_work.change > 0.0);
         if !has_growth && self.release.as_ref().is_some_and(|release| release.verdict == Verdict::Fail) {
             return "The call paths show a regression".to_owned();

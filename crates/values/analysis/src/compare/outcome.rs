@@ -1,4 +1,5 @@
-//! The three outcomes of a gate: slower, not slower by more than its bound, or cannot tell.
+//! Applies the bound of a CI gate to a comparison. The outcome is "slower", "not slower by more than the bound" or
+//! "cannot tell".
 
 use super::result::{Ceiling, Comparison, Doubt};
 use crate::finding::Verdict;
@@ -6,44 +7,46 @@ use crate::judge::growth::describe_doubt;
 use crate::judge::significance::TestResult;
 use crate::percent::{format_change, format_percent};
 
-/// A larger number of runs is not worth suggesting.
+/// The largest number of runs that an undecided outcome suggests recording.
 const RUNS_MAX: f64 = 1000.0;
 /// This margin keeps a rounding error from failing a bound of 0.
 const ROUNDING: f64 = 1e-9;
 
-/// Growth that fails a gate.
+/// A growth in cost that fails a CI gate.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct GateFailure<'a> {
-    /// The function that explains it, or `None` if only the total exceeds the bound.
+    /// The function that explains the growth, or `None` if only the total exceeds the bound.
     pub function: Option<&'a str>,
     /// The growth as a fraction of the baseline's total.
     pub growth: f64,
 }
 
-/// What a comparison says about a bound. Sizes are fractions of the baseline's total.
+/// The result of checking a comparison against a gate's bound. Sizes are fractions of the baseline's total.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum GateOutcome<'a> {
-    /// The growth exceeds the bound. If there are enough profiles for a test, it is also beyond the noise.
+    /// The growth exceeds the bound. If there are enough profiles for a test, the growth is also statistically
+    /// significant.
     Slower(GateFailure<'a>),
-    /// A growth of more than this is ruled out, which is within the bound.
+    /// The growth is within the bound. The value is the largest growth that the data still allows.
     NotSlower(f64),
     /// Cannot tell, because the noise allows a growth above the bound.
     TooNoisy {
         /// The largest growth that the noise allows.
         high: f64,
-        /// About how many times as many profiles would decide. `None` if more profiles would not help.
+        /// The factor by which the number of profiles must grow for a decision. `None` if more profiles would not help.
         profiles_factor: Option<f64>,
     },
     /// Cannot tell: nothing exceeds the bound, but there are too few profiles to measure the noise.
     TooFew,
-    /// Cannot tell: a whole kind of request costs more.
+    /// Cannot tell: one kind of request costs more in all its code, which may only mean that there are more such
+    /// requests.
     InDoubt(&'a Doubt),
     /// Cannot tell: the total grew by this much, and it is unknown how much of that is more work.
     UnknownWork(f64),
 }
 
 impl GateOutcome<'_> {
-    /// `slower`, `not slower` or `cannot tell`.
+    /// Returns `slower`, `not slower` or `cannot tell`.
     pub fn name(&self) -> &'static str {
         match self {
             Self::Slower(_) => "slower",
@@ -59,23 +62,26 @@ impl GateOutcome<'_> {
 }
 
 impl Ceiling {
-    /// `lasting_error` is the part of the standard error that more profiles would not reduce.
-    pub(super) fn of(result: TestResult, lasting_error: f64, confidence: f64) -> Self {
+    /// Derives the upper bound of the growth from a test. `lasting_error` is the part of the standard error that more
+    /// profiles would not reduce.
+    pub(super) fn from_test(result: TestResult, lasting_error: f64, confidence: f64) -> Self {
         // Only the upper end of the interval counts, so the test is one-sided.
         let [_, high] = result.interval(2.0 * confidence - 1.0);
         let lasting = (high - result.difference) * lasting_error / result.error.max(f64::MIN_POSITIVE);
         Self { change: result.difference, high, lasting }
     }
 
-    /// The noise must hide neither the bound nor the growth that was seen.
+    /// Returns the factor by which the number of profiles must grow until the noise is no larger than `bound` or the
+    /// measured growth, whichever is larger.
     fn count_profiles_factor(self, bound: f64) -> Option<f64> {
         count_profiles_factor(self.high - self.change, self.lasting, bound.max(self.change))
     }
 }
 
-/// Returns how many times as many profiles reduce an error to `wanted`, or `None` if its `lasting` part is too large for that.
+/// Returns the factor by which the number of profiles must grow to reduce `error` to `wanted`. Returns `None` if
+/// `lasting`, the part of the error that more profiles do not reduce, is too large.
 pub(super) fn count_profiles_factor(error: f64, lasting: f64, wanted: f64) -> Option<f64> {
-    // Variances add up, and the part that does not last falls in proportion to the number of profiles.
+    // Variances add up, and the reducible part of the variance is inversely proportional to the number of profiles.
     let factor = (error.powi(2) - lasting.powi(2)) / (wanted.powi(2) - lasting.powi(2));
     (wanted > lasting).then_some(factor.max(2.0))
 }
@@ -121,7 +127,7 @@ impl Comparison {
         }
     }
 
-    /// States the outcome for `bound` in a few sentences. `quote` marks names as text.
+    /// Describes the outcome for `bound` in a few sentences. `quote` escapes function names for the output format.
     pub fn state_outcome(&self, bound: f64, quote: impl Fn(&str) -> String) -> String {
         let most = format_percent(bound);
         let noun = if self.per_profile { "runs" } else { "profiles" };

@@ -9,7 +9,7 @@ use crate::percent::format_change;
 const BARS_MAX: usize = 40;
 /// Maximum number of characters shown of a name.
 const NAME_MAX: usize = 60;
-/// This and the following sizes are in pixels.
+/// The width of the picture. All sizes are in pixels.
 const WIDTH: f64 = 1000.0;
 const NAMES_WIDTH: f64 = 420.0;
 const VALUES_WIDTH: f64 = 130.0;
@@ -37,7 +37,7 @@ impl Comparison {
         let work = part("Work", self.work_change);
         let legend = format!("{total}{work}Bars show the change in percent of the baseline's total.");
         write_text(&mut out, [16.0, 46.0], GREY, &legend);
-        // The scale holds zero and all intervals.
+        // The horizontal axis spans zero and all confidence intervals.
         let least = bars.iter().map(|bar| bar.same_work.low).fold(0.0, f64::min);
         let most = bars.iter().map(|bar| bar.same_work.high).fold(0.0, f64::max);
         let span = if most > least { most - least } else { 1.0 };

@@ -1,4 +1,4 @@
-//! The answer of a comparison, as `POST /api/v1/compare` sends it.
+//! The response of `POST /api/v1/compare`.
 
 use flamelake_model::function_series::FunctionValue;
 use schemars::JsonSchema;
@@ -17,17 +17,17 @@ pub struct Side {
     pub profiles: usize,
     /// Wrapping sum of all values.
     pub total: i64,
-    /// What people call the side, such as its version. It may be empty.
+    /// The display name of the side, such as its version. It may be empty.
     pub name: String,
     /// The rate or average of the side.
     pub reading: Reading,
-    /// The number that was compared: that of `reading`, or its part per process or per profile.
+    /// The number that was compared: the value of `reading`, either in total, per process or per profile.
     pub value: f64,
-    /// `value` for people.
+    /// `value` formatted for display.
     pub text: String,
 }
 
-/// A regression with the function that explains it best, or the pass of a release.
+/// The verdict of a comparison: a regression with the function that explains it best, or a release that has passed.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct ReleaseJudgement {
@@ -35,13 +35,13 @@ pub struct ReleaseJudgement {
     pub verdict: Verdict,
     /// The function that best explains the regression. Empty after a pass.
     pub function: String,
-    /// What it costs, as the rest of a sentence that begins with the function.
+    /// A description of the additional cost, written to follow the name of the function in a sentence.
     pub detail: String,
-    /// Its additional cost as a fraction of the baseline's total.
+    /// The additional cost as a fraction of the baseline's total.
     pub growth: f64,
-    /// What is behind it.
+    /// The likely cause of the additional cost.
     pub explanation: Explanation,
-    /// The functions of [`Comparison::excused`].
+    /// The names of the functions in [`Comparison::excused`].
     pub explained: Vec<String>,
 }
 
@@ -52,17 +52,17 @@ pub struct SameWork {
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
     pub low: f64,
-    /// Upper bound of that interval. Without a test, both bounds equal `change`.
+    /// Upper bound of the confidence interval of `change`. Without a test, both bounds equal `change`.
     pub high: f64,
     /// The change as a fraction of the function's cost in the baseline, or `None` if it had none.
     pub relative: Option<f64>,
     /// The change in the comparison's `value_unit`.
     pub amount: f64,
-    /// `amount` for people, with its sign.
+    /// `amount` formatted for display, with its sign.
     pub text: String,
-    /// The function's cost in the baseline, for people.
+    /// The function's cost in the baseline, formatted for display.
     pub before: String,
-    /// Its cost in the candidate at the baseline's work, for people.
+    /// The function's cost in the candidate, scaled to the baseline's amount of work and formatted for display.
     pub after: String,
 }
 
@@ -71,15 +71,15 @@ pub struct SameWork {
 pub struct Change {
     /// Name of the function.
     pub function: String,
-    /// Share before.
+    /// The function's share of the baseline's total.
     pub baseline: f64,
-    /// Share after.
+    /// The function's share of the candidate's total.
     pub candidate: f64,
     /// `candidate` minus `baseline`.
     pub change: f64,
     /// Lower bound of the confidence interval of `change`. It is not corrected for the number of functions.
     pub change_low: f64,
-    /// Upper bound of that interval.
+    /// Upper bound of the confidence interval of `change`.
     pub change_high: f64,
     /// `change` as a fraction of `baseline`, or `None` if `baseline` is 0.
     pub relative: Option<f64>,
@@ -87,7 +87,7 @@ pub struct Change {
     pub p: f64,
     /// `p`, corrected for the number of functions tested.
     pub p_adjusted: f64,
-    /// The change that was tested.
+    /// The change for the same amount of work, to which the test was applied.
     pub same_work: SameWork,
 }
 
@@ -96,13 +96,13 @@ pub struct Change {
 pub struct UntestedFunction {
     /// Name of the function.
     pub function: String,
-    /// Share before.
+    /// The function's share of the baseline's total.
     pub baseline: f64,
-    /// Share after.
+    /// The function's share of the candidate's total.
     pub candidate: f64,
     /// A sentence that explains why the function was not tested.
     pub reason: String,
-    /// Its change, which may be chance.
+    /// The function's change for the same work. It is untested, so it may be due to chance.
     pub same_work: SameWork,
 }
 
@@ -111,23 +111,24 @@ pub struct UntestedFunction {
 pub struct FunctionShares {
     /// Name of the function.
     pub function: String,
-    /// The share of its own cost before and after.
+    /// The share of the function's own cost in the baseline and in the candidate.
     #[serde(rename = "self")]
     pub own: [f64; 2],
-    /// The share including what it calls.
+    /// The share of the function's cost including callees, in the baseline and in the candidate.
     pub total: [f64; 2],
-    /// Its change, which may be chance.
+    /// The function's change for the same work. It is untested, so it may be due to chance.
     pub same_work: SameWork,
 }
 
-/// A function that costs more, and against which there is no objection.
+/// A function whose cost grew, and whose growth counts as a regression.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Grown {
     /// Name of the function.
     pub function: String,
-    /// The growth of its own or its total cost, as a fraction of the baseline's total.
+    /// The growth of the function's own or total cost, as a fraction of the baseline's total.
     pub growth: f64,
-    /// What is behind it. Only the first function can have this, and only if `release` does not name it.
+    /// The likely cause of the growth. It is set only for the first function of the list, and only if `release` does
+    /// not name that function.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub explanation: Option<Explanation>,
 }
@@ -137,41 +138,43 @@ pub struct Grown {
 pub struct Excused {
     /// Name of the function.
     pub function: String,
-    /// The reason.
+    /// Why the growth does not count as a regression.
     pub objection: Objection,
 }
 
-/// A kind of request that costs more, alike in all its code. That can be more requests or slower code.
+/// A kind of request whose cost grew evenly in all its code. The cause can be more requests or slower code.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Doubt {
-    /// Its handler.
+    /// The function that handles these requests.
     pub function: String,
-    /// What it grew more than the other work, as a fraction of the baseline's total.
+    /// The growth beyond that of the other work, as a fraction of the baseline's total.
     pub growth: f64,
-    /// The same as a fraction of its own cost.
+    /// The growth beyond that of the other work, as a fraction of the handler's expected cost.
     pub relative: f64,
 }
 
-/// The largest growth that the noise allows, in fractions of the baseline's total.
+/// An upper bound on the growth that could be hidden in the noise. All values are fractions of the baseline's total.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Ceiling {
-    /// The measured change of what may have grown most: of the total under the same load, and otherwise of a function.
+    /// The measured change of the total under the same load, and otherwise that of the function that may have grown
+    /// most.
     pub change: f64,
-    /// Its upper bound at the comparison's confidence.
+    /// The upper bound of `change` at the comparison's confidence.
     pub high: f64,
-    /// The part of the distance between both that more profiles would not reduce.
+    /// The part of the distance between `change` and `high` that more profiles would not reduce.
     #[serde(default)]
     pub lasting: f64,
 }
 
-/// An estimate of the change of work, from the functions that changed alike.
+/// An estimate of how much more or less work the candidate did, derived from the functions that changed by the same
+/// factor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct WorkChange {
     /// The estimate, as a fraction of the baseline's work.
     pub change: f64,
-    /// Lower bound of its confidence interval, which allows for machines that differ in speed.
+    /// Lower bound of the confidence interval of `change`. The interval allows for machines that differ in speed.
     pub low: f64,
-    /// Upper bound of that interval.
+    /// Upper bound of the confidence interval of `change`.
     pub high: f64,
 }
 
@@ -179,17 +182,18 @@ pub struct WorkChange {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Suspicion {
-    /// The function that has it.
+    /// The function whose cost grew.
     pub function: String,
     /// The growth as a fraction of the baseline's total: for the same work, or as measured if `work_change` is `None`.
     pub growth: f64,
-    /// The growth for people.
+    /// The growth formatted for display.
     pub text: String,
-    /// What is behind it.
+    /// The likely cause of the growth.
     pub explanation: Explanation,
     /// Whether there were enough profiles for a test.
     pub is_tested: bool,
-    /// After a test: about how many times as many profiles would decide. `None` if more profiles would not help.
+    /// If the growth was tested, the factor by which the number of profiles must grow for a decision. `None` if more
+    /// profiles would not help.
     pub profiles_factor: Option<f64>,
 }
 
@@ -215,17 +219,20 @@ pub struct Comparison {
     pub baseline: Side,
     /// The profiles after the change.
     pub candidate: Side,
-    /// The change of the total. This and the next two are `None` if a side has no profiles or the baseline no cost.
+    /// The change of the total. `None` if a side has no profiles or the baseline has no cost; `work_change` and
+    /// `same_work_change` are then `None` too.
     pub total_change: Option<f64>,
-    /// The change that more, less or other work explains. This and the next are also `None` if `work` is unknown or too uncertain.
+    /// The part of the change that is explained by more, less or different work. If `work` is unknown or too uncertain,
+    /// this field and `same_work_change` are `None`.
     pub work_change: Option<f64>,
     /// The change of the total for the same work.
     pub same_work_change: Option<f64>,
-    /// The estimate of the change of work with its interval. `None` if nothing supports one, and under the same load.
+    /// The estimated change of work with its confidence interval. `None` if the profiles do not support an estimate, or
+    /// if the load is the same.
     pub work: Option<WorkChange>,
-    /// The part of the change for the same work that is in functions that changed beyond their noise.
+    /// The part of `same_work_change` that is in functions with a statistically significant change.
     pub confirmed_change: Option<f64>,
-    /// The fraction of the cost that the filter of stacks has left out, on the side where that is more.
+    /// The fraction of the cost that the stack filter has removed. It is the larger of the two sides' fractions.
     pub filtered_out: f64,
     /// Whether the total changed by more than its noise. That is tested only under the same load.
     pub total_changed: bool,
@@ -235,7 +242,8 @@ pub struct Comparison {
     pub changed: Vec<Change>,
     /// Number of functions that changed, before truncation.
     pub changed_count: usize,
-    /// The few largest differences that are within the noise, such as those of one odd process or of a burst.
+    /// The few largest differences that are not statistically significant, such as those caused by one unusual process
+    /// or a burst.
     pub uncertain: Vec<Change>,
     /// The functions that could not be tested, largest difference first, truncated to the limit.
     pub unjudged: Vec<UntestedFunction>,
@@ -250,16 +258,16 @@ pub struct Comparison {
     pub regressions: Option<Vec<Grown>>,
     /// The functions that grew, but do not fail a gate.
     pub excused: Vec<Excused>,
-    /// The kind of request that grew most, if it may be more requests.
+    /// The kind of request whose cost grew most, if the cause may simply be more requests.
     pub doubt: Option<Doubt>,
     /// The largest growth that is not a proven regression, if it is worth mentioning.
     pub suspicion: Option<Suspicion>,
-    /// `None` if there are too few profiles for a test.
+    /// An upper bound on the growth that the noise could hide. `None` if there are too few profiles for a test.
     pub ceiling: Option<Ceiling>,
-    /// A regression that `changed` does not begin with, or that has an explanation. Two versions of a service with enough history
-    /// always have a verdict here.
+    /// Set for a regression that is not the first entry of `changed`, or that has an explanation. Two versions of a
+    /// service with enough history always have a verdict here.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<ReleaseJudgement>,
-    /// What a person must know to read the result.
+    /// Caveats that help to interpret the result.
     pub notes: Vec<Note>,
 }

@@ -1,6 +1,7 @@
 //! Decides which of the functions that cost more are regressions, and which one to name.
 //!
-//! Sizes and p-values come from the tests of the functions. The contrast raises objections, and chooses and explains the lead.
+//! Sizes and p-values come from the t-tests of the functions. The [`Contrast`] of the two sides supplies the reasons
+//! why a growth may not count, and chooses and explains the function to name.
 
 use std::ops::Range;
 
@@ -16,13 +17,13 @@ use super::work::{Estimate, Work, WorkSource};
 use crate::amount::format_reading;
 use crate::finding::Verdict;
 use crate::judge::call_paths::{Function, intersect, join_ranges};
-use crate::judge::contrast::{Contrast, ContrastSide, DOMINANT, Occasion, SHOWN};
+use crate::judge::contrast::{Contrast, ContrastPurpose, ContrastSide, DOMINANT_SHARE, SHOWN_FRACTION_MIN};
 use crate::judge::explanation::Explanation;
-use crate::judge::growth::{Growth, Usage, describe_indirect_growth};
-use crate::judge::handlers::grew_alike;
-use crate::judge::kinds::History;
-use crate::judge::lead::{Lead, Suspect};
-use crate::judge::noise::ENOUGH;
+use crate::judge::growth::{CostGrowth, FleetUsage, describe_indirect_growth};
+use crate::judge::handlers::grew_evenly;
+use crate::judge::kinds::CostHistory;
+use crate::judge::lead::{LeadFunction, SuspectFunction};
+use crate::judge::noise::ROBUST_COUNT_MIN;
 use crate::judge::objection::Objection;
 use crate::judge::subject::Subject;
 use crate::reading::Measure;
@@ -31,10 +32,12 @@ use crate::reading::Measure;
 const RELEASE_SECONDS: f64 = 1800.0;
 /// The result lists at most this many regressions, and this many functions with an objection.
 const LISTED_MAX: usize = 100;
-/// If the total grew by more than the work explains, a function that adds this fraction of that growth is mentioned without proof.
+/// If the total grew by more than the work explains, a function that accounts for this fraction of that growth is
+/// mentioned even without a significant test.
 const SUSPECT_SHARE: f64 = 0.5;
 
-/// Whether the sides are two versions with as many profiles as the watch requires.
+/// Whether the sides are two versions of a service, with as many profiles as the background watch requires to judge a
+/// release.
 pub(super) fn is_release(found: &Comparison, setup: &ComparisonSetup) -> bool {
     let [before, after] = [&found.baseline, &found.candidate].map(|side| side.reading.seconds);
     before.min(after) >= RELEASE_SECONDS
@@ -49,19 +52,19 @@ pub(super) fn prepare_contrast<'a>(
     has_history: bool,
 ) -> Contrast<'a> {
     let mut slices: Vec<_> = table.columns_of(Row::History).chain(table.columns_of(Row::Slice(0))).collect();
-    // The first slice may be a warm-up, in which nothing moves together.
+    // Drop the first slice, because a process that is warming up does not show the usual mix of work.
     slices.drain(..usize::from(slices.len() > PROFILES_MIN));
-    let history = History::of([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
+    let history = CostHistory::from_runs([if has_history { slices } else { vec![(&table.columns[0], 0)] }]);
     let side = |side: usize| {
         let reading = [&found.baseline.reading, &found.candidate.reading][side];
         let per_process = match reading.measure == Measure::Rate && !found.per_profile {
             true => reading.per_process / subject.to_rate(1.0).0,
             false => reading.sum as f64 / reading.profiles.max(1) as f64,
         };
-        let usage = Usage { per_process, processes: reading.processes.max(1.0) };
+        let usage = FleetUsage { per_process, processes: reading.processes.max(1.0) };
         ContrastSide::new(&table.columns[side], usage, || table.own_code.clone())
     };
-    let occasion = Occasion::Comparison { same_load: found.same_load };
+    let occasion = ContrastPurpose::Comparison { same_load: found.same_load };
     Contrast::new(&table.call_paths, subject, [side(0), side(1)], &[], history, occasion)
 }
 
@@ -102,7 +105,8 @@ impl<'a> Review<'a, '_> {
             regression.or(can_pass.then_some(pass)).map(|release| ReleaseJudgement { explained, ..release });
     }
 
-    /// Returns the functions whose own or total cost grew without an objection, and adds the others to `excused`.
+    /// Returns the functions whose own or total cost grew and counts as a regression. The other functions that grew are
+    /// added to `excused`.
     fn sort_out_growth(&self, found: &mut Comparison) -> [Vec<Estimate>; 2] {
         let objection_to_all = self.object_to_all(found);
         let shown = position(found.by);
@@ -142,33 +146,36 @@ impl<'a> Review<'a, '_> {
         listed
     }
 
-    /// Returns the reason for which no single function can be blamed, if there is one.
+    /// Returns an objection that applies to all functions at once, so that no single function can be blamed.
     fn object_to_all(&self, found: &Comparison) -> Option<Objection> {
         let total_change = found.total_change?;
         match self.work.source {
             WorkSource::Controls => None,
             WorkSource::Unknown => Some(Objection::UnclearWork),
-            // If the total is within its noise, the gate would pass without any function. And new code is not a slower machine.
+            // Do not excuse the functions if the total has not changed significantly, because the gate would then pass.
+            // New code cannot be explained by a slower machine either.
             WorkSource::SameLoad if found.tested > 0 && !found.total_changed => None,
             WorkSource::SameLoad if self.contrast.is_some_and(|(contrast, _)| contrast.has_new_code()) => None,
             WorkSource::SameLoad => {
                 let columns = self.work.table.columns.each_ref();
-                let growth = Growth { actual: columns[1].total(), expected: columns[1].total() / (1.0 + total_change) };
-                let all_paths = [self.work.table.call_paths.below(0)];
-                (total_change > 0.0 && grew_alike(&all_paths, columns, growth, 0.75)).then_some(Objection::AllAlike)
+                let growth =
+                    CostGrowth { actual: columns[1].total(), expected: columns[1].total() / (1.0 + total_change) };
+                let all_paths = [self.work.table.call_paths.subtree(0)];
+                (total_change > 0.0 && grew_evenly(&all_paths, columns, growth, 0.75)).then_some(Objection::AllAlike)
             }
         }
     }
 
-    /// Returns `None` for a function that is too small to have call paths.
-    fn to_suspect(&self, estimate: Estimate) -> Option<Suspect<'a>> {
+    /// Converts an estimate to a suspect. Returns `None` for a function that is too small to have call paths.
+    fn to_suspect(&self, estimate: Estimate) -> Option<SuspectFunction<'a>> {
         let table = self.work.table;
         let function = table.call_paths.find(&table.functions[estimate.function].0)?;
-        let growth = Growth { actual: estimate.after, expected: estimate.before };
-        Some(Suspect { function, growth: growth.times(estimate.growth * table.totals[0]) })
+        let growth = CostGrowth { actual: estimate.after, expected: estimate.before };
+        Some(SuspectFunction { function, growth: growth.times(estimate.growth * table.totals[0]) })
     }
 
-    /// The reverse of [`Self::to_suspect`]. Of several functions with one name in different files, it takes the one that grew most.
+    /// The reverse of [`Self::to_suspect`]. If several files have a function with this name, the one that grew most is
+    /// returned.
     fn to_estimate(&self, function: &Function) -> Option<Estimate> {
         let table = self.work.table;
         let is_namesake = |estimate: &Estimate| {
@@ -186,7 +193,7 @@ impl<'a> Review<'a, '_> {
     fn object(&self, estimate: Estimate, same_load: bool) -> Option<Objection> {
         let (contrast, _) = self.contrast?;
         let suspect = self.to_suspect(estimate)?;
-        let Suspect { function, growth } = suspect;
+        let SuspectFunction { function, growth } = suspect;
         let [before, after] = &self.work.table.columns;
         let new_nodes = function.paths.iter().flat_map(Range::clone).filter(|node| before.own(*node) <= 0.0);
         let is_in_new_paths = new_nodes.map(|node| after.own(node)).sum::<f64>() * 2.0 > growth.excess();
@@ -196,12 +203,12 @@ impl<'a> Review<'a, '_> {
             // The rest of the handlers must have saved more than sampling explains.
             let samples_of_rest = net.actual + net.expected - growth.actual - growth.expected;
             let saving = growth.excess() - net.excess();
-            net.excess() < SHOWN * growth.excess() && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
+            net.excess() < SHOWN_FRACTION_MIN * growth.excess() && saving > 2.0 * samples_of_rest.max(0.0).sqrt()
         };
         // Under the same load, only the speed of the machine can have fallen, which is less likely than a fall of the traffic.
-        let dominant = if same_load { 0.5 } else { DOMINANT };
+        let dominant = if same_load { 0.5 } else { DOMINANT_SHARE };
         let has_faster_neighbour = || {
-            self.work.kinds[0].controls >= ENOUGH
+            self.work.kinds[0].controls >= ROBUST_COUNT_MIN
                 && contrast.has_faster_neighbour(function, growth.actual / growth.expected, dominant)
                 && !growth.is_new()
         };
@@ -214,15 +221,17 @@ impl<'a> Review<'a, '_> {
         objections.into_iter().find(|(_, applies)| applies()).map(|(objection, _)| objection)
     }
 
-    /// Chooses the function to name for the growth of some total costs.
-    fn choose_lead(&self, grown: &[Estimate]) -> Option<Lead<'a>> {
+    /// Chooses the function to name as the cause, among functions whose total cost grew.
+    fn choose_lead(&self, grown: &[Estimate]) -> Option<LeadFunction<'a>> {
         let (contrast, subject) = self.contrast?;
         let matters = |estimate: &&Estimate| estimate.change() >= subject.share_min().max(WORK_NOTED * estimate.before);
         let suspects = Vec::from_iter(grown.iter().filter(matters).filter_map(|estimate| self.to_suspect(*estimate)));
-        // A main loop has all additional cost, but does not say where to look.
-        let is_too_wide = |outer: &Suspect<'_>| {
-            let explains = |inner: &Suspect<'_>| {
-                inner.function.depth > outer.function.depth && inner.growth.excess() >= SHOWN * outer.growth.excess()
+        // A main loop contains all of the additional cost, but its name does not help to find the cause. Prefer its
+        // callees.
+        let is_too_wide = |outer: &SuspectFunction<'_>| {
+            let explains = |inner: &SuspectFunction<'_>| {
+                inner.function.depth > outer.function.depth
+                    && inner.growth.excess() >= SHOWN_FRACTION_MIN * outer.growth.excess()
             };
             contrast.handlers.dispatches(&outer.function.paths) && suspects.iter().any(explains)
         };
@@ -239,7 +248,7 @@ impl<'a> Review<'a, '_> {
         format!("{}{}", format_reading(fraction * self.whole, &found.value_unit), found.describe_scope())
     }
 
-    fn state_regression(&self, lead: &Lead<'_>, found: &Comparison) -> Option<ReleaseJudgement> {
+    fn state_regression(&self, lead: &LeadFunction<'_>, found: &Comparison) -> Option<ReleaseJudgement> {
         let (_, subject) = self.contrast?;
         let growth = self.to_estimate(lead.measured.function)?.change();
         let amount = self.format_amount(growth, found);
@@ -261,13 +270,14 @@ impl<'a> Review<'a, '_> {
     fn list_unproven(&self, found: &Comparison) -> Vec<Estimate> {
         let tests = &self.tests[TOTAL];
         let has_precise_work = found.work_change.is_some();
-        // Growth that the work does not explain must be somewhere.
+        // If the total grew by more than the work explains, mention the functions that account for most of that growth.
         let unexplained = found.same_work_change.or(found.total_change).unwrap_or_default();
         let has_much_of_it = |estimate: &Estimate| {
             let change = if has_precise_work { estimate.change() } else { self.work.undo_estimate(*estimate) };
             unexplained >= WORK_NOTED && change >= SUSPECT_SHARE * unexplained
         };
-        // The watch may have reported a function, and its evidence must then name it too.
+        // A finding of the background watch links to this comparison, so the comparison must name any function that the
+        // watch could report.
         let reportable = match self.contrast {
             Some((contrast, _)) if !found.same_load => contrast.list_reportable(),
             _ => Vec::new(),
@@ -290,8 +300,9 @@ impl<'a> Review<'a, '_> {
         unproven
     }
 
-    /// Returns the largest growth that is not proven, unless the `regression` covers it or is larger.
-    fn find_suspicion(&self, regression: Option<&Lead<'_>>, found: &Comparison) -> Option<Suspicion> {
+    /// Returns the largest growth that is not statistically significant, unless `regression` includes that growth or is
+    /// larger.
+    fn find_suspicion(&self, regression: Option<&LeadFunction<'_>>, found: &Comparison) -> Option<Suspicion> {
         found.total_change?;
         let (contrast, _) = self.contrast?;
         let lead = self.choose_lead(&self.list_unproven(found))?;
@@ -305,7 +316,7 @@ impl<'a> Review<'a, '_> {
         if is_listed && found.tested == 0 && found.work_change.is_some() {
             return None;
         }
-        let is_more_important = |proven: &Lead<'_>| {
+        let is_more_important = |proven: &LeadFunction<'_>| {
             proven.measured.growth.excess() >= lead.measured.growth.excess()
                 || proven.function.name == lead.function.name
                 || !intersect(&proven.source.function.paths, &lead.source.function.paths).is_empty()
@@ -333,17 +344,19 @@ impl<'a> Review<'a, '_> {
         let reach = |test: &FunctionTest| test.result.difference + 2.0 * test.result.error;
         let mut tests = Vec::from_iter(&self.tests[TOTAL].tested);
         tests.sort_by(|left, right| reach(right).total_cmp(&reach(left)));
-        // Growth with an objection is real, so more profiles would only confirm it. It must not keep a gate undecided.
+        // Growth that is significant but excused would only be confirmed by more profiles, so it must not keep a gate
+        // undecided.
         let is_excused = |test: &&FunctionTest| {
             let has_grown = test.result.difference > 0.0 && test.result.p < 1.0 - found.confidence;
             has_grown && self.object(test.estimate, found.same_load).is_some()
         };
         let highest = tests.into_iter().find(|test| !is_excused(test))?;
-        Some(Ceiling::of(highest.result, highest.lasting_error, found.confidence))
+        Some(Ceiling::from_test(highest.result, highest.lasting_error, found.confidence))
     }
 }
 
-/// Whether the first row of growth says all that there is to say about a regression. The summary then names that row.
+/// Whether the first row of `changed` that grew already describes the regression completely. The summary then names
+/// that row instead.
 fn is_first_row(regression: &ReleaseJudgement, found: &Comparison) -> bool {
     let mut rows =
         found.changed.iter().filter(|row| found.by == FunctionValue::Own || row.function == regression.function);

@@ -11,7 +11,7 @@ use crate::judge::explanation::Explanation;
 use crate::judge::growth::describe_doubt;
 use crate::judge::objection::Objection;
 use crate::judge::runtime_work::RuntimeWork;
-use crate::percent::{NEGLIGIBLE, format_change, format_percent};
+use crate::percent::{NEGLIGIBLE_FRACTION, format_change, format_percent};
 use crate::reading::Note;
 
 /// The summary names at most this many functions.
@@ -20,11 +20,11 @@ const NAMED_MAX: usize = 2;
 const EXPLAINS: f64 = 0.6;
 /// Without a test, only a change of this fraction of the total is worth naming.
 const UNTESTED_MIN: f64 = 0.005;
-/// The headline says so if a filter has left out this fraction of the cost.
+/// The summary mentions the stack filter if it has removed at least this fraction of the cost.
 const FILTER_NOTED: f64 = 0.5;
-/// A larger multiple of the profiles is not worth suggesting.
+/// The summary suggests collecting more profiles only if at most this many times as many would decide.
 const PROFILES_FACTOR_MAX: f64 = 100.0;
-/// From this change of the work on, its doubts are stated.
+/// Relative changes of work or cost below this fraction are too small for the summary to mention.
 pub(super) const WORK_NOTED: f64 = 0.05;
 
 impl SameWork {
@@ -39,7 +39,7 @@ impl SameWork {
 }
 
 impl Comparison {
-    /// Writes the summary. `quote` marks the names of functions and sides as text in the caller's format.
+    /// Writes the summary. `quote` escapes the names of functions and sides for the caller's output format.
     pub fn summarise(&self, quote: impl Fn(&str) -> String) -> String {
         let Some(total) = self.total_change else {
             return match (self.baseline.profiles, self.candidate.profiles) {
@@ -56,7 +56,7 @@ impl Comparison {
 
         if let Some(ReleaseJudgement { verdict: Verdict::Fail, function, detail, explanation, .. }) = &self.release {
             let explanation = explanation.describe(function, &quote);
-            // A suspicion beside a regression is the larger of the two.
+            // If there is both a regression and a suspicion, the suspicion is the larger growth, so it comes first.
             sentences.extend(suspicion);
             sentences.push(format!("This is a regression: {} {detail}{explanation}.", quote(function)));
             sentences.extend(doubt);
@@ -87,12 +87,12 @@ impl Comparison {
         sentences.join(" ")
     }
 
-    /// Whether the change of work is unknown, so that the rows have costs as they were measured.
+    /// Whether the change of work is unknown, so that the rows show raw costs that are not corrected for it.
     pub fn is_as_measured(&self) -> bool {
         self.total_change.is_some() && self.work_change.is_none() && self.work.is_none()
     }
 
-    /// Returns the end of a sentence that begins with "the", if a filter has left out most of the cost.
+    /// Returns a phrase such as `filter left out 92 % of the cost` if the stack filter has removed most of the cost.
     pub(crate) fn describe_filter(&self) -> Option<String> {
         let percent = format_percent(self.filtered_out);
         (self.filtered_out >= FILTER_NOTED).then(|| format!("filter left out {percent} of the cost"))
@@ -102,7 +102,7 @@ impl Comparison {
         let interval = |work: WorkChange| format!("{} to {}", format_change(work.low), format_change(work.high));
         Some(match (self.work_change, self.work) {
             _ if self.same_load => return None,
-            (Some(change), Some(work)) if work.high - work.low >= 2.0 * NEGLIGIBLE => {
+            (Some(change), Some(work)) if work.high - work.low >= 2.0 * NEGLIGIBLE_FRACTION => {
                 format!("Work {} ({}).", format_change(change), interval(work))
             }
             (Some(change), _) => format!("Work {}.", format_change(change)),
@@ -118,10 +118,10 @@ impl Comparison {
         let growth = format!("The largest growth is in {}, {text}{measured}{explanation}.", quote(function));
         let noun = if self.per_profile { "runs" } else { "profiles" };
         let caveat = match (is_tested, profiles_factor.map(f64::ceil)) {
-            // The growth is proven, and only its place is not.
+            // The total has changed significantly, so the growth is real and needs no caveat.
             _ if self.total_changed => String::new(),
             _ if self.is_as_measured() => " That is more work or slower code.".to_owned(),
-            // The summary says so for all functions.
+            // No function was tested, and the summary has its own sentence for that.
             (false, _) if self.tested == 0 => String::new(),
             (false, _) => format!(" It is in too few {noun} to rule out chance."),
             (true, Some(factor @ ..=PROFILES_FACTOR_MAX)) => {
@@ -132,7 +132,7 @@ impl Comparison {
         growth + &caveat
     }
 
-    /// Says why the growth that the summary names is not a regression.
+    /// Returns a sentence that explains why the growth named in the summary is not a regression.
     fn state_pass(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
         if self.is_as_measured() {
             return None;
@@ -154,7 +154,8 @@ impl Comparison {
         self.confirmed_change.or(self.same_work_change).unwrap_or_default()
     }
 
-    /// Returns the function that the summary names for a regression or a suspicion, so that the caller can add its line.
+    /// Returns the function that the summary names for a regression or a suspicion, with its explanation. The caller
+    /// uses this to add the source line.
     pub fn find_lead_mut(&mut self) -> Option<(&str, &mut Explanation)> {
         let first_regression = self.regressions.iter_mut().flatten().next();
         match (&mut self.release, first_regression, &mut self.suspicion) {
@@ -169,7 +170,8 @@ impl Comparison {
         self.excused.iter().any(|excused| excused.objection == Objection::AllAlike)
     }
 
-    /// Profiles do not count requests. So if each process is busier, a reader must not conclude that the code is as fast as before.
+    /// Whether an apparent increase in work could instead be code that became uniformly slower. Profiles do not count
+    /// requests, so they cannot distinguish the two if each process is busier.
     fn may_be_slower_as_a_whole(&self) -> bool {
         let [before, after] = [&self.baseline, &self.candidate].map(|side| side.reading.per_process);
         let is_busier = self.per_profile || after > (1.0 + WORK_NOTED) * before;
@@ -182,7 +184,8 @@ impl Comparison {
         self.release.as_ref().is_some_and(|it| it.explanation.cause == Some(RuntimeWork::GarbageCollection))
     }
 
-    /// Adds a note from the comparison of the same sides' `allocations`, if both have such profiles.
+    /// Adds a note on whether more allocations explain the growth of garbage collection. `allocations` compares the
+    /// allocation profiles of the same two sides.
     pub fn explain_collector(&mut self, allocations: &Self) {
         let text = match (allocations.total_change, allocations.find_regression(WORK_NOTED)) {
             (None, _) => return,
@@ -198,7 +201,8 @@ impl Comparison {
         self.notes.push(Note::new("allocations", text));
     }
 
-    /// Says what an amount stands for, as the end of that amount. It is empty if there is only one pod or profile.
+    /// Returns the suffix that gives an amount its scope, such as ` per pod`. It is empty if there is only one pod or
+    /// profile.
     pub fn describe_scope(&self) -> &'static str {
         let sides = [&self.baseline, &self.candidate];
         if self.per_profile {
@@ -229,16 +233,17 @@ impl Comparison {
         }
     }
 
-    /// Returns `None` if other sentences say all that is known.
+    /// Describes how the cost changed. Returns `None` if other sentences of the summary already cover that.
     fn describe_cost(&self, quote: &impl Fn(&str) -> String) -> Option<String> {
         let change = self.confirmed();
         let (named, count) = self.choose_named(change);
         let has_wide_work = self.work.is_some() && self.work_change.is_none();
-        // Untested rows are only as good as the estimate of the work.
+        // Untested changes depend on the estimate of the work, so do not list them if that estimate is imprecise.
         if has_wide_work && (self.tested == 0 || named.is_empty()) {
             return None;
         }
-        // The suspicion names own code, where the rows would name the functions that it calls.
+        // Prefer the suspicion: it names the service's own code, whereas the rows would name the library functions that
+        // this code calls.
         if self.suspicion.is_some() && (self.is_as_measured() || self.tested == 0) {
             return None;
         }
@@ -254,7 +259,7 @@ impl Comparison {
         let side =
             if self.candidate.name.is_empty() { "the candidate".to_owned() } else { quote(&self.candidate.name) };
         let cost = match change {
-            _ if change.abs() < NEGLIGIBLE => format!("{side} costs the same in all"),
+            _ if change.abs() < NEGLIGIBLE_FRACTION => format!("{side} costs the same in all"),
             ..0.0 => format!("{side} costs {} less", format_percent(change)),
             _ => format!("{side} costs {} more", format_percent(change)),
         };
@@ -280,12 +285,13 @@ impl Comparison {
         };
         all.retain(|(_, one)| !self.has_grown_alike() && (self.tested > 0 || one.change.abs() >= UNTESTED_MIN));
         let count = all.len().max(self.changed_count);
-        // The first function must not contradict the direction of the whole.
+        // Start with a function that changed in the same direction as the total.
         if let Some(leader) = all.iter().position(|(_, one)| one.change * change > 0.0) {
             all[..=leader].rotate_right(1);
         }
         if let (FunctionValue::Total, Some(&(_, largest))) = (self.by, all.first()) {
-            // All callers of a function grow with it. The function itself grows most in proportion.
+            // All callers of a slower function grow by the same amount. The function itself is the one with the largest
+            // relative growth.
             let proportion = |one: &SameWork| one.relative.map_or(f64::INFINITY, f64::abs);
             all.retain(|(_, one)| one.change / largest.change >= EXPLAINS);
             all.sort_by(|(_, left), (_, right)| proportion(right).total_cmp(&proportion(left)));

@@ -1,5 +1,5 @@
-//! The costs of call paths and functions on both sides: in all, over time, and in single processes. All trees are put on common paths,
-//! so names are matched once for all rows.
+//! The costs of call paths and functions on both sides of a comparison: in total, per time slice and per process. All
+//! trees are mapped onto one shared set of paths, so names are matched only once.
 
 mod function_trie;
 
@@ -9,7 +9,7 @@ use flamelake_model::top_k::{CommonPaths, TreeSet};
 use flamelake_model::tree::{ROOT, Tree};
 
 use self::function_trie::{FunctionNumbers, FunctionTrie};
-use crate::judge::call_paths::{CallPaths, Column, NodePlace, contains};
+use crate::judge::call_paths::{CallPaths, CostColumn, NodePlace, contains};
 use crate::judge::names::stable_name;
 use crate::judge::own_code::OwnCode;
 use crate::judge::replaced::Replacements;
@@ -19,16 +19,17 @@ use crate::judge::runtime_work::COLLECTOR;
 pub const SLICES_MAX: usize = 32;
 /// Only this many of the costliest functions are tested.
 const TESTED_MAX: usize = 1_000;
-/// The memory of one function with its names.
+/// The estimated memory use of one function, including its names.
 const FUNCTION_BYTES: usize = 512;
-/// The memory of one common path in the indexes.
+/// The estimated memory use of one shared path in the indexes.
 const PATH_BYTES: usize = 56;
-/// Shares are added up as whole numbers. This one stands for a whole side.
+/// Shares are added up as fixed-point integers, in which this value represents a share of 1.
 const WHOLE: f64 = (1_u64 << 60) as f64;
 pub(super) const OWN: usize = 0;
 pub(super) const TOTAL: usize = 1;
 
-/// Which profiles a tree has. Side 0 is the baseline.
+/// Identifies the subset of profiles that a row of the table contains. Side 0 is the baseline, and side 1 the
+/// candidate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Row {
     /// The next slice of the time before the baseline.
@@ -42,11 +43,12 @@ pub enum Row {
 /// The own or the total cost of a function.
 #[derive(Debug, Default)]
 pub(super) struct FunctionCost {
-    /// Its exact part of each side.
+    /// The function's exact share of each side's total.
     pub(super) shares: [f64; 2],
-    /// Its samples on each side, without the profiler's overhead. Those of replaced functions count as their caller's own.
+    /// The function's samples on each side, without the profiler's overhead. The samples of a replaced function count
+    /// as its caller's own.
     pub(super) samples: [f64; 2],
-    /// Its samples in each row, if it is tested.
+    /// The function's samples in each row of the table, or `None` if the function is not tested.
     pub(super) rows: Option<Vec<f64>>,
 }
 
@@ -54,12 +56,14 @@ pub(super) struct FunctionCost {
 #[derive(Debug)]
 pub struct Table {
     pub(super) call_paths: CallPaths,
-    pub(super) columns: [Column; 2],
+    pub(super) columns: [CostColumn; 2],
     /// The samples of each side, with the profiler's overhead.
     pub(super) totals: [f64; 2],
-    /// Each with the milliseconds for which its processes ran. None is empty.
-    pub(super) rows: Vec<(Row, Column, i64)>,
-    /// The last one stands for all functions of the garbage collector.
+    /// The rows, each with its samples and the total running time of its processes in milliseconds. Rows without
+    /// samples are not stored.
+    pub(super) rows: Vec<(Row, CostColumn, i64)>,
+    /// The name, own cost and total cost of each function. The last entry combines all functions of the garbage
+    /// collector.
     pub(super) functions: Vec<(String, [FunctionCost; 2])>,
     numbers: FunctionNumbers,
     replacements: Replacements,
@@ -67,7 +71,8 @@ pub struct Table {
     /// Where each common path is in `call_paths`.
     places: Vec<NodePlace>,
     trie: FunctionTrie,
-    /// Only the calls of the functions whose total is tested. It is built for the first row, and when a row has new paths.
+    /// A trie with only the calls of the functions whose total cost is tested. It is built for the first row, and
+    /// rebuilt when a row adds new paths.
     tested: Option<FunctionTrie>,
     /// The common paths of each side, with their own shares.
     path_shares: [Vec<(u32, i64)>; 2],
@@ -79,8 +84,8 @@ pub(super) fn position(by: FunctionValue) -> usize {
 }
 
 impl Table {
-    /// Begins with the whole sides, whose trees each have a weight. `usual_sample` is the stored value that one sample has with most
-    /// profilers.
+    /// Creates a table without rows from the trees of both sides, each tree with its weight. `usual_sample` is the
+    /// stored value of one sample with most profilers.
     pub fn new(sides: &[Vec<(TreeSet, f64)>; 2], usual_sample: f64) -> Self {
         let mut paths = CommonPaths::default();
         let mut sums = [vec![0_i64], vec![0]];
@@ -106,13 +111,14 @@ impl Table {
         let (names, numbers) = number_functions(list_names(paths.paths(), &sums));
         let functions: Vec<_> =
             names.into_iter().chain([COLLECTOR.to_owned()]).map(|name| (name, Default::default())).collect();
-        let call_paths = CallPaths::of_values(usual_sample, paths.paths(), [&sums[0], &sums[1]]);
+        let call_paths = CallPaths::from_values(usual_sample, paths.paths(), [&sums[0], &sums[1]]);
         let places = call_paths.locate(paths.paths());
         let totals = sums.map(|sums| sums.into_iter().map(|sum| sum.max(0) as f64).sum::<f64>() / call_paths.sample);
         let list = |side: usize, whole: f64| shares[side].iter().map(move |(path, share)| (*path, share * whole));
         let columns = [0, 1].map(|side| call_paths.add_up(&places, list(side, totals[side]), 1.0));
         let replacements = Replacements::find(&call_paths, columns.each_ref());
-        // Shares are exact, whereas the samples of replaced functions go to their callers.
+        // Shares are computed without replacements, so that they stay exact. Only the sample counts of replaced
+        // functions move to their callers.
         let none = Replacements::default();
         let all = vec![true; functions.len()];
         let to_trie = |replacements| FunctionTrie::new(paths.paths(), &places, &numbers, replacements, &all);
@@ -140,7 +146,7 @@ impl Table {
             let has_overhead = values.iter().any(|(path, _)| table.places[*path as usize].is_none());
             let exact = exact.as_ref().or(has_overhead.then_some(&table.trie));
             let mut shares = exact.map_or_else(|| judged.clone(), |trie| trie.add_up(&values));
-            // The collector is not in the trie, and its samples give its share.
+            // The combined entry for the garbage collector is not in the trie, so take its share from its samples.
             shares[judged.len() - 1] = judged[judged.len() - 1];
             for ((_, costs), (shares, judged)) in table.functions.iter_mut().zip(shares.iter().zip(&judged)) {
                 for by in [OWN, TOTAL] {
@@ -158,13 +164,14 @@ impl Table {
         table
     }
 
-    /// Says which functions of the candidate are own code. Otherwise their names decide.
+    /// Sets the functions of the candidate that are the program's own code. Without this call, own code is guessed from
+    /// function names.
     pub fn set_own_code(&mut self, own_code: OwnCode) {
         self.own_code = own_code;
     }
 
-    /// Returns the own and the total value of each function, from the values of common paths. Only those count that are in a wanted
-    /// node of the call paths, so the profiler's overhead never does.
+    /// Returns the own and the total value of each function, given the values of the shared paths. A path counts only
+    /// if `is_wanted` accepts its node in the call paths, so the profiler's overhead never counts.
     fn add_up(&self, trie: &FunctionTrie, values: &[(u32, i64)], is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
         let node_of = |(path, _): &(u32, i64)| self.places[*path as usize].map(|(node, _)| node as usize);
         let wanted =
@@ -177,19 +184,21 @@ impl Table {
         sums
     }
 
-    /// Returns the own and the total samples that each function has in some nodes of one side.
+    /// Returns the own and the total samples of each function on one side, counting only the nodes that `is_wanted`
+    /// accepts.
     pub(super) fn count_samples_in(&self, side: usize, is_wanted: impl Fn(usize) -> bool) -> Vec<[f64; 2]> {
         let sums = self.add_up(&self.trie, &self.path_shares[side], is_wanted);
         sums.into_iter().map(|sums| sums.map(|sum| sum / WHOLE * self.totals[side])).collect()
     }
 
-    /// Adds some of the profiles again, whose processes ran for `process_ms` in all.
+    /// Adds a row with a subset of the profiles. `process_ms` is the total running time of their processes.
     pub fn add(&mut self, row: Row, parts: &[TreeSet], process_ms: i64) {
         let values = Vec::from_iter(parts.iter().flat_map(|trees| self.paths.number_values(trees)));
         let paths = self.paths.paths();
         let sample = self.call_paths.sample;
         if self.places.len() <= paths.len() {
-            (self.places, self.tested) = (self.call_paths.locate(paths), None);
+            self.places = self.call_paths.locate(paths);
+            self.tested = None;
         }
         let tested = self.tested.take().unwrap_or_else(|| {
             let wanted = Vec::from_iter(self.functions.iter().map(|(_, costs)| costs[TOTAL].rows.is_some()));
@@ -212,7 +221,8 @@ impl Table {
         paths + self.functions.len() * FUNCTION_BYTES + 4 * SLICES_MAX * row * size_of::<f64>()
     }
 
-    /// Lists the functions that have any cost, by their larger share. Ties are ordered by name.
+    /// Lists the functions that have any cost, in descending order of the larger of their two shares. Ties are ordered
+    /// by name.
     pub(super) fn rank(&self, by: usize) -> Vec<usize> {
         let size = |at: usize| {
             let FunctionCost { shares, samples, .. } = &self.functions[at].1[by];
@@ -224,10 +234,10 @@ impl Table {
         ranked
     }
 
-    /// How often the average stack passes a call that has clearly less cost than its caller. The calls between two such are tested
-    /// on nearly the same samples.
+    /// Returns how often the average stack passes a call that costs clearly less than its caller. The calls between two
+    /// such branchings have nearly the same samples, so their tests are not independent.
     pub(super) fn count_branchings(&self) -> f64 {
-        let cost = |node: usize| self.columns.iter().map(|it| it.of(&self.call_paths.below(node))).sum::<f64>();
+        let cost = |node: usize| self.columns.iter().map(|it| it.cost_of(&self.call_paths.subtree(node))).sum::<f64>();
         let branches =
             (1..self.call_paths.count_nodes()).filter(|node| cost(*node) < 0.8 * cost(self.call_paths.parent(*node)));
         1.0 + branches.map(cost).sum::<f64>() / cost(0).max(f64::MIN_POSITIVE)
@@ -237,12 +247,13 @@ impl Table {
         (0..self.rows.len()).filter(move |at| self.rows[*at].0 == row)
     }
 
-    pub(super) fn columns_of(&self, row: Row) -> impl Iterator<Item = (&Column, i64)> {
+    pub(super) fn columns_of(&self, row: Row) -> impl Iterator<Item = (&CostColumn, i64)> {
         self.positions_of(row).map(|at| (&self.rows[at].1, self.rows[at].2))
     }
 }
 
-/// Lists the names on the paths to the nodes that have a value. Each has a bit for each side on which that is so.
+/// Lists the names on the paths to all nodes that have a value. Each name comes with a bit mask of the sides on which
+/// it occurs.
 fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a str, u8)> {
     let mut of_nodes =
         Vec::from_iter(before.iter().zip(after).map(|it| u8::from(*it.0 != 0) | u8::from(*it.1 != 0) << 1));
@@ -254,11 +265,13 @@ fn list_names<'a>(paths: &'a Tree, [before, after]: &[Vec<i64>; 2]) -> Vec<(&'a 
     paths.names().zip(of_names).filter(|(_, sides)| *sides != 0).collect()
 }
 
-/// Names that differ only in a line or an address are one function. It keeps its stored name unless one side has several.
+/// Assigns a number to each function. Names that differ only in a line number or an address are one function, which
+/// keeps its stored name unless one side has several names for it.
 fn number_functions(names: Vec<(&str, u8)>) -> (Vec<String>, FunctionNumbers) {
     let mut all = Vec::from_iter(names.into_iter().map(|(name, sides)| (stable_name(name), sides, name)));
     all.sort_unstable();
-    // Namesakes stay apart if each states its file. Otherwise, the file is known in some profiles only.
+    // Functions with the same name stay separate only if all of them state their file. Otherwise they may be one
+    // function whose file is missing in some profiles.
     for same in all.chunk_by_mut(|left, right| left.0 == right.0) {
         let files = Vec::from_iter(
             same.iter().map(|it| FrameName::parse(it.2).file.rsplit(['/', '\\']).next().unwrap_or_default()),

@@ -9,7 +9,7 @@ mod verdicts;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
-use self::fleet::{Fleet, compare_fleets, normal, poisson};
+use self::fleet::{SimulatedFleet, compare_fleets, normal, poisson};
 use super::*;
 
 const FUNCTIONS: usize = 50;
@@ -17,7 +17,7 @@ const PROFILES: usize = 200;
 
 /// A synthetic service in which the cost of function `n` is proportional to `1 / (n + 2)`.
 #[derive(Clone, Copy, Debug)]
-struct Service {
+struct SyntheticService {
     profiles: usize,
     /// Relative standard deviation of a function's cost between profiles.
     noise: f64,
@@ -25,13 +25,13 @@ struct Service {
     presence: f64,
     /// Multiplies the cost of function 3.
     factor: f64,
-    measured: Measurement,
+    measured: CostSampling,
 }
 
 /// How a profile measures the cost of a function.
 #[derive(Clone, Copy, Debug)]
-enum Measurement {
-    /// The cost itself, with the service's noise.
+enum CostSampling {
+    /// The profile records the true cost, multiplied by the service's noise.
     Exactly,
     /// A log-normal cost that is mostly small and sometimes large. Its logarithm has a standard deviation of one.
     Bursting,
@@ -39,22 +39,22 @@ enum Measurement {
     Samples(f64),
 }
 
-const STEADY: Service =
-    Service { profiles: PROFILES, noise: 0.03, presence: 1.0, factor: 1.0, measured: Measurement::Exactly };
+const STEADY: SyntheticService =
+    SyntheticService { profiles: PROFILES, noise: 0.03, presence: 1.0, factor: 1.0, measured: CostSampling::Exactly };
 
-impl Service {
+impl SyntheticService {
     /// The sum of the costs of all functions.
     const COST: f64 = 3.5188;
 
     fn value(self, random: &mut StdRng, load: f64, cost: f64) -> i64 {
         match self.measured {
-            Measurement::Exactly => ((load * cost * (1.0 + self.noise * normal(random))) as i64).max(1),
-            Measurement::Bursting => ((load * cost * normal(random).exp()) as i64).max(1),
-            Measurement::Samples(samples) => poisson(random, samples * cost / Self::COST),
+            CostSampling::Exactly => ((load * cost * (1.0 + self.noise * normal(random))) as i64).max(1),
+            CostSampling::Bursting => ((load * cost * normal(random).exp()) as i64).max(1),
+            CostSampling::Samples(samples) => poisson(random, samples * cost / Self::COST),
         }
     }
 
-    fn run(self, random: &mut StdRng) -> Fleet {
+    fn run(self, random: &mut StdRng) -> SimulatedFleet {
         let names = Vec::from_iter((0..FUNCTIONS).map(|number| format!("f{number:02}")));
         let mut load = 0.0;
         let cost = |_, _, number: usize| {
@@ -66,8 +66,9 @@ impl Service {
             let is_present = random.random::<f64>() < self.presence;
             if is_present { self.value(random, load, factor / (number as f64 + 2.0)) as f64 } else { 0.0 }
         };
-        let fleet = Fleet::flat(1, &names.iter().map(String::as_str).collect::<Vec<_>>(), [1, self.profiles], cost);
-        Fleet { measure: Measure::Sum, seconds: 1e-9, ..fleet }
+        let fleet =
+            SimulatedFleet::flat(1, &names.iter().map(String::as_str).collect::<Vec<_>>(), [1, self.profiles], cost);
+        SimulatedFleet { measure: Measure::Sum, seconds: 1e-9, ..fleet }
     }
 }
 
@@ -80,12 +81,17 @@ const OPTIONS: CompareOptions = CompareOptions {
     all_functions: false,
 };
 
-fn compare(before: &Fleet, after: &Fleet, options: &CompareOptions) -> Comparison {
+fn compare(before: &SimulatedFleet, after: &SimulatedFleet, options: &CompareOptions) -> Comparison {
     compare_fleets([before, after], options)
 }
 
 /// Returns the fraction of `rounds` comparisons for which `is_reported` is true.
-fn rate(rounds: u64, before: Service, after: Service, is_reported: impl Fn(&Comparison) -> bool) -> f64 {
+fn rate(
+    rounds: u64,
+    before: SyntheticService,
+    after: SyntheticService,
+    is_reported: impl Fn(&Comparison) -> bool,
+) -> f64 {
     let reported = (0..rounds).filter(|seed| {
         let mut random = StdRng::seed_from_u64(*seed);
         is_reported(&compare(&before.run(&mut random), &after.run(&mut random), &OPTIONS))
@@ -96,8 +102,8 @@ fn rate(rounds: u64, before: Service, after: Service, is_reported: impl Fn(&Comp
 #[test]
 fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
     for (noise, power_min) in [(0.02, 1.0), (0.03, 0.98), (0.05, 0.65)] {
-        let before = Service { noise, ..STEADY };
-        let power = rate(200, before, Service { factor: 1.02, ..before }, |comparison| {
+        let before = SyntheticService { noise, ..STEADY };
+        let power = rate(200, before, SyntheticService { factor: 1.02, ..before }, |comparison| {
             comparison.changed.iter().any(|change| change.function == "f03" && change.change > 0.0)
         });
         println!("power to find 2 % more at {:.0} % noise: {:.1} %", noise * 100.0, power * 100.0);
@@ -106,7 +112,7 @@ fn a_change_of_two_percent_is_found_in_two_hundred_profiles() {
 }
 
 /// Checks that at most 5 % of the comparisons of an unchanged service report any function.
-fn false_alarms(kind: &str, before: Service, after: Service) {
+fn false_alarms(kind: &str, before: SyntheticService, after: SyntheticService) {
     let alarms =
         rate(flamelake_testkit::rounds(200, 1_000), before, after, |comparison| !comparison.changed.is_empty());
     println!("false alarms, {kind}: {:.1} %", alarms * 100.0);
@@ -115,33 +121,36 @@ fn false_alarms(kind: &str, before: Service, after: Service) {
 
 #[test]
 fn many_comparisons_of_the_same_raise_five_percent_of_false_alarms() {
-    let twelve = Service { profiles: 12, ..STEADY };
+    let twelve = SyntheticService { profiles: 12, ..STEADY };
     for (kind, service) in [
         ("steady", STEADY),
-        ("noisy", Service { noise: 0.3, ..STEADY }),
+        ("noisy", SyntheticService { noise: 0.3, ..STEADY }),
         ("few profiles", twelve),
-        ("five profiles", Service { profiles: PROFILES_MIN, ..STEADY }),
-        ("functions in every third profile", Service { presence: 0.33, ..STEADY }),
-        ("functions in one of fifty profiles", Service { presence: 0.02, ..STEADY }),
-        ("bursts", Service { measured: Measurement::Bursting, ..STEADY }),
-        ("a hundred samples a profile", Service { measured: Measurement::Samples(100.0), ..STEADY }),
-        ("few profiles of three hundred samples", Service { measured: Measurement::Samples(300.0), ..twelve }),
+        ("five profiles", SyntheticService { profiles: PROFILES_MIN, ..STEADY }),
+        ("functions in every third profile", SyntheticService { presence: 0.33, ..STEADY }),
+        ("functions in one of fifty profiles", SyntheticService { presence: 0.02, ..STEADY }),
+        ("bursts", SyntheticService { measured: CostSampling::Bursting, ..STEADY }),
+        ("a hundred samples a profile", SyntheticService { measured: CostSampling::Samples(100.0), ..STEADY }),
+        (
+            "few profiles of three hundred samples",
+            SyntheticService { measured: CostSampling::Samples(300.0), ..twelve },
+        ),
     ] {
         false_alarms(kind, service, service);
     }
 }
 
-/// In these cases, Welch's test alone raises a false alarm in up to 100 % of the comparisons.
+/// In these cases, an uncorrected Welch's test would raise a false alarm in up to 100 % of the comparisons.
 #[test]
 fn sides_of_different_length_and_noise_are_compared_fairly() {
-    let of = |profiles, service: Service| Service { profiles, ..service };
-    let noisy = Service { noise: 0.2, ..STEADY };
+    let of = |profiles, service: SyntheticService| SyntheticService { profiles, ..service };
+    let noisy = SyntheticService { noise: 0.2, ..STEADY };
     false_alarms("20 noisy against 400 steady profiles", of(20, noisy), of(400, STEADY));
     false_alarms("20 steady against 400 noisy profiles", of(20, STEADY), of(400, noisy));
-    let third = Service { presence: 0.33, ..STEADY };
-    let rare = Service { presence: 0.05, ..STEADY };
-    let bursts = Service { measured: Measurement::Bursting, ..STEADY };
-    let samples = Service { measured: Measurement::Samples(30.0), ..STEADY };
+    let third = SyntheticService { presence: 0.33, ..STEADY };
+    let rare = SyntheticService { presence: 0.05, ..STEADY };
+    let bursts = SyntheticService { measured: CostSampling::Bursting, ..STEADY };
+    let samples = SyntheticService { measured: CostSampling::Samples(30.0), ..STEADY };
     for (kind, service, few, many) in [
         ("profiles", STEADY, 5, 400),
         ("profiles with a third of the functions", third, 20, 400),
@@ -154,17 +163,17 @@ fn sides_of_different_length_and_noise_are_compared_fairly() {
     }
 }
 
-/// The caution about short sides must not hide real changes.
+/// The correction for sides with few profiles must not hide real changes.
 #[test]
 fn changes_are_found_where_welch_is_in_doubt() {
-    let samples = Service { measured: Measurement::Samples(30.0), ..STEADY };
-    let before = Service { profiles: 400, ..samples };
-    let after = Service { profiles: 20, factor: 5.0, ..samples };
+    let samples = SyntheticService { measured: CostSampling::Samples(30.0), ..STEADY };
+    let before = SyntheticService { profiles: 400, ..samples };
+    let after = SyntheticService { profiles: 20, factor: 5.0, ..samples };
     let found = |comparison: &Comparison| comparison.changed.iter().any(|change| change.function == "f03");
     let power = rate(100, before, after, found);
     println!("power to find five times as much in 20 of 420 profiles of thirty samples: {:.0} %", power * 100.0);
     assert!(power >= 0.9, "{power}");
-    let new = rate(100, Service { factor: 0.0, ..before }, Service { factor: 1.0, ..after }, found);
+    let new = rate(100, SyntheticService { factor: 0.0, ..before }, SyntheticService { factor: 1.0, ..after }, found);
     println!("power to find what is new in 20 of 420 profiles of thirty samples: {:.0} %", new * 100.0);
     assert!(new >= 0.9, "{new}");
 }
@@ -173,7 +182,7 @@ fn changes_are_found_where_welch_is_in_doubt() {
 fn a_change_is_told_with_its_size() {
     let mut random = StdRng::seed_from_u64(7);
     let before = STEADY.run(&mut random);
-    let after = Service { factor: 1.5, ..STEADY }.run(&mut random);
+    let after = SyntheticService { factor: 1.5, ..STEADY }.run(&mut random);
     let found = compare(&before, &after, &OPTIONS);
     let first = &found.changed[0];
     assert_eq!((first.function.as_str(), found.tested, found.unjudged_count), ("f03", FUNCTIONS, 0));
@@ -204,7 +213,7 @@ fn a_change_is_told_with_its_size() {
 #[test]
 fn what_has_too_few_profiles_is_not_judged() {
     let mut random = StdRng::seed_from_u64(7);
-    let few = Service { profiles: 4, ..STEADY }.run(&mut random);
+    let few = SyntheticService { profiles: 4, ..STEADY }.run(&mut random);
     let found = compare(&few, &STEADY.run(&mut random), &OPTIONS);
     assert_eq!((found.tested, found.changed_count, found.unjudged_count), (0, 0, FUNCTIONS));
     assert_eq!(found.unjudged[0].reason, "the baseline has 4 profiles, 5 are the fewest");

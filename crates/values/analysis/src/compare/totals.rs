@@ -1,13 +1,13 @@
-//! Chooses the two numbers that stand for the totals of the sides: of all processes together, per process or per profile.
+//! Computes the total of each side of a comparison, either for all processes together, per process or per profile.
 
 use super::observations::{ComparisonSetup, Observations};
 use super::result::{Comparison, Side};
 use crate::amount::format_reading;
 use crate::reading::{Measure, Note, Reading};
 
-/// Numbers of processes that differ by less than this fraction are equal.
+/// Process counts that differ by less than this fraction are treated as equal.
 const PROCESSES_TOLERANCE: f64 = 0.01;
-/// Under the same load, a note says so if the sides differ in length by more than this fraction.
+/// Under the same load, the result gets a note if the durations of the sides differ by more than this fraction.
 const LENGTH_TOLERANCE: f64 = 0.1;
 
 /// Returns a comparison that has only its sides, their unit and the change of the total.
@@ -17,7 +17,8 @@ pub(super) fn compare_totals(sides: [&Observations; 2], setup: &ComparisonSetup,
     let has = |measure| present.iter().any(|reading| reading.measure == measure);
     let is_state = has(Measure::Average);
     let has_both = present.len() == 2;
-    // If each profile is a whole run, a slower run is longer, and its rate is the same.
+    // If each profile is a whole run, a slower run takes longer at the same rate. So sums are compared instead of
+    // rates.
     let are_runs = same_load && sides.iter().all(|side| side.has_runs());
     let per_profile = !is_state && (has(Measure::Sum) || are_runs);
     let [before, after] = readings.each_ref().map(|reading| reading.processes);

@@ -6,27 +6,29 @@
 use std::ops::Range;
 
 use super::table::{OWN, Row, TOTAL, Table};
-use crate::judge::call_paths::{Column, complement, contains, intersect, join_ranges};
-use crate::judge::controls::{Controls, TOLERANCE};
-use crate::judge::growth::Growth;
+use crate::judge::call_paths::{CostColumn, complement, contains, intersect, join_ranges};
+use crate::judge::controls::{Controls, RATIO_TOLERANCE};
+use crate::judge::growth::CostGrowth;
 use crate::judge::kinds::WorkKind;
-use crate::judge::noise::{ENOUGH, Rows, TRIM, Variance};
+use crate::judge::noise::{ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, Variance, WeightedLevels};
 
 /// The work is estimated only if the call paths that both sides have make up this fraction of the baseline's cost.
 const COMMON_MIN: f64 = 0.25;
-/// A kind that was learnt from the history needs this many controls, so that one changed function cannot pass for its work.
+/// Minimum number of controls for a kind of work that was learnt from the history. With fewer, one changed function
+/// could be mistaken for a change of the work.
 const KIND_CONTROLS_MIN: usize = 3;
 
-/// What a function costs for the same work.
+/// The cost of a function on both sides, corrected for the change of work.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Estimate {
-    /// Its position in the table.
+    /// The index of the function in the table.
     pub(super) function: usize,
-    /// Its cost in the baseline, as a fraction of the baseline's total.
+    /// The function's cost in the baseline, as a fraction of the baseline's total.
     pub(super) before: f64,
-    /// Its cost in the candidate at the baseline's work, in the same unit.
+    /// The function's cost in the candidate, scaled to the baseline's amount of work, as a fraction of the baseline's
+    /// total.
     pub(super) after: f64,
-    /// The factor by which its work grew.
+    /// The factor by which the function's work grew.
     pub(super) growth: f64,
 }
 
@@ -46,46 +48,47 @@ pub(super) struct KindGrowth {
     pub(super) growth: f64,
     /// The relative variance of `growth` that sampling causes.
     pub(super) sampling: f64,
-    /// The relative variance of `growth` beyond that.
+    /// The relative variance of `growth` from causes other than sampling.
     pub(super) variance: f64,
     /// The work in each row of the table.
     pub(super) rows: Vec<f64>,
-    /// The number of bundles of controls that show it.
+    /// The number of bundles of controls from which `growth` was estimated.
     pub(super) controls: usize,
 }
 
-/// Where the growth of all work comes from.
+/// How the change of the overall work was determined.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WorkSource {
-    /// It is estimated from controls. Under the same load, they show the speed of the machine.
+    /// The change is estimated from controls (call paths that are presumed unchanged). Under the same load, they
+    /// measure the speed of the machine.
     Controls,
     /// The user has said that the load is the same.
     SameLoad,
-    /// Nothing supports an estimate, so costs are compared as they were measured.
+    /// The profiles do not support an estimate, so costs are compared as they were measured.
     Unknown,
 }
 
-/// What is known before the work is estimated.
+/// The inputs for estimating the change of work.
 pub(super) struct WorkEvidence<'a> {
-    /// The kinds that get an estimate of their own.
+    /// The kinds of work that get a separate estimate.
     pub(super) kinds: &'a [WorkKind],
     /// The paths of the largest regression, which must not serve as controls. `None` if none was searched for.
     pub(super) regression: Option<&'a [Range<usize>]>,
-    /// The ratio of the samples if nothing had changed.
+    /// The ratio of the candidate's samples to the baseline's if neither the load nor the code had changed.
     pub(super) unchanged: f64,
     /// Set if the user has said that the load is the same. It is the logarithm of the largest factor by which the speed of the machine can
     /// differ.
     pub(super) machine_reach: Option<f64>,
 }
 
-/// The work of both sides.
+/// The estimated change of work between the two sides, overall and for each kind of work.
 pub(super) struct Work<'a> {
     pub(super) table: &'a Table,
     pub(super) source: WorkSource,
     pub(super) unchanged: f64,
     /// The growth of each kind of work. The first entry is for all work together, and also applies to kinds without controls.
     pub(super) kinds: Vec<KindGrowth>,
-    /// Whether the first slice of each side is left out of tested functions, because its processes are new.
+    /// Whether tested functions ignore the first slice of each side, in which the processes are still warming up.
     pub(super) skips_warm_up: bool,
     /// For each node of the call paths, its position in `kinds`.
     kind_of_node: Vec<usize>,
@@ -95,7 +98,7 @@ pub(super) struct Work<'a> {
     pub(super) controls: Vec<usize>,
 }
 
-/// Reads the growth of work from the paths outside of the regression.
+/// Estimates the growth of work from the call paths that are not part of the regression.
 struct ControlReader<'a> {
     table: &'a Table,
     evidence: &'a WorkEvidence<'a>,
@@ -103,15 +106,15 @@ struct ControlReader<'a> {
 }
 
 impl ControlReader<'_> {
-    /// Returns `None` if the paths have fewer than `least` bundles of controls.
+    /// Estimates the growth of the work in `paths`. Returns `None` if they have fewer than `least` bundles of controls.
     fn measure(&self, paths: &[Range<usize>], least: usize) -> Option<KindGrowth> {
         let [before, after] = &self.table.columns;
-        let mut controls = Controls::of(&intersect(paths, &self.outside_regression), [before, after]);
+        let mut controls = Controls::from_paths(&intersect(paths, &self.outside_regression), [before, after]);
         if controls.count() < least {
             return None;
         }
         let rows = self.table.rows.iter().map(|(_, column, _)| controls.mean_growth(column)).collect();
-        controls.settle(after, self.evidence.unchanged);
+        controls.keep_agreeing(after, self.evidence.unchanged);
         let (growth, variance) = controls.estimate(after);
         let sampling = (1.0 + 1.0 / growth) / controls.cost();
         Some(KindGrowth {
@@ -123,54 +126,56 @@ impl ControlReader<'_> {
         })
     }
 
-    /// Estimates the growth of all work together. Returns `None` if nothing supports an estimate.
+    /// Estimates the growth of all work together. Returns `None` if there are too few reliable controls.
     fn measure_all(&self) -> Option<KindGrowth> {
         let [before, after] = &self.table.columns;
-        let common_cost = Controls::of(&self.outside_regression, [before, after]).cost();
-        if common_cost < COMMON_MIN * before.of_all(&self.outside_regression) {
+        let common_cost = Controls::from_paths(&self.outside_regression, [before, after]).cost();
+        if common_cost < COMMON_MIN * before.cost_of_paths(&self.outside_regression) {
             return None;
         }
         let foreground = complement(&self.table.call_paths.list_background(), before.count_nodes());
-        let is_mostly_foreground = before.of_all(&foreground) * 2.0 > before.total();
+        let is_mostly_foreground = before.cost_of_paths(&foreground) * 2.0 > before.total();
         let mut all = self.measure(if is_mostly_foreground { &foreground } else { &self.outside_regression }, 1)?;
         let distance_from_unchanged = (all.growth / self.evidence.unchanged).ln().abs();
         let is_supported = match self.evidence.machine_reach {
-            Some(reach) => all.controls >= ENOUGH && distance_from_unchanged < reach,
+            Some(reach) => all.controls >= ROBUST_COUNT_MIN && distance_from_unchanged < reach,
             // A single control cannot show a change of the work, because its own code may have changed. But it can confirm that the load is
             // unchanged.
-            None => all.controls > 1 || distance_from_unchanged < TOLERANCE,
+            None => all.controls > 1 || distance_from_unchanged < RATIO_TOLERANCE,
         };
-        if self.evidence.regression.is_none() && all.controls >= ENOUGH {
+        if self.evidence.regression.is_none() && all.controls >= ROBUST_COUNT_MIN {
             self.measure_by_functions(&mut all);
         }
         is_supported.then_some(all)
     }
 
-    /// Without a search for a regression, a callee that grew in all stacks would pass for work. So the own costs of functions are the
-    /// controls, in place of call paths.
+    /// Re-estimates the growth with the own costs of functions as controls, instead of call paths. This is needed if no
+    /// regression was searched for, because a callee that grew in all stacks would be mistaken for more work.
     fn measure_by_functions(&self, all: &mut KindGrowth) {
         let functions = &self.table.functions;
-        let own_costs = |side: usize| Column::of_nodes(functions.iter().map(|(_, costs)| costs[OWN].samples[side]));
+        let own_costs =
+            |side: usize| CostColumn::from_node_costs(functions.iter().map(|(_, costs)| costs[OWN].samples[side]));
         let [before, after] = [0, 1].map(own_costs);
-        let controls = Controls::of(&[0..functions.len()], [&before, &after]);
-        if controls.count() >= ENOUGH {
+        let controls = Controls::from_paths(&[0..functions.len()], [&before, &after]);
+        if controls.count() >= ROBUST_COUNT_MIN {
             (all.growth, all.variance) = controls.estimate(&after);
         }
     }
 
-    /// The growth that leaves all costs as they were measured.
+    /// Returns a growth that assumes unchanged work, so that all costs stay as they were measured.
     fn assume_unchanged(&self, source: WorkSource) -> KindGrowth {
         let table = self.table;
         let rows = table.rows.iter().map(|(_, column, _)| column.total()).collect();
-        // The tests compare shares of each row, so the noise of the total must be added. Under the same load, the tests do that.
+        // The tests compare shares within each row, so the noise of the total must be added here. Under the same load,
+        // the tests add it themselves.
         let relative_totals = |side: usize| {
-            let level = |(column, process_ms): (&Column, i64)| column.total() / process_ms.max(1) as f64;
+            let level = |(column, process_ms): (&CostColumn, i64)| column.total() / process_ms.max(1) as f64;
             let levels = Vec::from_iter(table.columns_of(Row::Slice(side)).map(level));
             let mean = levels.iter().sum::<f64>() / levels.len() as f64;
-            Rows::of_levels(levels.iter().map(|level| level / mean))
+            WeightedLevels::from_levels(levels.iter().map(|level| level / mean))
         };
         let variance = match source {
-            WorkSource::Unknown => Variance::of_slices(&[0, 1].map(relative_totals)).value,
+            WorkSource::Unknown => Variance::from_slices(&[0, 1].map(relative_totals)).value,
             _ => 0.0,
         };
         KindGrowth { growth: self.evidence.unchanged, sampling: 0.0, variance, rows, controls: 0 }
@@ -186,10 +191,11 @@ impl ControlReader<'_> {
             let growth_of_whole = whole.growth;
             measured.push((&kind.paths[..], whole));
             // Two kinds of request can move together for a while by chance. If they diverge between the sides, each gets its own estimate.
-            for piece in kind.paths.chunks(1).filter(|piece| piece[0].len() >= ENOUGH) {
-                let Some(own) = self.measure(piece, ENOUGH) else { continue };
-                let variance = own.variance + 2.0 / self.table.columns[0].of_all(piece);
-                if (own.growth / growth_of_whole).ln().powi(2) > TRIM * TRIM * variance {
+            for piece in kind.paths.chunks(1).filter(|piece| piece[0].len() >= ROBUST_COUNT_MIN) {
+                let Some(own) = self.measure(piece, ROBUST_COUNT_MIN) else { continue };
+                let variance = own.variance + 2.0 / self.table.columns[0].cost_of_paths(piece);
+                if (own.growth / growth_of_whole).ln().powi(2) > TRIM_STANDARD_ERRORS * TRIM_STANDARD_ERRORS * variance
+                {
                     measured.push((piece, own));
                 }
             }
@@ -229,7 +235,7 @@ impl<'a> Work<'a> {
             }
         }
 
-        // A regression often calls functions that others use too, such as the allocator. These are not unchanged either.
+        // A regression often calls shared functions, such as the allocator. Those grow too, so they cannot be controls.
         let disturbed = join_ranges([regression, &table.call_paths.list_background()].concat());
         let in_disturbed = [0, 1].map(|side| table.count_samples_in(side, |node| contains(&disturbed, node)));
         let is_control = |function: &usize| {
@@ -266,21 +272,29 @@ impl<'a> Work<'a> {
         self.table.functions[estimate.function].0.clone()
     }
 
-    /// The samples of some paths in the candidate, and those that their work explains.
-    pub(super) fn measure(&self, paths: &[Range<usize>]) -> Growth {
+    /// Returns the samples of `paths` in the candidate, and the number of samples that the change of work alone would
+    /// explain.
+    pub(super) fn measure(&self, paths: &[Range<usize>]) -> CostGrowth {
         let expect = |node: usize| self.table.columns[0].own(node) * self.kinds[self.kind_of_node[node]].growth;
-        Growth {
-            actual: self.table.columns[1].of_all(paths),
+        CostGrowth {
+            actual: self.table.columns[1].cost_of_paths(paths),
             expected: paths.iter().flat_map(Range::clone).map(expect).sum(),
         }
     }
 
-    /// The cost per work of a tested function in the slices or processes of each side, without the first `skipped`.
-    pub(super) fn rows(&self, function: usize, by: usize, row: fn(usize) -> Row, skipped: usize) -> Option<[Rows; 2]> {
+    /// Returns the cost per unit of work of a tested function in each slice or process of both sides, leaving out the
+    /// first `skipped` rows.
+    pub(super) fn rows(
+        &self,
+        function: usize,
+        by: usize,
+        row: fn(usize) -> Row,
+        skipped: usize,
+    ) -> Option<[WeightedLevels; 2]> {
         let costs = self.table.functions[function].1[by].rows.as_ref()?;
         let kinds = self.split(function, by);
         let with_work = |at: usize| (costs[at], kinds.iter().map(|(kind, share)| share * kind.rows[at]).sum());
-        Some([0, 1].map(|side| Rows::new(self.table.positions_of(row(side)).skip(skipped).map(with_work))))
+        Some([0, 1].map(|side| WeightedLevels::new(self.table.positions_of(row(side)).skip(skipped).map(with_work))))
     }
 
     pub(super) fn estimate(&self, function: usize, by: usize) -> Estimate {
@@ -295,7 +309,7 @@ impl<'a> Work<'a> {
         Estimate { function, before: costs[0], after: costs[1] / growth, growth }
     }
 
-    /// The change of a function as it was measured, as a fraction of the baseline's total.
+    /// Returns the change of a function without the correction for work, as a fraction of the baseline's total.
     pub(super) fn undo_estimate(&self, estimate: Estimate) -> f64 {
         estimate.after * estimate.growth / self.unchanged - estimate.before
     }

@@ -10,8 +10,8 @@ use crate::money::Prices;
 impl Finding {
     /// Fills `cost_per_year` and `cost_text`.
     pub fn set_price(&mut self, prices: &Prices) {
-        let of_cores = prices.of_cores(self.cores).filter(|_| self.cores > 0.0);
-        let cost = of_cores.or_else(|| prices.of_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
+        let of_cores = prices.price_cores(self.cores).filter(|_| self.cores > 0.0);
+        let cost = of_cores.or_else(|| prices.price_memory(self.memory_bytes).filter(|_| self.memory_bytes > 0.0));
         self.cost_per_year = cost.as_ref().map(|cost| cost.per_year);
         self.cost_text = cost.map(|cost| format!("about {} a year", cost.text)).unwrap_or_default();
     }
@@ -80,7 +80,8 @@ fn describe_too_early(count: usize, noun: &str, ready_ms: Option<i64>) -> Option
 }
 
 impl Release {
-    /// Returns the verdict in GitHub's Markdown. `price_note` is the assumption behind its cost. Prices come from the operator, so they are not quoted.
+    /// Returns the verdict in GitHub's Markdown. `price_note` states the assumed prices. It comes from the operator's
+    /// configuration, so it is not escaped.
     pub fn to_markdown(&self, price_note: &str) -> String {
         let verdict = match self.verdict {
             Verdict::Pending => "waiting for profiles",

@@ -1,4 +1,4 @@
-//! Reads a table whose names are positions as the costs of lines.
+//! Computes the costs of source lines from a function table whose names encode a function, a file and a line.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -55,7 +55,8 @@ impl FunctionTable {
         let text =
             "The function begins at different lines in these profiles. If they are of several versions, select one.";
         let rows: Vec<LineRow> = self.by_function().remove(function).unwrap_or_default().into_iter().map(row).collect();
-        // Profilers of scripts that know no line, or none of a call, state where the function begins.
+        // If a profiler for a scripting language lacks the line of a sample or call, it records the function's first
+        // line instead.
         let at_start = rows
             .iter()
             .find(|row| row.start_line > 0 && row.place.line == row.start_line && is_script(&row.place.file));
@@ -67,7 +68,8 @@ impl FunctionTable {
         (rows, has_moved.then(|| Note::new("several_versions", text)).or(vague))
     }
 
-    /// Finds the line with the highest own cost in each function, or else that with the highest total. It keeps the `limit` costliest.
+    /// Returns the hottest line of each of the `limit` costliest functions. That is the line with the highest own cost,
+    /// with ties broken by the total.
     pub fn places(&self, limit: usize) -> BTreeMap<String, Place> {
         let mut places = Vec::new();
         for (function, lines) in self.by_function() {

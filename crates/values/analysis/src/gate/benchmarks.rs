@@ -19,11 +19,12 @@ const SEPARATORS: [char; 5] = ['-', '_', '.', ' ', '/'];
 pub(super) struct Benchmark {
     pub(super) name: String,
     pub(super) runs: [Vec<Run>; 2],
-    /// Whether it has cost of other benchmarks that differ between the builds.
+    /// Whether the runs include cost from benchmarks that only one of the builds has.
     pub(super) is_mixed: bool,
 }
 
-/// Removes text files that only look like folded stacks, such as the output of `time`. They have no calls, and most other files do.
+/// Removes text files that only look like folded stacks, such as the output of `time`. A file is removed if its stacks
+/// have no calls while those of most other files do.
 pub(super) fn drop_stray_files(builds: &mut [Vec<Run>; 2]) -> Vec<Skipped> {
     let has_calls = |run: &Run| run.whole.is_empty() || run.whole.iter_ids().any(|(parent, ..)| parent != ROOT);
     let all = || builds.iter().flatten();
@@ -50,7 +51,8 @@ pub(super) fn sort_into_benchmarks(builds: [Vec<Run>; 2], sample: f64) -> Vec<Be
 /// Turns the path of a file, without its extension, into the name of its benchmark.
 type Naming = fn(&str) -> String;
 
-/// The runs of a benchmark differ in a number, but its name can have numbers too. So as few numbers as possible are removed.
+/// Chooses how benchmark names are derived from file paths. The runs of a benchmark differ in a number, but the name
+/// itself can contain numbers too. So as few numbers as possible are removed.
 fn choose_naming(builds: &[Vec<Run>; 2]) -> Naming {
     let without_last_number: Naming = |path| remove_numbers(path, |position, count| position + 1 == count);
     let without_first_number: Naming = |path| remove_numbers(path, |position, _| position == 0);
@@ -60,11 +62,12 @@ fn choose_naming(builds: &[Vec<Run>; 2]) -> Naming {
     if let Some(naming) = by_numbers.into_iter().find(|naming| finds_repeated_runs(*naming, builds)) {
         return naming;
     }
-    // Names such as `a.pb` and `b.pb` can be two runs or two benchmarks. Only their content tells.
+    // Names such as `a.pb` and `b.pb` can be two runs or two benchmarks, so compare the contents of the files.
     if builds.iter().all(|runs| are_alike_within_folders(runs, folder)) { folder } else { str::to_owned }
 }
 
-/// Whether most files share their name with another file of their build, and both builds have one such name.
+/// Whether `naming` groups most files with another file of their build, and finds at least one benchmark with several
+/// runs in both builds.
 fn finds_repeated_runs(naming: Naming, builds: &[Vec<Run>; 2]) -> bool {
     let mut counts: BTreeMap<String, [usize; 2]> = BTreeMap::new();
     for (side, runs) in builds.iter().enumerate() {
@@ -79,7 +82,8 @@ fn remove_extension(path: &str) -> &str {
     path.rsplit_once('.').filter(|(_, extension)| !extension.contains('/')).map_or(path, |(stem, _)| stem)
 }
 
-/// Removes the numbers for which `is_removed` is true. It gets the position of a number, and how many the path has.
+/// Removes the numbers in `path` for which `is_removed` returns true. Its arguments are the index of a number and the
+/// count of numbers in the path.
 fn remove_numbers(path: &str, is_removed: fn(usize, usize) -> bool) -> String {
     let characters = Vec::from_iter(path.chars());
     let pieces = Vec::from_iter(characters.chunk_by(|left, right| left.is_ascii_digit() == right.is_ascii_digit()));
@@ -127,7 +131,7 @@ fn split_go_benchmarks(name: String, runs: [Vec<Run>; 2], sample: f64) -> Vec<Be
         for run in runs {
             let mut whole = split_by_benchmark(&run.whole, &large);
             let mut filtered = split_by_benchmark(&run.filtered, &large);
-            // A run without samples of a benchmark is a run of it too.
+            // A run without samples of a benchmark still counts as a run of that benchmark, with a cost of zero.
             for function in large.iter().copied().chain([OUTSIDE]) {
                 by_function.entry(function).or_default()[side].push(Run {
                     path: run.path.clone(),

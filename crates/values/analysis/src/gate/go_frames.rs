@@ -12,7 +12,8 @@ pub(super) const OUTSIDE: &str = "(outside of the benchmarks)";
 /// On these hosts, the path of a module has three parts. On others it has two.
 const HOSTS_WITH_OWNERS: [&str; 5] = ["github.com", "gitlab.com", "bitbucket.org", "codeberg.org", "golang.org"];
 
-/// Returns `shop.BenchmarkCart` for that function and its closures, such as `shop.BenchmarkCart.func1`.
+/// Returns the benchmark function to which a frame belongs. For example, both `shop.BenchmarkCart` and its closure
+/// `shop.BenchmarkCart.func1` give `shop.BenchmarkCart`.
 fn find_benchmark_in(frame: &str) -> Option<&str> {
     let package = package_of(frame);
     let function = frame.strip_prefix(package)?.strip_prefix('.')?;
@@ -49,8 +50,8 @@ pub(super) fn split_by_benchmark<'a>(tree: &Tree, benchmarks: &BTreeSet<&'a str>
     parts
 }
 
-/// Returns a regular expression for the functions of each Go module whose benchmarks ran. A well-known library is own code in its
-/// own tests.
+/// Returns, for each Go module whose benchmarks ran, a regular expression that matches its functions. Callers use it to
+/// treat even a well-known library as own code in that library's benchmarks.
 pub fn match_tested_modules(runs: &[Run]) -> BTreeSet<String> {
     let benchmarks = runs.iter().flat_map(|run| list_benchmarks(&run.whole));
     let to_pattern = |benchmark: &str| {

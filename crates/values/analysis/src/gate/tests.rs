@@ -1,4 +1,4 @@
-//! Tests the gate on recorded benchmarks of github.com/google/uuid, and on files whose truth is known.
+//! Tests the gate on recorded benchmarks of github.com/google/uuid, and on synthetic files with known changes.
 #![expect(clippy::print_stdout, reason = "observed rates are worth a line")]
 
 use flamelake_model::package::{Origin, Symbol};
@@ -25,7 +25,7 @@ fn to_run(path: &str, stacks: &[(String, i64)]) -> Run {
     Run { path: path.to_owned(), filtered: whole.clone(), whole }
 }
 
-fn number_files(runs: &[recorded_runs::Run]) -> Vec<Run> {
+fn number_files(runs: &[recorded_runs::RecordedRun]) -> Vec<Run> {
     runs.iter().enumerate().map(|(number, stacks)| to_run(&format!("{number}.pb.gz"), stacks)).collect()
 }
 
@@ -37,7 +37,8 @@ fn judge_recorded(old: &str, new: &str) -> GateReport {
     judge_builds([read_build(old), read_build(new)], &setup())
 }
 
-/// Six runs with these samples. `#` in the path and in the stacks stands for the number of the run.
+/// Builds six runs with the given sample counts. `#` in the path and in the stacks is replaced by the number of the
+/// run.
 fn write_runs(path: &str, stacks: &[(&str, i64)]) -> Vec<Run> {
     let run = |(number, speed): (usize, i64)| {
         let insert_number = |text: &str| text.replace('#', &number.to_string());
@@ -116,7 +117,7 @@ fn a_well_known_library_is_own_code_in_its_own_benchmarks() {
     assert_eq!(patterns, ["^github[.]com/sirupsen/logrus(_test)?[./]"]);
     let filter = StackFilter::parse(&write_term("as_own", &patterns[0])).unwrap();
     let is_own = |name: &&str| filter.origin("", Symbol { name, ..Symbol::default() }) == Origin::Own;
-    let own_code = OwnCode::of(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
+    let own_code = OwnCode::from_names(builds[1].iter().flat_map(|run| run.whole.names()).filter(is_own));
     let report = judge_builds(builds, &GateSetup { own_code, ..setup() });
     assert_eq!(report.benchmarks[0].function, "github.com/sirupsen/logrus.looksValid");
 }

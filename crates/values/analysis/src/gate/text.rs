@@ -1,4 +1,4 @@
-//! States the result of a gate: its outcome, a row for each benchmark, and what was read.
+//! Formats the result of a gate: its outcome, a row for each benchmark, and which files were read.
 
 use std::fmt::Write as _;
 
@@ -8,17 +8,18 @@ use crate::compare::GateOutcome;
 use crate::markup::{format_code, format_text};
 use crate::percent::{format_change, format_percent};
 
-/// A comment on a pull request has a limited length, so it has at most this many rows of benchmarks, and this many names in a list.
+/// A comment on a pull request has a limited length. `ROWS_MAX` limits its rows of benchmarks, and `NAMES_MAX` the
+/// names in each list.
 const ROWS_MAX: usize = 200;
 const NAMES_MAX: usize = 20;
 
 impl GateReport {
-    /// Whether the benchmarks need names and rows.
+    /// Whether there is more than one benchmark, so that the output must name each of them.
     pub fn has_several_benchmarks(&self) -> bool {
         self.benchmarks.len() + self.added.len() + self.removed.len() > 1
     }
 
-    /// States the outcome of the whole gate. `quote` marks names as text.
+    /// Describes the outcome of the whole gate. `quote` escapes names for the output format.
     pub fn state_outcome(&self, quote: impl Fn(&str) -> String) -> String {
         let Some(worst) = self.benchmarks.first() else {
             return "Cannot tell: the builds have no benchmark in common.".to_owned();

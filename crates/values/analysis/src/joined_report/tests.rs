@@ -28,7 +28,9 @@ fn piece(hour: i64, measure: Measure, profiles: u64, functions: &[(&str, f64)]) 
         total: amount(value),
         ..CallRow::default()
     };
-    (report.timestamps, report.series, report.sums) = (vec![range.0], vec![Some(whole)], vec![Some(sum(whole))]);
+    report.timestamps = vec![range.0];
+    report.series = vec![Some(whole)];
+    report.sums = vec![Some(sum(whole))];
     report.callees.push(call(0, "main", whole));
     for &(name, value) in functions {
         let own = amount(value);

@@ -15,54 +15,57 @@ use foldhash::{HashMap, HashMapExt, HashSet};
 use super::names::{is_overhead, stable_name};
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 
-/// A path is kept if it has this part of either tree. The cost of smaller paths counts as their caller's own.
+/// A path is kept if it has at least this fraction of the cost of either tree. The cost of smaller paths counts as
+/// their caller's own.
 const SHARE_MIN: f64 = 2e-4;
 const NODES_MAX: usize = 12_000;
 /// In trees of up to this many samples, paths are chosen by their number of samples instead of their share. Otherwise a single sample would
 /// keep a path of the smaller tree but not of the larger, and most paths would seem to have lost cost to a few.
 const FEW_SAMPLES: f64 = 50_000.0;
 
-/// Where a node of another tree belongs: the node with the same path and `true`, or else its nearest known caller and `false`. It is `None`
-/// for the profiler's own overhead.
+/// The position of another tree's node in the call paths: the node with the same path and `true`, or else its nearest
+/// known caller and `false`. It is `None` for the profiler's own overhead.
 pub(crate) type NodePlace = Option<(u32, bool)>;
 
-/// The call paths. Node 0 is the root.
+/// A tree of the call paths that have a notable cost, numbered depth first. Node 0 is the root.
 #[derive(Debug, Default)]
 pub(crate) struct CallPaths {
     /// The stored value of one sample. All columns count samples.
     pub(crate) sample: f64,
     parents: Vec<usize>,
     depths: Vec<usize>,
-    /// One more than the last node below each node.
+    /// For each node, the exclusive end of the range of nodes in its subtree.
     ends: Vec<usize>,
-    /// The number of each node's function.
+    /// For each node, the index of its function in `functions`.
     called: Vec<usize>,
     children: HashMap<(usize, usize), usize>,
     numbers: HashMap<String, usize>,
-    /// A cache for [`Self::locate`]. For each name: false if it is the profiler's overhead, and the number of its function.
+    /// A cache for [`Self::locate`]. It maps a name to whether it counts (false for the profiler's overhead), and to
+    /// the index of its function.
     known: RefCell<HashMap<String, (bool, Option<usize>)>>,
     pub(crate) functions: Vec<Function>,
 }
 
-/// A function, and where it occurs.
+/// A function, and the call paths in which it occurs.
 #[derive(Debug)]
 pub(crate) struct Function {
     pub(crate) name: String,
-    /// The paths that begin with a call of it, without recursive calls. Ascending and disjoint.
+    /// The node ranges of the subtrees that start with a call of the function, without recursive calls. Ascending and
+    /// disjoint.
     pub(crate) paths: Vec<Range<usize>>,
-    /// The depth of its outermost call.
+    /// The depth of the function's outermost call.
     pub(crate) depth: usize,
     pub(crate) work: Option<RuntimeWork>,
-    /// Whether its name suggests that the authors of the program wrote it.
+    /// Whether the name suggests that the function is the program's own code, and not a library.
     pub(crate) looks_own: bool,
 }
 
 /// The costs of one tree in the nodes of the call paths, as running sums.
 #[derive(Clone, Debug)]
-pub(crate) struct Column(Vec<f64>);
+pub(crate) struct CostColumn(Vec<f64>);
 
-impl Column {
-    pub(crate) fn of_nodes(costs: impl IntoIterator<Item = f64>) -> Self {
+impl CostColumn {
+    pub(crate) fn from_node_costs(costs: impl IntoIterator<Item = f64>) -> Self {
         let sums = costs.into_iter().scan(0.0, |sum, cost| {
             *sum += cost;
             Some(*sum)
@@ -70,7 +73,7 @@ impl Column {
         Self(std::iter::once(0.0).chain(sums).collect())
     }
 
-    /// Adds up columns, of which there is at least one.
+    /// Adds up columns node by node. There must be at least one column.
     pub(crate) fn sum<'a>(columns: impl IntoIterator<Item = &'a Self>) -> Self {
         let mut sums = Vec::new();
         for Self(column) in columns {
@@ -85,12 +88,12 @@ impl Column {
     }
 
     /// The cost of a range of nodes.
-    pub(crate) fn of(&self, nodes: &Range<usize>) -> f64 {
+    pub(crate) fn cost_of(&self, nodes: &Range<usize>) -> f64 {
         self.0[nodes.end] - self.0[nodes.start]
     }
 
-    pub(crate) fn of_all(&self, paths: &[Range<usize>]) -> f64 {
-        paths.iter().map(|nodes| self.of(nodes)).sum()
+    pub(crate) fn cost_of_paths(&self, paths: &[Range<usize>]) -> f64 {
+        paths.iter().map(|nodes| self.cost_of(nodes)).sum()
     }
 
     /// Returns the shortest prefix of `nodes` that costs at least `cost`, or all of them. It has at least one node.
@@ -110,7 +113,7 @@ impl Column {
 }
 
 impl CallPaths {
-    /// `usual_sample` is the stored value that one sample has with most profilers.
+    /// Builds the call paths of two trees. `usual_sample` is the stored value of one sample with most profilers.
     pub(crate) fn new(usual_sample: f64, trees: [&Tree; 2]) -> Self {
         let mut paths = Tree::new();
         let numbered = trees.map(|tree| (paths.merge_numbered(tree), tree));
@@ -119,12 +122,14 @@ impl CallPaths {
             numbers[1..].iter().zip(tree.iter_ids()).for_each(|(at, (.., value))| values[*at as usize] = value);
             values
         });
-        Self::of_values(usual_sample, &paths, [&values[0], &values[1]])
+        Self::from_values(usual_sample, &paths, [&values[0], &values[1]])
     }
 
-    /// Like [`Self::new`], for two trees on common paths. Each has a value for every node of `paths`, beginning with the root.
-    pub(crate) fn of_values(usual_sample: f64, paths: &Tree, values: [&[i64]; 2]) -> Self {
-        // The union holds the sum of both trees' shares, in fixed point.
+    /// Like [`Self::new`], for two trees that share the nodes of `paths`. Each slice of `values` has one value per
+    /// node, beginning with the root.
+    pub(crate) fn from_values(usual_sample: f64, paths: &Tree, values: [&[i64]; 2]) -> Self {
+        // Each path is weighted by the sum of its shares in both trees, as a fixed-point number in which `ONE` is a
+        // share of 1.
         const ONE: f64 = (1_u64 << 40) as f64;
         let sample = values.map(|values| estimate_sample(&values[1..], usual_sample)).into_iter().fold(1.0, f64::max);
         let sums = values.map(|values| values[1..].iter().map(|value| *value.max(&0) as f64).sum::<f64>().max(1.0));
@@ -165,7 +170,8 @@ impl CallPaths {
             call_paths.parents.push(parent);
             call_paths.depths.push(depth);
             names.push((name, depth));
-            // The order of a tree's nodes depends on where its profiles are stored, and the verdict must not.
+            // Sort by name, because the order of a tree's nodes depends on where its profiles are stored, and the
+            // verdict must not depend on that.
             callees.sort_unstable();
             pending.extend(callees.into_iter().rev().map(|callee| (callee, node, depth + 1)));
         }
@@ -183,7 +189,7 @@ impl CallPaths {
         for (node, &(name, depth)) in names.iter().enumerate().skip(1) {
             let number = *self.numbers.entry(name.to_owned()).or_insert(self.functions.len());
             if number == self.functions.len() {
-                let work = RuntimeWork::of(name);
+                let work = RuntimeWork::from_function_name(name);
                 let looks_own = is_own_code(name);
                 self.functions.push(Function { name: name.to_owned(), paths: Vec::new(), depth, work, looks_own });
             }
@@ -204,24 +210,30 @@ impl CallPaths {
                 name: COLLECTOR.to_owned(),
                 paths,
                 depth: 1,
-                work: RuntimeWork::of(COLLECTOR),
+                work: RuntimeWork::from_function_name(COLLECTOR),
                 looks_own: false,
             });
         }
     }
 
     /// Maps a tree onto the call paths, and returns its sample counts without the profiler's overhead.
-    pub(crate) fn lay_over(&self, tree: &Tree) -> Column {
+    pub(crate) fn map_tree(&self, tree: &Tree) -> CostColumn {
         let values = (1..).zip(tree.iter_ids()).map(|(node, (.., value))| (node, value.max(0) as f64));
         self.add_up(&self.locate(tree), values, self.sample)
     }
 
-    /// Makes a column from the values of the nodes that [`Self::locate`] has placed. One sample has the value `sample`.
-    pub(crate) fn add_up(&self, places: &[NodePlace], values: impl Iterator<Item = (u32, f64)>, sample: f64) -> Column {
+    /// Builds a column from the values of a tree's nodes and their `places` from [`Self::locate`]. `sample` is the
+    /// stored value of one sample.
+    pub(crate) fn add_up(
+        &self,
+        places: &[NodePlace],
+        values: impl Iterator<Item = (u32, f64)>,
+        sample: f64,
+    ) -> CostColumn {
         let mut costs = vec![0.0; self.count_nodes()];
         values.for_each(|(at, value)| places[at as usize].iter().for_each(|(node, _)| costs[*node as usize] += value));
         // Stored values are integers, so their sums do not depend on the order. Dividing last keeps the result reproducible.
-        Column::of_nodes(costs.into_iter().map(|cost| cost / sample))
+        CostColumn::from_node_costs(costs.into_iter().map(|cost| cost / sample))
     }
 
     /// Returns the place of each node of a tree, beginning with its root.
@@ -251,8 +263,8 @@ impl CallPaths {
         self.parents.len()
     }
 
-    /// A node with everything below it.
-    pub(crate) fn below(&self, node: usize) -> Range<usize> {
+    /// Returns the range of nodes that consists of `node` and all its descendants.
+    pub(crate) fn subtree(&self, node: usize) -> Range<usize> {
         node..self.ends[node]
     }
 
@@ -270,12 +282,12 @@ impl CallPaths {
         self.depths[node]
     }
 
-    /// Returns `None` for the root.
+    /// Returns the function of a node, or `None` for the root.
     pub(crate) fn function_of(&self, node: usize) -> Option<&Function> {
         self.functions.get(self.called[node])
     }
 
-    /// The name of a node's function. That of the root is empty.
+    /// Returns the name of a node's function, or an empty string for the root.
     pub(crate) fn name(&self, node: usize) -> &str {
         self.function_of(node).map_or("", |function| &function.name)
     }
@@ -289,20 +301,20 @@ impl CallPaths {
         )
     }
 
-    /// The paths in which the runtime works for all requests at once, such as its garbage collector and Go's scheduler. They grow
-    /// when any code allocates more, so they do not show the work.
+    /// Returns the paths in which the runtime works for all requests at once, such as the garbage collector and Go's
+    /// scheduler. They grow when any code allocates more, so they are unsuitable for estimating the amount of work.
     pub(crate) fn list_background(&self) -> Vec<Range<usize>> {
         let goroutines = self.callees(0).filter(|node| self.name(*node) == "runtime.goexit");
         let outermost = self.callees(0).chain(goroutines.flat_map(|node| self.callees(node)));
         let is_runtime = |node: &usize| {
             self.name(*node).strip_prefix("runtime.").is_some_and(|name| !["main", "goexit"].contains(&name))
         };
-        let of_go = outermost.filter(is_runtime).map(|node| self.below(node));
+        let of_go = outermost.filter(is_runtime).map(|node| self.subtree(node));
         let collector = self.paths_of(RuntimeWork::GarbageCollection);
         join_ranges(of_go.chain(collector).chain(self.paths_of(RuntimeWork::Compilation)))
     }
 
-    /// The functions that collect garbage, unless the profiles call them [`COLLECTOR`].
+    /// Lists the individual functions that collect garbage, without the combined entry [`COLLECTOR`].
     pub(crate) fn list_collectors(&self) -> impl Iterator<Item = &Function> {
         self.functions
             .iter()
@@ -352,7 +364,8 @@ pub(crate) fn join_ranges<T: Copy + Ord>(ranges: impl IntoIterator<Item = Range<
     paths
 }
 
-/// Profiles store time or bytes, but their noise depends on the number of samples. All values are usually multiples of one sample.
+/// Estimates the stored value of one sample. Profiles store time or bytes, but their noise depends on the number of
+/// samples. All values are usually multiples of one sample.
 fn estimate_sample(values: &[i64], usual: f64) -> f64 {
     let values = || values.iter().copied().filter(|value| *value > 0);
     let common = common_divisor(values()) as f64;
@@ -375,14 +388,14 @@ mod tests {
     fn recursion_counts_once_and_unknown_paths_count_for_their_caller() {
         let known = tree(&[("main;a;b;a", 3), ("main;c;a", 4), ("main;c", 5)]);
         let call_paths = CallPaths { sample: 1.0, ..CallPaths::new(1.0, [&known, &known]) };
-        let column = call_paths.lay_over(&tree(&[
+        let column = call_paths.map_tree(&tree(&[
             ("main;a;b;a", 1),
             ("main;c;x;a", 2),
             ("main;c;a", 4),
             ("y", 8),
             ("main;(idle)", 9),
         ]));
-        let cost = |name| column.of_all(&call_paths.find(name).unwrap().paths);
+        let cost = |name| column.cost_of_paths(&call_paths.find(name).unwrap().paths);
         assert_eq!([cost("a"), cost("b"), cost("c"), cost("main"), column.total()], [5.0, 1.0, 6.0, 7.0, 15.0]);
     }
 }

@@ -5,26 +5,29 @@
 
 use std::ops::Range;
 
-use super::call_paths::{Column, complement, intersect, join_ranges};
-use super::growth::Growth;
-use super::kinds::{History, WorkKind};
-use super::noise::{ENOUGH, MEDIAN_SQUARE, TRIM, quantile};
+use super::call_paths::{CostColumn, complement, intersect, join_ranges};
+use super::growth::CostGrowth;
+use super::kinds::{CostHistory, WorkKind};
+use super::noise::{MEDIAN_SQUARE, ROBUST_COUNT_MIN, TRIM_STANDARD_ERRORS, quantile};
 
 /// Small stacks are grouped into bundles of this many samples. In a large profile the bundles grow, so that a kind of work has at most
 /// about [`BUNDLES_MAX`] of them.
 const BUNDLE_SAMPLES: f64 = 200.0;
 const BUNDLES_MAX: f64 = 200.0;
-/// A bundle should have this many samples on the shorter side. Otherwise many have none by chance, and the others overstate the work.
+/// A bundle should have this many samples on the shorter side. Otherwise many bundles are empty by chance, and the rest
+/// overstate the work.
 const SHORT_SIDE_SAMPLES: f64 = 8.0;
-/// In a very small profile, that minimum falls so that this many bundles remain.
+/// In a very small profile, bundles may be smaller than [`SHORT_SIDE_SAMPLES`], so that this many bundles remain.
 const BUNDLES_MIN: f64 = 64.0;
-/// Controls must have at least this many samples, and at least this part of the cost that is judged against them.
+/// Controls must have at least `SAMPLES_MIN` samples, and at least the fraction `PART_MIN` of the cost that is judged
+/// against them.
 const SAMPLES_MIN: f64 = 50.0;
 const PART_MIN: f64 = 0.15;
-/// Two ratios that differ by this part agree by one half, on a scale from 1 for equal ratios to 0 for very different ones.
-pub(crate) const TOLERANCE: f64 = 0.07;
+/// The relative difference at which two ratios get an agreement score of one half. The score is 1 for equal ratios, and
+/// approaches 0 for very different ones.
+pub(crate) const RATIO_TOLERANCE: f64 = 0.07;
 
-/// Stacks that show how much work of one kind was done.
+/// Call paths that are presumed unchanged, and so show how much work of one kind was done.
 #[derive(Debug, Default)]
 pub(crate) struct Controls {
     /// The paths of each bundle, with its cost in the baseline.
@@ -32,26 +35,27 @@ pub(crate) struct Controls {
 }
 
 impl Controls {
-    /// Uses some paths as controls. Bundles without samples in the candidate are dropped: their code was renamed or removed, so they do not
-    /// show the work.
-    pub(crate) fn of(paths: &[Range<usize>], sides: [&Column; 2]) -> Self {
+    /// Creates controls from `paths`. Bundles without samples in the candidate are dropped: their code was renamed or
+    /// removed, so they do not show the work.
+    pub(crate) fn from_paths(paths: &[Range<usize>], sides: [&CostColumn; 2]) -> Self {
         let [before, after] = sides;
         let usual_size = BUNDLE_SAMPLES.min(before.total() / BUNDLES_MAX);
-        let size_for_few_bundles = before.of_all(paths) / BUNDLES_MAX;
+        let size_for_few_bundles = before.cost_of_paths(paths) / BUNDLES_MAX;
         let imbalance = (before.total() / after.total().max(1.0)).max(1.0);
         let size_for_short_side = imbalance * SHORT_SIDE_SAMPLES.min(before.total() / BUNDLES_MIN);
         Self::in_bundles(paths, sides, usual_size.max(size_for_few_bundles).max(size_for_short_side))
     }
 
-    /// Like [`Self::of`], in bundles of `size` samples.
-    pub(crate) fn in_bundles(paths: &[Range<usize>], [before, after]: [&Column; 2], size: f64) -> Self {
+    /// Like [`Self::from_paths`], but with bundles of `size` samples.
+    pub(crate) fn in_bundles(paths: &[Range<usize>], [before, after]: [&CostColumn; 2], size: f64) -> Self {
         let mut bundles = Vec::new();
         let mut bundle = Vec::new();
         let mut cost = 0.0;
         for mut rest in paths.iter().cloned() {
             while !rest.is_empty() {
                 let nodes = before.take(&rest, size - cost);
-                (rest.start, cost) = (nodes.end, cost + before.of(&nodes));
+                rest.start = nodes.end;
+                cost += before.cost_of(&nodes);
                 bundle.push(nodes);
                 if cost >= size {
                     bundles.push((std::mem::take(&mut bundle), std::mem::take(&mut cost)));
@@ -59,11 +63,11 @@ impl Controls {
             }
         }
         bundles.push((bundle, cost));
-        bundles.retain(|(paths, cost)| *cost >= 1.0 && after.of_all(paths) >= 0.5);
+        bundles.retain(|(paths, cost)| *cost >= 1.0 && after.cost_of_paths(paths) >= 0.5);
         Self { bundles }
     }
 
-    /// Their cost in the baseline.
+    /// The cost of all controls in the baseline, in samples.
     pub(crate) fn cost(&self) -> f64 {
         self.bundles.iter().map(|(_, cost)| cost).sum()
     }
@@ -73,10 +77,10 @@ impl Controls {
         self.cost() >= SAMPLES_MIN.max(PART_MIN * cost)
     }
 
-    /// A weighted quantile of the bundles' ratios: the fraction `part` of them grew by less. The weights are the square roots of the
-    /// costs, so that neither one hot stack nor a crowd of small ones decides alone.
-    pub(crate) fn growth(&self, column: &Column, part: f64) -> f64 {
-        let vote = |(paths, cost): &(Vec<_>, f64)| (column.of_all(paths) / cost, cost.sqrt());
+    /// Returns the weighted quantile `part` of the bundles' growth factors. The weights are the square roots of the
+    /// costs, so that neither one hot stack nor many small ones decide alone.
+    pub(crate) fn growth(&self, column: &CostColumn, part: f64) -> f64 {
+        let vote = |(paths, cost): &(Vec<_>, f64)| (column.cost_of_paths(paths) / cost, cost.sqrt());
         let mut votes: Vec<(f64, f64)> = self.bundles.iter().map(vote).collect();
         votes.sort_by(|left, right| left.0.total_cmp(&right.0));
         let mut left = part * votes.iter().map(|(_, weight)| weight).sum::<f64>();
@@ -93,37 +97,38 @@ impl Controls {
 
     /// If there are too few bundles for a reliable median, keeps only those that agree best with each other and with `unchanged`. That is
     /// the growth that unchanged code would show if the load had stayed the same.
-    pub(crate) fn settle(&mut self, after: &Column, unchanged: f64) {
-        if self.count() >= ENOUGH {
+    pub(crate) fn keep_agreeing(&mut self, after: &CostColumn, unchanged: f64) {
+        if self.count() >= ROBUST_COUNT_MIN {
             return;
         }
-        let growth = |(paths, cost): &(Vec<_>, f64)| after.of_all(paths) / cost;
-        let agree = |one: f64, other: f64| 1.0 / (1.0 + ((one / other).ln() / TOLERANCE).powi(2));
+        let growth = |(paths, cost): &(Vec<_>, f64)| after.cost_of_paths(paths) / cost;
+        let agree = |one: f64, other: f64| 1.0 / (1.0 + ((one / other).ln() / RATIO_TOLERANCE).powi(2));
         let support = |own: f64| self.bundles.iter().map(|other| agree(own, growth(other))).sum::<f64>();
         let best = |score: &dyn Fn(f64) -> f64| {
             self.bundles.iter().map(growth).max_by(|left, right| score(*left).total_cmp(&score(*right))).unwrap_or(1.0)
         };
-        // If most became cheaper and the others cost what they did, the code became faster. Otherwise the load would have fallen by
-        // exactly as much as the others became slower.
-        let vote_of_load = if best(&support) < (1.0 - TOLERANCE) * unchanged { 1.5 } else { 0.5 };
+        // If most bundles became cheaper and the rest cost the same as before, assume that code became faster. The
+        // alternative is that the load fell by exactly as much as the rest became slower, which is unlikely.
+        let vote_of_load = if best(&support) < (1.0 - RATIO_TOLERANCE) * unchanged { 1.5 } else { 0.5 };
         let chosen = best(&|own| support(own) + vote_of_load * agree(own, unchanged));
         self.bundles.retain(|bundle| agree(chosen, growth(bundle)) >= 0.5);
     }
 
-    /// Their mean growth in a column that has too few samples for a median.
-    pub(crate) fn mean_growth(&self, column: &Column) -> f64 {
+    /// Returns the weighted mean of the bundles' growth factors. Use it for a column that has too few samples for a
+    /// median.
+    pub(crate) fn mean_growth(&self, column: &CostColumn) -> f64 {
         let votes: f64 = self.bundles.iter().map(|(_, cost)| cost.sqrt()).sum();
-        self.bundles.iter().map(|(paths, cost)| column.of_all(paths) / cost.sqrt()).sum::<f64>() / votes
+        self.bundles.iter().map(|(paths, cost)| column.cost_of_paths(paths) / cost.sqrt()).sum::<f64>() / votes
     }
 
     /// Estimates the factor by which the work grew. Also returns the square of its relative standard error.
-    pub(crate) fn estimate(&self, after: &Column) -> (f64, f64) {
+    pub(crate) fn estimate(&self, after: &CostColumn) -> (f64, f64) {
         let median = self.growth(after, 0.5);
         if median <= 0.0 || self.bundles.is_empty() {
             // Most bundles have no samples in this column, so nothing can be trimmed.
             return (if self.bundles.is_empty() { 1.0 } else { self.mean_growth(after) }, 1.0);
         }
-        let ratios = Vec::from_iter(self.bundles.iter().map(|(paths, cost)| after.of_all(paths) / cost));
+        let ratios = Vec::from_iter(self.bundles.iter().map(|(paths, cost)| after.cost_of_paths(paths) / cost));
         let squares = Vec::from_iter(ratios.iter().map(|ratio| (ratio / median).max(1e-9).ln().powi(2)));
         // The median absolute deviation gives a variance that the changed bundles do not inflate.
         let variance = quantile(squares.iter().copied(), 0.5) / MEDIAN_SQUARE;
@@ -131,7 +136,7 @@ impl Controls {
         let mut sum = 0.0;
         let mut weights = 0.0;
         for ((ratio, square), (_, cost)) in ratios.iter().zip(&squares).zip(&self.bundles) {
-            if *square <= TRIM * TRIM * variance {
+            if *square <= TRIM_STANDARD_ERRORS * TRIM_STANDARD_ERRORS * variance {
                 sum += ratio * cost.sqrt();
                 weights += cost.sqrt();
             }
@@ -139,15 +144,16 @@ impl Controls {
         (sum / weights, variance / self.count() as f64)
     }
 
-    /// Their paths, ascending.
+    /// Returns the node ranges of all controls, in ascending order.
     pub(crate) fn paths(&self) -> Vec<Range<usize>> {
         join_ranges(self.bundles.iter().flat_map(|(paths, _)| paths.iter().cloned()))
     }
 }
 
-/// The controls for each kind of work in which a function occurs.
+/// Predicts what a function would cost if its code were unchanged, from the controls of each kind of work in which it
+/// occurs.
 #[derive(Debug)]
-pub(crate) struct Expectation {
+pub(crate) struct ExpectedCost {
     /// The function's paths that can be judged. They include those without history, which are expected to cost nothing.
     pub(crate) judged: Vec<Range<usize>>,
     parts: Vec<KindPart>,
@@ -157,16 +163,16 @@ pub(crate) struct Expectation {
 #[derive(Debug)]
 pub(crate) struct KindPart {
     paths: Vec<Range<usize>>,
-    /// The samples of these paths in the baseline.
+    /// The samples of `paths` in the baseline.
     pub(crate) cost: f64,
-    /// The other paths of the same kind.
+    /// The other call paths of the same kind of work.
     pub(crate) controls: Controls,
 }
 
-impl Expectation {
+impl ExpectedCost {
     /// Finds the controls for a function with these `paths`. If `may_borrow` is true, a kind of work with too few controls also uses those
     /// of similar kinds.
-    pub(crate) fn new(paths: &[Range<usize>], kinds: &[WorkKind], sides: [&Column; 2], may_borrow: bool) -> Self {
+    pub(crate) fn new(paths: &[Range<usize>], kinds: &[WorkKind], sides: [&CostColumn; 2], may_borrow: bool) -> Self {
         let nodes = sides[0].count_nodes();
         let others = complement(paths, nodes);
         let mut parts = Vec::new();
@@ -176,7 +182,7 @@ impl Expectation {
         for kind in kinds.iter().rev() {
             let own = intersect(&left, &kind.paths);
             left = intersect(&left, &complement(&own, nodes));
-            let cost = sides[0].of_all(&own);
+            let cost = sides[0].cost_of_paths(&own);
             if cost < 1e-3 {
                 continue;
             }
@@ -184,12 +190,12 @@ impl Expectation {
             let mut sources = std::iter::once(kind)
                 .chain(kind.similar.iter().filter(|_| may_borrow && !kind.follows_all).map(|at| &kinds[*at]));
             let has_enough = sources.any(|source| {
-                controls.bundles.extend(Controls::of(&intersect(&others, &source.paths), sides).bundles);
+                controls.bundles.extend(Controls::from_paths(&intersect(&others, &source.paths), sides).bundles);
                 controls.suffice_for(cost)
             });
             // Work such as garbage collection follows the total, so everything else is its control.
             if !has_enough && may_borrow && kind.follows_all {
-                controls.bundles = vec![(others.clone(), sides[0].of_all(&others))];
+                controls.bundles = vec![(others.clone(), sides[0].cost_of_paths(&others))];
             }
             if controls.suffice_for(cost) {
                 parts.push(KindPart { paths: own, cost, controls });
@@ -201,38 +207,39 @@ impl Expectation {
     }
 
     /// What the judged paths would cost in a column if their code were unchanged.
-    fn cost_in(&self, column: &Column) -> f64 {
+    fn cost_in(&self, column: &CostColumn) -> f64 {
         self.parts.iter().map(|part| part.cost * part.controls.estimate(column).0).sum()
     }
 
-    /// Like [`Self::cost_in`], if the work grew as this quantile of the controls did.
-    pub(crate) fn cost_at_quantile(&self, column: &Column, quantile: f64) -> f64 {
+    /// Like [`Self::cost_in`], but estimates the growth of the work from the given `quantile` of the controls.
+    pub(crate) fn cost_at_quantile(&self, column: &CostColumn, quantile: f64) -> f64 {
         self.parts.iter().map(|part| part.cost * part.controls.growth(column, quantile)).sum()
     }
 
     /// What each node would cost after the change if its code were unchanged. Nodes without controls grow as the total did.
-    pub(crate) fn expect_nodes(&self, before: &Column, after: &Column) -> Column {
+    pub(crate) fn expect_nodes(&self, before: &CostColumn, after: &CostColumn) -> CostColumn {
         let mut growths = vec![after.total() / before.total().max(1e-9); before.count_nodes()];
         for part in &self.parts {
             let (growth, _) = part.controls.estimate(after);
             part.paths.iter().for_each(|path| growths[path.clone()].fill(growth));
         }
-        Column::of_nodes(growths.iter().enumerate().map(|(node, growth)| before.own(node) * growth))
+        CostColumn::from_node_costs(growths.iter().enumerate().map(|(node, growth)| before.own(node) * growth))
     }
 
     /// The growth of all `paths` of the function. Paths without controls are assumed to cost exactly what is expected.
-    pub(crate) fn growth_in(&self, paths: &[Range<usize>], column: &Column) -> Growth {
-        let actual = column.of_all(paths);
-        Growth { actual, expected: (actual - column.of_all(&self.judged)).max(0.0) + self.cost_in(column) }
+    pub(crate) fn growth_in(&self, paths: &[Range<usize>], column: &CostColumn) -> CostGrowth {
+        let actual = column.cost_of_paths(paths);
+        CostGrowth { actual, expected: (actual - column.cost_of_paths(&self.judged)).max(0.0) + self.cost_in(column) }
     }
 
-    /// The relative variance of the error that this expectation made in the history.
-    pub(crate) fn variance_in(&self, history: &History<'_>) -> f64 {
+    /// Returns the relative variance of the errors that this prediction makes when it is applied to the history.
+    pub(crate) fn variance_in(&self, history: &CostHistory<'_>) -> f64 {
         let whole: f64 = self.parts.iter().map(|part| part.controls.cost()).sum();
         let cost: f64 = self.parts.iter().map(|part| part.cost).sum();
         let mut reference = vec![0.0; history.columns.len()];
         for KindPart { cost: own, controls, .. } in &self.parts {
-            // The sum stays as large as the controls are, because its noise is taken from its size.
+            // Scale the weights so that the sum keeps the controls' number of samples, because its sampling noise is
+            // derived from that number.
             let weight = own / cost * whole / controls.cost();
             reference.iter_mut().zip(history.series(&controls.paths())).for_each(|(sum, one)| *sum += weight * one);
         }

@@ -1,4 +1,5 @@
-//! What is behind the growth of a function: the library or runtime function that has the cost, and the line that calls it.
+//! Explains the growth of a function: the library or runtime function that has the additional cost, and the line that
+//! calls it.
 
 use flamelake_model::stack_filter::write_term;
 use schemars::JsonSchema;
@@ -7,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 use crate::report::{LineRow, Place};
 
-/// What is behind the growth of a function.
+/// The likely cause of a function's growth.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Explanation {
@@ -17,21 +18,23 @@ pub struct Explanation {
     pub calls: String,
     /// The callee that the new one has replaced. It can be empty.
     pub in_place_of: String,
-    /// The library or runtime function that it calls, and that has most of the additional cost. It can be empty.
+    /// The library or runtime function that the grown function calls, and that has most of the additional cost. It can
+    /// be empty.
     pub spent_in: String,
-    /// The own code above it, if the function is a small part deep within a library call. It can be empty.
+    /// The caller in the program's own code, if the grown function is a small part deep within a library call. It can
+    /// be empty.
     pub called_by: String,
     /// The line that calls `calls` or `spent_in`. Without such a callee, it is the line at which the function begins.
     pub place: Option<Place>,
 }
 
 impl Explanation {
-    /// The callee that a reader should look for. It can be empty.
+    /// Returns the callee that has the additional cost, or an empty string.
     fn callee(&self) -> &str {
         if self.calls.is_empty() { &self.spent_in } else { &self.calls }
     }
 
-    /// Returns the filter of stacks under which to read the function's lines for [`Self::choose_place`].
+    /// Returns the stack filter with which the function's lines must be read for [`Self::choose_place`].
     pub fn write_line_filter(&self) -> String {
         match self.callee() {
             "" => String::new(),
@@ -41,7 +44,7 @@ impl Explanation {
 
     /// Sets `place` from the lines of the function in the candidate.
     pub fn choose_place(&mut self, lines: &[LineRow]) {
-        // The collector and the compiler run at times of their own, so no line is to blame.
+        // The garbage collector and the just-in-time compiler run on their own schedule, so no source line is to blame.
         if matches!(self.cause, Some(RuntimeWork::GarbageCollection | RuntimeWork::Compilation)) {
             return;
         }
@@ -55,7 +58,8 @@ impl Explanation {
         self.place = Some(place);
     }
 
-    /// Returns the end of a sentence about `function`, which can be empty. `quote` marks names as text.
+    /// Returns a clause to append to a sentence about `function`. It can be empty. `quote` escapes names for the output
+    /// format.
     pub(crate) fn describe(&self, function: &str, quote: impl Fn(&str) -> String) -> String {
         if function == COLLECTOR {
             return match &*self.spent_in {

@@ -1,4 +1,4 @@
-//! What a contrast can say: how much more a function costs, or why that cannot be known.
+//! The results of comparing two sides: how much more a function costs, or why that cannot be determined.
 
 use std::fmt;
 
@@ -6,38 +6,39 @@ use super::subject::Subject;
 use crate::amount::format_reading;
 use crate::percent::format_percent;
 
-/// What some processes used within a span.
+/// The average resource usage of a set of processes within a time span.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Usage {
+pub struct FleetUsage {
     /// The average value of one process.
     pub per_process: f64,
-    /// How many ran at once, on average.
+    /// The average number of processes that ran at the same time.
     pub processes: f64,
 }
 
-impl Usage {
+impl FleetUsage {
     /// The value of all processes together.
     pub fn together(self) -> f64 {
         self.per_process * self.processes
     }
 }
 
-/// What a function costs, and what it would cost for the same work if it had not changed. Both are in any one unit.
+/// A function's actual cost, and what it would cost for the same work if its code had not changed. Both have the same
+/// unit.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct Growth {
+pub struct CostGrowth {
     /// The measured cost.
     pub actual: f64,
     /// The cost without the change.
     pub expected: f64,
 }
 
-impl Growth {
+impl CostGrowth {
     /// The additional cost.
     pub fn excess(self) -> f64 {
         self.actual - self.expected
     }
 
-    /// The additional cost as a part of the mean of both. It is 2 for a new function.
+    /// The additional cost as a fraction of the mean of the actual and the expected cost. It is 2 for a new function.
     pub(crate) fn rise(self) -> f64 {
         self.excess() / f64::midpoint(self.actual, self.expected).max(f64::MIN_POSITIVE)
     }
@@ -70,7 +71,8 @@ impl Growth {
     }
 }
 
-/// Like [`Growth::describe`], for a function that is behind the measured growth of another. Its own factor is not known well enough.
+/// Like [`CostGrowth::describe`], for a function that causes the measured growth of another function. It states no factor,
+/// because the factor of the cause is too uncertain.
 pub(crate) fn describe_indirect_growth(amount: &str) -> String {
     format!("has most of the growth for the same work, +{amount}")
 }
@@ -81,7 +83,7 @@ pub(crate) fn format_rate(subject: Subject, per_second: f64) -> String {
     format_reading(amount, unit)
 }
 
-/// States that a whole kind of request grew by this fraction.
+/// Returns a sentence saying that all code below the request handler `handler` grew by `fraction`.
 pub(crate) fn describe_doubt(handler: &str, fraction: f64) -> String {
     let percent = format_percent(fraction);
     format!("{handler} costs {percent} more, alike in all that it calls: more requests of this kind, or slower code.")
@@ -89,24 +91,24 @@ pub(crate) fn describe_doubt(handler: &str, fraction: f64) -> String {
 
 /// Why a release has no verdict.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Obstacle {
-    /// It has not run for long enough yet.
+pub enum NoVerdictReason {
+    /// The release has not run for long enough yet.
     TooYoung,
-    /// It stopped too early. It can be judged if it runs again.
+    /// The release stopped too early. It can be judged if it runs again.
     TooShort,
-    /// No version ran before it.
+    /// No other version ran before the release.
     NoPredecessor,
-    /// The versions before it ran too briefly.
+    /// The versions before the release ran too briefly.
     TooLittleHistory,
     /// A side has too few samples.
     TooFewSamples,
-    /// Not even a large regression would stand out.
+    /// The profiles are so noisy that even a large regression would not be detected.
     TooNoisy,
-    /// Most call paths of the version before it no longer exist.
+    /// Most call paths of the previous version no longer exist.
     OtherNames,
 }
 
-impl fmt::Display for Obstacle {
+impl fmt::Display for NoVerdictReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::TooYoung => "No large regression shows so far. A pass needs 10 minutes of warm-up and then an hour of profiles.",

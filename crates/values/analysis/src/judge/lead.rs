@@ -11,91 +11,95 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use super::call_paths::{CallPaths, Column, Function, contains, intersect};
-use super::controls::Expectation;
+use super::call_paths::{CallPaths, CostColumn, Function, contains, intersect};
+use super::controls::ExpectedCost;
 use super::explanation::Explanation;
-use super::growth::Growth;
+use super::growth::CostGrowth;
 use super::own_code::OwnCode;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 
 /// Functions whose scores reach this fraction of the best explain the cost equally well.
 const ALIKE: f64 = 0.9;
-/// A function has "the" additional cost if it has this fraction of it.
+/// A function accounts for a growth on its own if it has this fraction of the additional cost.
 const NEARLY_ALL: f64 = 0.8;
 /// A function has "most" of the additional cost if it has more than this fraction of it.
 const MOST: f64 = 0.5;
-/// An own caller is responsible if it has this fraction of the growth. Of two callers that grew alike, one has more than half by chance.
+/// A caller in own code is named as the cause if it has this fraction of the growth. One half would be too low: if two
+/// callers grew equally, one of them exceeds half by chance.
 const CALLER_SHARE_MIN: f64 = 2.0 / 3.0;
 /// A caller is *large* if its expected cost exceeds its additional cost by this factor. Its name then says little about the change.
 const CALLER_SIZE_MAX: f64 = 3.0;
-/// Own code that adds this fraction of what the runtime adds is named first. Allocating more also makes the runtime busier.
-pub(crate) const OWN_CODE_FIRST: f64 = 1.0 / 3.0;
+/// Own code is named before the runtime if it adds at least this fraction of what the runtime adds, because code that
+/// allocates more also makes the runtime busier.
+pub(crate) const OWN_CODE_SHARE_MIN: f64 = 1.0 / 3.0;
 /// At most this many leads are chosen.
 const LEADS_MAX: usize = 4;
 
 /// A function that costs more than expected. The growth is in samples of the candidate.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Suspect<'a> {
+pub(crate) struct SuspectFunction<'a> {
     pub(crate) function: &'a Function,
-    pub(crate) growth: Growth,
+    pub(crate) growth: CostGrowth,
 }
 
-impl Suspect<'_> {
-    /// The square of the additional cost in standard errors of sampling. It is high if the function has much of it, and little else.
+impl SuspectFunction<'_> {
+    /// Returns the square of the additional cost, measured in standard errors of sampling. The score is high if the
+    /// function has much additional cost and little other cost.
     fn score(&self) -> f64 {
         self.growth.excess().powi(2) / (self.growth.actual + self.growth.expected)
     }
 
-    /// Whether some of the function's paths have most of its additional cost.
-    pub(crate) fn is_mostly_in(&self, inside: &[Range<usize>], [before, after]: [&Column; 2]) -> bool {
-        let share_inside = before.of_all(inside) / before.of_all(&self.function.paths).max(f64::MIN_POSITIVE);
-        let excess_inside = after.of_all(inside) - share_inside * self.growth.expected;
+    /// Whether the paths `inside`, a subset of the function's paths, have most of its additional cost.
+    pub(crate) fn is_mostly_in(&self, inside: &[Range<usize>], [before, after]: [&CostColumn; 2]) -> bool {
+        let share_inside =
+            before.cost_of_paths(inside) / before.cost_of_paths(&self.function.paths).max(f64::MIN_POSITIVE);
+        let excess_inside = after.cost_of_paths(inside) - share_inside * self.growth.expected;
         excess_inside > MOST * self.growth.excess()
     }
 }
 
-/// A function to name, with the evidence against it.
+/// The function that is named as the cause of a regression, with the evidence for that choice.
 #[derive(Clone, Debug)]
-pub(crate) struct Lead<'a> {
+pub(crate) struct LeadFunction<'a> {
     /// The function that a person should look at.
     pub(crate) function: &'a Function,
-    /// The suspect whose growth is stated. It is the same function if that passed the test, and otherwise the source.
-    pub(crate) measured: Suspect<'a>,
+    /// The suspect whose growth is reported. It is `function` itself if that passed the test, and otherwise `source`.
+    pub(crate) measured: SuspectFunction<'a>,
     /// The suspect that has most of the additional cost and little else.
-    pub(crate) source: Suspect<'a>,
+    pub(crate) source: SuspectFunction<'a>,
     pub(crate) explanation: Explanation,
     /// Whether the named function is own code.
     pub(crate) is_own: bool,
 }
 
-impl Lead<'_> {
+impl LeadFunction<'_> {
     /// Whether the stated growth is that of the named function itself.
     pub(crate) fn is_measured(&self) -> bool {
         self.function.name == self.measured.function.name
     }
 
-    /// Whether it is work of the runtime that no own code was found to be responsible for.
+    /// Whether the lead is work of the runtime, such as garbage collection, that could not be traced to own code.
     pub(crate) fn is_side_effect(&self) -> bool {
         !self.is_own && (self.explanation.cause.is_some() || self.function.name.starts_with("runtime."))
     }
 }
 
-/// What the choice of leads needs to know about two sides.
+/// Chooses the functions to name as the causes of a growth between two sides.
 pub(crate) struct LeadFinder<'a, 'b> {
     pub(crate) call_paths: &'a CallPaths,
     /// The baseline and the candidate.
-    pub(crate) sides: [&'b Column; 2],
+    pub(crate) sides: [&'b CostColumn; 2],
     pub(crate) replaced: &'b Replacements,
     pub(crate) own_code: &'b OwnCode,
     /// Finds the controls of a function.
-    pub(crate) expect: &'b dyn Fn(&Function) -> Expectation,
+    pub(crate) expect: &'b dyn Fn(&Function) -> ExpectedCost,
 }
 
 impl<'a> LeadFinder<'a, '_> {
     /// Returns the leads that explain all suspects, the most important first.
-    pub(crate) fn choose(&self, mut suspects: Vec<Suspect<'a>>) -> Vec<Lead<'a>> {
-        let mut leads: Vec<Lead<'a>> = Vec::new();
+    pub(crate) fn choose(&self, mut suspects: Vec<SuspectFunction<'a>>) -> Vec<LeadFunction<'a>> {
+        let mut leads: Vec<LeadFunction<'a>> = Vec::new();
         while leads.len() < LEADS_MAX
             && let Some(source) = self.choose_source(&suspects)
         {
@@ -110,35 +114,37 @@ impl<'a> LeadFinder<'a, '_> {
     }
 
     /// Whether a suspect grew only because it is a caller or a callee of a lead.
-    fn is_explained_by(&self, lead: &Lead<'_>, other: &Suspect<'_>) -> bool {
-        let shared = |function: &Function| self.sides[1].of_all(&intersect(&other.function.paths, &function.paths));
+    fn is_explained_by(&self, lead: &LeadFunction<'_>, other: &SuspectFunction<'_>) -> bool {
+        let shared =
+            |function: &Function| self.sides[1].cost_of_paths(&intersect(&other.function.paths, &function.paths));
         let shared_cost = shared(lead.measured.function).max(shared(lead.source.function));
-        // The runtime is below nearly all functions, so a little of it does not explain the growth of own code.
+        // Nearly all functions call into the runtime, so a small overlap with the runtime does not explain the growth
+        // of own code.
         if lead.is_side_effect() && self.own_code.contains(other.function) {
             return shared_cost > MOST * other.growth.excess();
         }
         shared_cost > 0.0 || other.function.name == lead.source.function.name
     }
 
-    fn choose_source(&self, suspects: &[Suspect<'a>]) -> Option<Suspect<'a>> {
-        let best_score = suspects.iter().map(Suspect::score).fold(0.0, f64::max);
+    fn choose_source(&self, suspects: &[SuspectFunction<'a>]) -> Option<SuspectFunction<'a>> {
+        let best_score = suspects.iter().map(SuspectFunction::score).fold(0.0, f64::max);
         let equals = || suspects.iter().filter(|suspect| suspect.score() >= ALIKE * best_score);
         let deepest_own = equals()
             .filter(|suspect| self.own_code.contains(suspect.function))
             .max_by_key(|suspect| suspect.function.depth);
-        // The outermost function of a library is the one that its users know.
+        // If no own code qualifies, prefer the outermost library function, because that is the one that users call.
         let best = deepest_own.or_else(|| equals().min_by_key(|suspect| suspect.function.depth))?;
-        // The inner functions of the garbage collector mean little to a reader.
-        let is_its_collector = |suspect: &&Suspect<'_>| {
+        // Name the garbage collector as a whole, because its internal functions mean little to users.
+        let is_its_collector = |suspect: &&SuspectFunction<'_>| {
             suspect.function.name == COLLECTOR
-                && self.sides[1].of_all(&intersect(&suspect.function.paths, &best.function.paths))
+                && self.sides[1].cost_of_paths(&intersect(&suspect.function.paths, &best.function.paths))
                     > MOST * best.growth.actual
         };
         Some(*suspects.iter().find(is_its_collector).unwrap_or(best))
     }
 
     /// Finds the function of own code that is responsible for the growth of `source`.
-    fn trace(&self, source: Suspect<'a>, suspects: &[Suspect<'a>]) -> Lead<'a> {
+    fn trace(&self, source: SuspectFunction<'a>, suspects: &[SuspectFunction<'a>]) -> LeadFunction<'a> {
         let excess = self.spread_excess(&source);
         let mut distant_caller = None;
         let responsible = if source.function.name == COLLECTOR {
@@ -157,21 +163,22 @@ impl<'a> LeadFinder<'a, '_> {
         let measured = tested.copied().unwrap_or(source);
         let mut explanation = self.explain(function, &measured, &excess);
         explanation.called_by = distant_caller.map(|caller| caller.name.clone()).unwrap_or_default();
-        Lead { function, measured, source, explanation, is_own: self.own_code.contains(function) }
+        LeadFunction { function, measured, source, explanation, is_own: self.own_code.contains(function) }
     }
 
     /// Whether the library itself seems to have changed, and not its use by `caller`.
     ///
     /// More or larger calls make a whole library call grow. If only a small inner part of that call grew, and the caller as a whole hardly
     /// did, the caller's name would send a person to a large function that has not changed.
-    fn is_change_within_library(&self, source: &Suspect<'_>, caller: &Function) -> bool {
+    fn is_change_within_library(&self, source: &SuspectFunction<'_>, caller: &Function) -> bool {
         let [before, after] = self.sides;
-        // Own code can cause new work, or work of the runtime, anywhere below it.
+        // Own code can be the cause of a new call or of runtime work at any depth, so the library is not blamed for
+        // these.
         if source.growth.is_new() || self.find_cause(source).is_some() {
             return false;
         }
         let excess = source.growth.excess();
-        let is_caller_large = after.of_all(&caller.paths) - excess > CALLER_SIZE_MAX * excess;
+        let is_caller_large = after.cost_of_paths(&caller.paths) - excess > CALLER_SIZE_MAX * excess;
 
         let mut cost_of_calls = 0.0;
         let mut cost_of_source = 0.0;
@@ -179,10 +186,10 @@ impl<'a> LeadFinder<'a, '_> {
             if self.call_paths.name(self.call_paths.parent(node)) != caller.name || self.is_own_call(node) {
                 continue;
             }
-            let call = [self.call_paths.below(node)];
-            let source_in_call = before.of_all(&intersect(&call, &source.function.paths));
+            let call = [self.call_paths.subtree(node)];
+            let source_in_call = before.cost_of_paths(&intersect(&call, &source.function.paths));
             if source_in_call > 0.0 {
-                cost_of_calls += before.of_all(&call);
+                cost_of_calls += before.cost_of_paths(&call);
                 cost_of_source += source_in_call;
             }
         }
@@ -190,7 +197,7 @@ impl<'a> LeadFinder<'a, '_> {
     }
 
     /// Returns the work of the runtime that has most of a suspect's additional cost.
-    fn find_cause(&self, suspect: &Suspect<'_>) -> Option<RuntimeWork> {
+    fn find_cause(&self, suspect: &SuspectFunction<'_>) -> Option<RuntimeWork> {
         let has_most = |work: &RuntimeWork| {
             let paths_of_work = intersect(&suspect.function.paths, &self.call_paths.paths_of(*work));
             suspect.is_mostly_in(&paths_of_work, self.sides)
@@ -198,41 +205,43 @@ impl<'a> LeadFinder<'a, '_> {
         RuntimeWork::ALL.into_iter().find(has_most)
     }
 
-    /// Routines in C or assembly, such as `memcpy`, have bare names too, but nearly all their cost is their own.
+    /// Whether nearly all of a function's cost is its own. This identifies routines in C or assembly, such as `memcpy`,
+    /// among the names without a package.
     fn is_leaf(&self, function: &Function) -> bool {
         let own_cost: f64 = function.paths.iter().map(|path| self.sides[1].own(path.start)).sum();
-        own_cost >= NEARLY_ALL * self.sides[1].of_all(&function.paths)
+        own_cost >= NEARLY_ALL * self.sides[1].cost_of_paths(&function.paths)
     }
 
     /// Returns the additional samples of a suspect in each of its nodes. All other nodes have 0.
-    fn spread_excess(&self, suspect: &Suspect<'_>) -> Column {
+    fn spread_excess(&self, suspect: &SuspectFunction<'_>) -> CostColumn {
         let [before, after] = self.sides;
         let paths = &suspect.function.paths;
         let expected = (self.expect)(suspect.function).expect_nodes(before, after);
         // The test may have had other evidence about the work, such as a known load. Scale the expected costs so that their sum agrees with
         // the test.
-        let expected_by_test = after.of_all(paths) * suspect.growth.expected / suspect.growth.actual.max(1e-9);
-        let correction = expected_by_test / expected.of_all(paths).max(1e-9);
+        let expected_by_test = after.cost_of_paths(paths) * suspect.growth.expected / suspect.growth.actual.max(1e-9);
+        let correction = expected_by_test / expected.cost_of_paths(paths).max(1e-9);
         let excess_of = |node: usize| match contains(paths, node) {
             true => after.own(node) - correction * expected.own(node),
             false => 0.0,
         };
-        Column::of_nodes((0..self.call_paths.count_nodes()).map(excess_of))
+        CostColumn::from_node_costs((0..self.call_paths.count_nodes()).map(excess_of))
     }
 
-    /// Whether a node is a call of own code. A renamed function has all its cost as growth, so replaced callees do not count.
+    /// Whether a node is a call of own code. Replaced callees are excluded, because the whole cost of a renamed
+    /// function would look like growth.
     fn is_own_call(&self, node: usize) -> bool {
         self.call_paths.function_of(node).is_some_and(|function| self.own_code.contains(function))
             && !contains(&self.replaced.paths, node)
     }
 
     /// Returns the deepest function of own code that is the source or is called by it, and that has nearly all of its growth.
-    fn find_own_code_within(&self, source: &Suspect<'_>, excess: &Column) -> Option<&'a Function> {
+    fn find_own_code_within(&self, source: &SuspectFunction<'_>, excess: &CostColumn) -> Option<&'a Function> {
         let depth_if_it_has_growth = |function: &Function| {
             let is_within = |path: &&Range<usize>| contains(&source.function.paths, path.start);
             let calls = || function.paths.iter().filter(is_within).filter(|path| self.is_own_call(path.start));
-            let growth: f64 = calls().map(|path| excess.of(path)).sum();
-            let main_call = calls().max_by(|left, right| excess.of(left).total_cmp(&excess.of(right)))?;
+            let growth: f64 = calls().map(|path| excess.cost_of(path)).sum();
+            let main_call = calls().max_by(|left, right| excess.cost_of(left).total_cmp(&excess.cost_of(right)))?;
             (growth >= NEARLY_ALL * excess.total()).then(|| self.call_paths.depth(main_call.start))
         };
         let own = self.call_paths.functions.iter().filter(|function| self.own_code.contains(function));
@@ -243,8 +252,8 @@ impl<'a> LeadFinder<'a, '_> {
     /// Charges the growth of each node to its nearest caller in own code, and returns the caller that gets clearly most of it.
     ///
     /// If a library became slower for all its callers, there is no such caller.
-    fn find_own_caller(&self, excess: &Column) -> Option<&'a Function> {
-        // The root stands for "no caller".
+    fn find_own_caller(&self, excess: &CostColumn) -> Option<&'a Function> {
+        // An owner of 0, the root, means that the node has no caller in own code.
         let mut owners = vec![0; self.call_paths.count_nodes()];
         // Parents are numbered before their children, so one pass finds each node's nearest caller in own code.
         for node in 1..owners.len() {
@@ -273,19 +282,19 @@ impl<'a> LeadFinder<'a, '_> {
         (sum > least).then_some(function)
     }
 
-    fn explain(&self, function: &Function, measured: &Suspect<'_>, excess: &Column) -> Explanation {
+    fn explain(&self, function: &Function, measured: &SuspectFunction<'_>, excess: &CostColumn) -> Explanation {
         let call_paths = self.call_paths;
         let cause = self.find_cause(measured);
 
-        let cost = |node: usize| self.sides[1].of(&call_paths.below(node));
-        // A callee that was only renamed is new too, but it adds nothing.
+        let cost = |node: usize| self.sides[1].cost_of(&call_paths.subtree(node));
+        // A renamed callee also looks new but adds no cost, so subtract the cost of the callee that it replaced.
         let [before, after] = self.sides;
-        let growth_of_work = match before.of_all(&measured.function.paths) {
+        let growth_of_work = match before.cost_of_paths(&measured.function.paths) {
             cost_before if cost_before > 0.0 => measured.growth.expected / cost_before,
             _ => after.total() / before.total().max(1e-9),
         };
         let new_callees = self.replaced.new.iter().filter(|(new, old)| {
-            let saved = old.map_or(0.0, |old| before.of(&call_paths.below(old)) * growth_of_work);
+            let saved = old.map_or(0.0, |old| before.cost_of(&call_paths.subtree(old)) * growth_of_work);
             contains(&function.paths, call_paths.parent(*new)) && cost(*new) - saved > MOST * measured.growth.excess()
         });
         let new_callee = new_callees.max_by(|left, right| cost(left.0).total_cmp(&cost(right.0)));
@@ -299,7 +308,7 @@ impl<'a> LeadFinder<'a, '_> {
                 && !contains(&self.replaced.paths, *node)
         };
         let library_calls = (1..call_paths.count_nodes()).filter(is_library_call);
-        let growths = library_calls.map(|node| (node, excess.of(&call_paths.below(node))));
+        let growths = library_calls.map(|node| (node, excess.cost_of(&call_paths.subtree(node))));
         let library = self.find_largest_above(growths, MOST * measured.growth.excess());
 
         Explanation {
@@ -314,26 +323,31 @@ impl<'a> LeadFinder<'a, '_> {
 }
 
 /// If the first lead is only work of the runtime, moves the own code that probably causes it to the front.
-fn put_own_code_first(leads: &mut [Lead<'_>]) {
+fn put_own_code_first(leads: &mut [LeadFunction<'_>]) {
     let Some(first) = leads.first().filter(|first| first.is_side_effect()) else { return };
-    let least = OWN_CODE_FIRST * first.measured.growth.excess();
-    let is_cause =
-        |lead: &Lead<'_>| lead.is_own && lead.explanation.cause.is_none() && lead.measured.growth.excess() >= least;
+    let least = OWN_CODE_SHARE_MIN * first.measured.growth.excess();
+    let is_cause = |lead: &LeadFunction<'_>| {
+        lead.is_own && lead.explanation.cause.is_none() && lead.measured.growth.excess() >= least
+    };
     if let Some(position) = leads.iter().position(is_cause) {
         leads[..=position].rotate_right(1);
     }
 }
 
-/// Some profilers give bare names, which do not show whose code a function is. A new function may then be that of a library, so its
-/// deepest caller that existed before is the safer choice.
-fn find_caller_of_new<'a>(source: &Suspect<'_>, suspects: &[Suspect<'a>], excess: &Column) -> Option<&'a Function> {
+/// Returns the deepest existing caller of a new function. This is for profilers whose names have no package, where own
+/// code cannot be recognised. The new function may belong to a library, so its caller is the safer choice.
+fn find_caller_of_new<'a>(
+    source: &SuspectFunction<'_>,
+    suspects: &[SuspectFunction<'a>],
+    excess: &CostColumn,
+) -> Option<&'a Function> {
     if !source.growth.is_new() {
         return None;
     }
-    let is_close_caller = |other: &&Suspect<'a>| {
+    let is_close_caller = |other: &&SuspectFunction<'a>| {
         let calls_from_outside =
             other.function.paths.iter().filter(|path| !contains(&source.function.paths, path.start));
-        let growth_below: f64 = calls_from_outside.map(|path| excess.of(path)).sum();
+        let growth_below: f64 = calls_from_outside.map(|path| excess.cost_of(path)).sum();
         !other.growth.is_new()
             && growth_below >= NEARLY_ALL * excess.total()
             && other.growth.expected <= CALLER_SIZE_MAX * other.growth.excess()

@@ -4,12 +4,13 @@ use std::borrow::Cow;
 
 use flamelake_model::frame_name::FrameName;
 
-/// What follows one of these in a name differs between processes or builds.
+/// Markers within function names. The text after a marker differs between processes or builds.
 const UNSTABLE_AFTER: [&str; 7] =
     ["$$Lambda", "GeneratedMethodAccessor", "$Proxy", "LambdaForm$", "+0x", ":L#", ".llvm."];
 /// The length of the hash that ends a Rust symbol, with its `::h`.
 const RUST_HASH_BYTES: usize = 19;
-/// Parts of the names of profilers' functions. `runtime/pprof.Do` and its like are not among them, because they call the service's code.
+/// Substrings that identify the profilers' own functions. `runtime/pprof.Do` and similar functions are not listed,
+/// because they call the service's code.
 const PROFILERS: [&str; 9] = [
     "runtime/pprof.profileWriter",
     "runtime/pprof.(*profileBuilder)",
@@ -24,10 +25,11 @@ const PROFILERS: [&str; 9] = [
 
 /// Profilers write the id of a process or thread after one of these words.
 const TASK_WORDS: [&str; 5] = ["process", "thread", "pid", "tid", "worker"];
-/// What can stand between such a word and the id. A function name such as `thread2` or `process_1` has none of these.
+/// The characters that can separate one of [`TASK_WORDS`] from the id. Function names such as `thread2` or `process_1`
+/// contain none of them.
 const ID_SEPARATORS: [char; 5] = [' ', '=', '(', '-', '#'];
 
-/// Removes all from a name that can differ between builds or runs of the same code.
+/// Removes the parts of a function name that can differ between builds or runs of the same code.
 pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
     let mut name = remove_build_details(name);
     while let Some(shorter) = remove_task_ids(&name) {
@@ -36,7 +38,8 @@ pub(crate) fn stable_name(name: &str) -> Cow<'_, str> {
     name
 }
 
-/// Removes hashes, addresses and places, and all else that decoders of earlier releases left in a name.
+/// Removes hashes, addresses and source locations from a name, including those that the decoders of earlier Flamelake
+/// releases left in it.
 fn remove_build_details(name: &str) -> Cow<'_, str> {
     // `contains` is many times faster than `find`, and few names have a mark.
     if let Some(end) =
@@ -63,10 +66,11 @@ fn remove_build_details(name: &str) -> Cow<'_, str> {
     stable.into()
 }
 
-/// Some profilers begin each stack with a frame for its process or thread, whose id differs in each run. Returns `None` for other frames.
+/// Removes process and thread ids from a frame name, or returns `None` if it has none. Some profilers begin each stack
+/// with a frame for the process or thread, whose id differs in each run.
 fn remove_task_ids(name: &str) -> Option<String> {
     let is_id = |text: &str| text.len() >= 2 && text.chars().all(|char| char.is_ascii_digit() || char == '/');
-    // Austin writes `P4100` and `T4101`.
+    // The Python profiler Austin writes processes and threads as `P4100` and `T4101`.
     if name.strip_prefix(['P', 'T']).is_some_and(|id| id.len() > 2 && is_id(id)) {
         return Some(name[..1].to_owned());
     }
@@ -99,7 +103,7 @@ pub(crate) fn is_task_frame(name: &str) -> bool {
         .any(|word| name.get(..word.len()).is_some_and(|start| start.eq_ignore_ascii_case(word)))
 }
 
-/// Whether a frame is the profiler's own work, or stands for a program that has nothing to do.
+/// Whether a frame belongs to the profiler itself, or represents idle time.
 pub(crate) fn is_overhead(name: &str) -> bool {
     name.contains("(idle)") || PROFILERS.iter().any(|part| name.contains(part))
 }

@@ -5,25 +5,28 @@
 //! 1. The variation from one slice of time to the next, which averages out.
 //! 2. Slow variation, which does not.
 //! 3. The differences between processes.
-//! 4. Whatever else makes functions differ between the sides. It shows as scatter among the functions, most of which did not change.
+//! 4. All other causes of differences between the sides. They appear as scatter among the functions, most of which did
+//!    not change.
 
-/// With fewer values than this, their scatter cannot be told from changes of single ones.
-pub(crate) const ENOUGH: usize = 8;
+/// Minimum number of values for a robust estimate. With fewer, their scatter cannot be distinguished from real changes
+/// of single values.
+pub(crate) const ROBUST_COUNT_MIN: usize = 8;
 /// The median of the square of a standard normal value.
 pub(crate) const MEDIAN_SQUARE: f64 = 0.4549;
 /// An estimate clearly exceeds another if it is larger by this many of its standard errors.
 const CLEARLY: f64 = 2.0;
 /// The efficiency of a median: the fraction of the degrees of freedom that it retains.
 const MEDIAN_EFFICIENCY: f64 = 0.4;
-/// Functions beyond this many standard errors are left out of the scatter. The others have this mean square.
-pub(crate) const TRIM: f64 = 2.7;
+/// Values that deviate by more than this many standard errors are left out of trimmed estimates. `TRIMMED_SQUARE` is
+/// the mean square of a standard normal value after that trimming.
+pub(crate) const TRIM_STANDARD_ERRORS: f64 = 2.7;
 const TRIMMED_SQUARE: f64 = 0.943;
 
 /// One row per slice or process of a side: a function's cost per unit of work, and the amount of work, which is the weight of the row.
 #[derive(Default)]
-pub(crate) struct Rows(Vec<(f64, f64)>);
+pub(crate) struct WeightedLevels(Vec<(f64, f64)>);
 
-impl Rows {
+impl WeightedLevels {
     /// Builds the rows from pairs of cost and work. The cost of a pair without work is added to the next pair.
     pub(crate) fn new(costs_and_work: impl Iterator<Item = (f64, f64)>) -> Self {
         let mut carried = 0.0;
@@ -35,7 +38,7 @@ impl Rows {
     }
 
     /// Builds rows of equal weight.
-    pub(crate) fn of_levels(levels: impl Iterator<Item = f64>) -> Self {
+    pub(crate) fn from_levels(levels: impl Iterator<Item = f64>) -> Self {
         Self(levels.map(|level| (level, 1.0)).collect())
     }
 
@@ -70,7 +73,8 @@ impl Rows {
         self.0.windows(2).map(|pair| (pair[1].0 - pair[0].0).powi(2) / 2.0)
     }
 
-    /// The part of one row's variance that neighbours clearly share, by von Neumann's ratio.
+    /// Estimates the part of a row's variance that comes from slow drift, which neighbouring rows share. It uses von
+    /// Neumann's ratio.
     fn drift(&self) -> f64 {
         let mean = self.mean();
         let count = self.0.len().max(1) as f64;
@@ -78,7 +82,8 @@ impl Rows {
         (squares * (1.0 - CLEARLY / count.sqrt()) - self.jumps().sum::<f64>()).max(0.0) / count
     }
 
-    /// The variance of the mean that is due to jitter. The phases and periodic jobs of a benchmark are a part of its load instead.
+    /// Estimates the variance of the mean that is due to short-term jitter. It uses medians, so that the phases and
+    /// periodic jobs of a benchmark count as load and not as noise.
     pub(crate) fn jitter(&self) -> Variance {
         let middle = quantile(self.0.iter().map(|row| row.0), 0.5);
         let count = self.0.len() as f64;
@@ -116,13 +121,13 @@ impl Variance {
     }
 
     /// The part of this estimate that clearly exceeds the expected variance.
-    pub(crate) fn beyond(self, expected: f64) -> Self {
+    pub(crate) fn excess_over(self, expected: f64) -> Self {
         let margin = 1.0 + CLEARLY * (2.0 / self.freedom.max(1.0)).sqrt();
         Self { value: (self.value - margin * expected).max(0.0), ..self }
     }
 
     /// The variance of the difference of two means, if the slices are independent.
-    pub(crate) fn of_slices(sides: &[Rows; 2]) -> Self {
+    pub(crate) fn from_slices(sides: &[WeightedLevels; 2]) -> Self {
         let [short, long] =
             if sides[0].work() < sides[1].work() { [&sides[0], &sides[1]] } else { [&sides[1], &sides[0]] };
         let mut own = short.variance();
@@ -136,28 +141,34 @@ impl Variance {
         Self { freedom: sum.freedom.min(own.freedom * (1.0 + 1.0 / ratio).powi(2)), ..sum }
     }
 
-    /// The variance of the difference that slow variation causes. For a random walk, it is four times the variance within a side. The
-    /// steadier side counts, because a release in the middle of the other is a change, not noise.
-    pub(crate) fn of_drift(sides: &[Rows; 2]) -> Self {
+    /// Estimates the variance that slow drift adds to the difference of the sides. For a random walk, it is four times
+    /// the variance within a side. The steadier side is used, because the other may contain a release, which is a real
+    /// change.
+    pub(crate) fn from_drift(sides: &[WeightedLevels; 2]) -> Self {
         Self { value: 4.0 * sides[0].drift().min(sides[1].drift()), freedom: 4.0 }
     }
 
-    /// The variance of one process. Both sides are pooled, so that a single process is judged by the spread of the other side.
-    pub(crate) fn of_process(sides: &[Rows; 2]) -> Self {
-        let of_means = sides.each_ref().map(Rows::variance);
+    /// Estimates the variance between processes. Both sides are pooled, so that a side with a single process uses the
+    /// spread of the other side.
+    pub(crate) fn from_processes(sides: &[WeightedLevels; 2]) -> Self {
+        let of_means = sides.each_ref().map(WeightedLevels::variance);
         let squares: f64 = of_means.iter().map(|side| side.value * (side.freedom + 1.0) * side.freedom).sum();
         let freedom = of_means[0].freedom + of_means[1].freedom;
         Self { value: squares / freedom.max(1.0), freedom }
     }
 
-    /// The variance that must be added to explain how functions scatter. Each has its residual and the variance that is known already.
-    pub(crate) fn of_scatter(functions: &[(f64, f64)]) -> Self {
+    /// Estimates the additional variance that is needed to explain the scatter between functions. Each entry holds a
+    /// function's residual and its already known variance.
+    pub(crate) fn from_scatter(functions: &[(f64, f64)]) -> Self {
         // The median is robust but imprecise, so it only decides which functions are left out at first.
         let mut value = quantile(functions.iter().map(|(one, known)| one * one / MEDIAN_SQUARE - known), 0.5).max(0.0);
-        for _ in 0..ENOUGH {
+        for _ in 0..ROBUST_COUNT_MIN {
             let mut sum = 0.0;
             let mut weights = f64::MIN_POSITIVE;
-            for (one, known) in functions.iter().filter(|(one, known)| one * one <= TRIM * TRIM * (known + value)) {
+            for (one, known) in functions
+                .iter()
+                .filter(|(one, known)| one * one <= TRIM_STANDARD_ERRORS * TRIM_STANDARD_ERRORS * (known + value))
+            {
                 let weight = (known + value).max(f64::EPSILON).powi(-2);
                 sum += weight * (one * one / TRIMMED_SQUARE - known);
                 weights += weight;
@@ -165,7 +176,7 @@ impl Variance {
             value = (sum / weights).max(0.0);
         }
         let freedom = functions.len() as f64 / 2.0;
-        let is_clear = functions.len() >= ENOUGH
+        let is_clear = functions.len() >= ROBUST_COUNT_MIN
             && value > quantile(functions.iter().map(|function| function.1), 0.5) / freedom.sqrt();
         Self { value: if is_clear { value } else { 0.0 }, freedom }
     }
@@ -186,15 +197,15 @@ mod tests {
         assert!((found - expected).abs() <= 1e-5 * expected.abs(), "{found} is not {expected}");
     }
 
-    fn rows(values: &[f64]) -> Rows {
-        Rows::of_levels(values.iter().copied())
+    fn rows(values: &[f64]) -> WeightedLevels {
+        WeightedLevels::from_levels(values.iter().copied())
     }
 
     #[test]
     fn equal_rows_give_the_textbook_variances() {
         let sides = [rows(&[1.0, 2.0, 3.0, 4.0, 5.0]), rows(&[10.0, 20.0, 30.0])];
-        let slices = Variance::of_slices(&sides);
-        let process = Variance::of_process(&sides);
+        let slices = Variance::from_slices(&sides);
+        let process = Variance::from_processes(&sides);
         near(slices.value, 2.5 / 5.0 + 100.0 / 3.0);
         near(slices.freedom, 2.060_22);
         near(process.value, (4.0 * 2.5 + 2.0 * 100.0) / 6.0);
@@ -203,7 +214,7 @@ mod tests {
 
     #[test]
     fn zeros_are_values() {
-        let sparse = Rows::new([0.0, 4.0, 0.0, 2.0, 0.0, 0.0].into_iter().zip([1.0; 6]));
+        let sparse = WeightedLevels::new([0.0, 4.0, 0.0, 2.0, 0.0, 0.0].into_iter().zip([1.0; 6]));
         near(sparse.mean(), 1.0);
         near(sparse.variance().value, 2.8 / 6.0);
     }
@@ -211,8 +222,9 @@ mod tests {
     /// Five values that agree by luck are less certain than four hundred, so they give only a little more than 4 degrees of freedom.
     #[test]
     fn agreement_by_luck_gives_no_degrees_of_freedom() {
-        let side = |(count, spread): (usize, f64)| Rows::of_levels((0..count).map(|at| [spread, -spread][at % 2]));
-        let freedom = |sides: [(usize, f64); 2]| Variance::of_slices(&sides.map(side)).freedom;
+        let side =
+            |(count, spread): (usize, f64)| WeightedLevels::from_levels((0..count).map(|at| [spread, -spread][at % 2]));
+        let freedom = |sides: [(usize, f64); 2]| Variance::from_slices(&sides.map(side)).freedom;
         assert!((4.0..9.0).contains(&freedom([(5, 0.1), (400, 1.0)])));
         near(freedom([(200, 1.0), (200, 1.0)]), 398.0);
         assert!((19.0..20.0).contains(&freedom([(20, 1.0), (400, 0.1)])));
@@ -220,8 +232,8 @@ mod tests {
 
     #[test]
     fn a_periodic_job_and_a_new_phase_are_not_jitter() {
-        let job = Rows::of_levels((0..40).map(|at| if at % 4 == 0 { 9.0 } else { 0.0 }));
-        let phases = Rows::of_levels((0..40).map(|at| f64::from(at / 10)));
+        let job = WeightedLevels::from_levels((0..40).map(|at| if at % 4 == 0 { 9.0 } else { 0.0 }));
+        let phases = WeightedLevels::from_levels((0..40).map(|at| f64::from(at / 10)));
         assert_eq!((job.jitter().value, phases.jitter().value), (0.0, 0.0));
     }
 
@@ -229,8 +241,8 @@ mod tests {
     fn scatter_ignores_the_functions_that_changed() {
         let mut functions: Vec<(f64, f64)> = (0..20).map(|at| (if at % 2 == 0 { 0.1 } else { -0.1 }, 0.001)).collect();
         functions.extend([(2.0, 0.001); 4]);
-        near(Variance::of_scatter(&functions).value, 0.01 / TRIMMED_SQUARE - 0.001);
+        near(Variance::from_scatter(&functions).value, 0.01 / TRIMMED_SQUARE - 0.001);
         functions.iter_mut().for_each(|(_, known)| *known = 0.011);
-        assert_eq!(Variance::of_scatter(&functions).value, 0.0, "what is known explains it");
+        assert_eq!(Variance::from_scatter(&functions).value, 0.0, "what is known explains it");
     }
 }

@@ -7,37 +7,37 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Objection {
-    /// The additional cost is below the bar.
+    /// The additional cost is below the reporting threshold.
     TooSmall,
-    /// It is within callees that replace others, so their caller is judged instead.
+    /// The growth is in new callees that replace old ones, so their caller is judged instead.
     Replaced,
-    /// The function costs each process what it did, and the load has fallen.
+    /// The function's cost per process is unchanged, and its share rose only because the load fell.
     ConstantWork,
-    /// The other functions disagree too much about the work.
+    /// The other functions changed too unevenly to estimate the change of work.
     UnclearWork,
-    /// A part of the time does not show it.
+    /// The growth is absent for a part of the time.
     NotLasting,
-    /// Other functions have lost that cost.
+    /// The cost has moved here from other functions.
     Moved,
-    /// The requests that it serves have saved as much elsewhere.
+    /// The same requests have become cheaper by as much in other functions.
     Outweighed,
     /// The program is still warming up.
     WarmUp,
-    /// Chance explains it.
+    /// The growth is within the random variation.
     Noise,
-    /// The one function that it is compared with may have become faster.
+    /// The function is compared mostly with one other function, which may have become faster instead.
     FasterNeighbour,
-    /// Too few processes show it.
+    /// Too few processes show the growth.
     OddProcess,
-    /// All functions cost more alike.
+    /// All functions grew by about the same factor.
     AllAlike,
-    /// A later release knows this reason.
+    /// A reason that was added in a newer version of Flamelake.
     #[serde(other)]
     Other,
 }
 
 impl Objection {
-    /// The end of a sentence that begins with "the growth of the function".
+    /// Returns the objection as the rest of a sentence that begins with "the growth of the function".
     pub fn describe(self) -> &'static str {
         match self {
             Self::TooSmall => "is too small to matter",

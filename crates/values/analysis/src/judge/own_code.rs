@@ -1,8 +1,9 @@
-//! Knows which functions the authors of a program wrote.
+//! Identifies a program's *own code*: the functions that its authors wrote, as opposed to libraries and the runtime.
 //!
-//! A name alone is weak evidence: a little-known library looks like own code, and the profilers of Node.js and Python keep the file apart
-//! from the name. The storage also knows files, binaries and the tenant's corrections, so callers ask it which functions pass the filter
-//! `own`. Only if it cannot answer do names decide.
+//! A name alone is weak evidence: a little-known library looks like own code, and the profilers of Node.js and Python
+//! store the file separately from the name. Queries can also use files, binaries and the tenant's corrections, so
+//! callers query for the functions that pass the stack filter `own`. If that returns nothing, own code is guessed from
+//! names.
 
 use flamelake_model::package::{NO_PACKAGE, package_of};
 use foldhash::HashSet;
@@ -10,17 +11,17 @@ use foldhash::HashSet;
 use super::call_paths::Function;
 use super::names::{is_task_frame, stable_name};
 
-/// The own functions of a program. The default guesses them from their names.
+/// The set of functions that are a program's own code. The default value guesses own code from function names.
 #[derive(Clone, Debug, Default)]
 pub struct OwnCode {
     names: HashSet<String>,
-    /// Whether some of these have no package, so that the storage must have known their files.
+    /// Whether some of `names` have no package. If so, the query must have recognised own code by its files.
     has_bare_names: bool,
 }
 
 impl OwnCode {
-    /// Takes the functions that pass the filter `own`.
-    pub fn of<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
+    /// Creates the set from the names of the functions that pass the stack filter `own`.
+    pub fn from_names<'a>(names: impl IntoIterator<Item = &'a str>) -> Self {
         let names = HashSet::from_iter(names.into_iter().map(|name| stable_name(name).into_owned()));
         let has_bare_names = names.iter().any(|name| package_of(name) == NO_PACKAGE);
         Self { names, has_bare_names }
@@ -28,11 +29,12 @@ impl OwnCode {
 
     pub(crate) fn contains(&self, function: &Function) -> bool {
         let is_listed = if self.names.is_empty() { function.looks_own } else { self.names.contains(&function.name) };
-        // The commands count the collector as own code only so that `own` keeps it.
+        // Runtime work is excluded here, because CLI commands mark the garbage collector as own code only to keep it in
+        // the filter `own`.
         is_listed && function.work.is_none() && !is_task_frame(&function.name)
     }
 
-    /// Whether nothing shows whose code a function is, as with bare names in folded stacks.
+    /// Whether it is unknown if a function is own code, as with names without a package in folded stacks.
     pub(crate) fn is_unknown(&self, function: &Function) -> bool {
         !self.has_bare_names && package_of(&function.name) == NO_PACKAGE
     }

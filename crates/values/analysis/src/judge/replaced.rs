@@ -1,17 +1,19 @@
-//! Finds the callers whose callees differ between two builds. Names change in every upgrade, so only such a caller can be judged, with
-//! everything below it. Its new and vanished callees are the explanation.
+//! Finds the callers whose callees differ between two builds. Renamed or replaced functions cannot be compared one by
+//! one, so their caller is judged with everything below it. The new and the vanished callees then explain the change.
 
 use std::ops::Range;
 
-use super::call_paths::{CallPaths, Column, join_ranges};
+use super::call_paths::{CallPaths, CostColumn, join_ranges};
 
-/// A path is missing on a side if it has less than this part of its cost there.
+/// A path counts as missing on one side if its share there is less than this fraction of its share on the other side.
 const TRACE: f64 = 0.02;
-/// Chance puts all samples of a path on one side with at most this probability.
+/// A path clearly exists on only one side if the probability that all its samples fall there by chance is below this
+/// value.
 const CHANCE: f64 = 0.001;
 /// New callees that cost more than this many times as much as the vanished ones are additional work.
 const REPLACES_MAX: f64 = 5.0;
-/// Minifiers give names of up to this length. The names were chosen again if this many such names came, and as many went.
+/// Minifiers generate names of up to `SHORT_CHARS` characters. The code counts as minified again if at least
+/// `SHORT_NAMES_MIN` such names appeared, and as many disappeared.
 const SHORT_CHARS: usize = 3;
 const SHORT_NAMES_MIN: usize = 3;
 
@@ -26,12 +28,13 @@ pub(crate) struct Replacements {
 }
 
 impl Replacements {
-    pub(crate) fn find(call_paths: &CallPaths, sides: [&Column; 2]) -> Self {
+    pub(crate) fn find(call_paths: &CallPaths, sides: [&CostColumn; 2]) -> Self {
         let totals = sides.map(|side| side.total().max(f64::MIN_POSITIVE));
-        let share = |side: usize, paths: &[Range<usize>]| sides[side].of_all(paths) / totals[side];
+        let share = |side: usize, paths: &[Range<usize>]| sides[side].cost_of_paths(paths) / totals[side];
         let is_only_on = |side: usize, paths: &[Range<usize>]| share(1 - side, paths) < TRACE * share(side, paths);
         let is_clearly_only_on = |side: usize, paths: &[Range<usize>]| {
-            is_only_on(side, paths) && (totals[side] / (totals[0] + totals[1])).powf(sides[side].of_all(paths)) < CHANCE
+            is_only_on(side, paths)
+                && (totals[side] / (totals[0] + totals[1])).powf(sides[side].cost_of_paths(paths)) < CHANCE
         };
         let short = || call_paths.functions.iter().filter(|it| is_short(&it.name, &[' ']));
         let is_minified =
@@ -39,12 +42,13 @@ impl Replacements {
         let mut found = Self { is_minified, ..Self::default() };
         let mut callers = vec![0];
         while let Some(caller) = callers.pop() {
-            // Each side has its costliest callee that the other clearly lacks, and the share of all that the other lacks.
+            // For each side, find the costliest callee that the other side clearly lacks, and the total share of all
+            // callees that it lacks.
             let mut costliest = [None::<usize>; 2];
             let mut shares = [0.0; 2];
             let mut differing = Vec::new();
             for callee in call_paths.callees(caller) {
-                let path = [call_paths.below(callee)];
+                let path = [call_paths.subtree(callee)];
                 let is_arbitrary = found.is_arbitrary(call_paths.name(callee));
                 let own = [0, 1].map(|side| is_arbitrary || is_only_on(side, &path));
                 if own == [false; 2] {
@@ -53,7 +57,7 @@ impl Replacements {
                 }
                 for side in (0..2).filter(|side| own[*side]) {
                     shares[side] += share(side, &path);
-                    let known = costliest[side].map_or(0.0, |other| share(side, &[call_paths.below(other)]));
+                    let known = costliest[side].map_or(0.0, |other| share(side, &[call_paths.subtree(other)]));
                     // A renamed function with many callers can have too few samples below each of them.
                     let is_clear_overall =
                         || call_paths.function_of(callee).is_some_and(|it| is_clearly_only_on(side, &it.paths));

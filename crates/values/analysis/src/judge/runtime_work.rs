@@ -1,13 +1,15 @@
-//! Recognises work that a language's runtime does, which people know by its plain name and not by that of its functions.
+//! Recognises work that a language runtime does, such as garbage collection, so that reports can use the familiar term
+//! instead of internal function names.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::waste::rules::{COLLECTORS, matches};
 
-/// V8 has this function. Other runtimes collect in several, which are also judged together under this name.
+/// The name of V8's frame for garbage collection. The collector functions of other runtimes are also judged together
+/// under this name.
 pub(crate) const COLLECTOR: &str = "(garbage collector)";
-/// The collectors for which there is no advice.
+/// The garbage collector functions that no rule for known waste covers.
 const OTHER_COLLECTORS: &[&str] =
     &[COLLECTOR, "VM_GenCollectForAllocation::doit", "VM_ParallelGCFailedAllocation::doit", "gc_collect_main"];
 const COMPILERS: &[&str] =
@@ -39,8 +41,8 @@ pub enum RuntimeWork {
 impl RuntimeWork {
     pub(crate) const ALL: [Self; 3] = [Self::GarbageCollection, Self::Compilation, Self::Locks];
 
-    /// Returns the work that a function does, with all that it calls.
-    pub(crate) fn of(function: &str) -> Option<Self> {
+    /// Returns the kind of runtime work that a function and its callees perform, if any.
+    pub(crate) fn from_function_name(function: &str) -> Option<Self> {
         Self::ALL.into_iter().find(|work| match work {
             Self::GarbageCollection => matches(function, COLLECTORS) || matches(function, OTHER_COLLECTORS),
             Self::Compilation => matches(function, COMPILERS),

@@ -2,9 +2,10 @@
 
 use statrs::distribution::{ContinuousCDF, StudentsT};
 
-/// Values that differ by less than this fraction are equal but for rounding.
+/// Values that differ by less than this fraction are treated as equal, to ignore rounding errors.
 const ROUNDING: f64 = 1e-6;
-/// More degrees of freedom change nothing but the time that the distribution takes to compute.
+/// The cap on degrees of freedom. Higher values do not change the result noticeably, but make the t distribution slower
+/// to compute.
 const FREEDOM_MAX: f64 = 10_000.0;
 
 /// The result of testing a difference.
@@ -21,7 +22,7 @@ pub(crate) struct TestResult {
 
 impl TestResult {
     /// Runs a t-test on the difference of two values with this standard error.
-    pub(crate) fn of([before, after]: [f64; 2], error: f64, freedom: f64) -> Self {
+    pub(crate) fn from_t_test([before, after]: [f64; 2], error: f64, freedom: f64) -> Self {
         let difference = after - before;
         let freedom = freedom.clamp(1.0, FREEDOM_MAX);
         // If both sides are constant, the t distribution does not apply. Any difference beyond rounding errors is then certain.
@@ -56,7 +57,7 @@ fn quantile(two_sided: f64, freedom: f64) -> f64 {
 
 /// Applies the weighted Holm step-down procedure. Returns the adjusted p-values in the order of the input; they can all be compared with
 /// one significance level. The weights must be positive, and their expected sum must be at most 1. The remainder is kept in reserve.
-pub(crate) fn holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
+pub(crate) fn adjust_by_holm(probabilities: &[f64], weights: &[f64]) -> Vec<f64> {
     let weighted: Vec<f64> = probabilities.iter().zip(weights).map(|(p, weight)| p / weight).collect();
     let mut order: Vec<usize> = (0..weighted.len()).collect();
     order.sort_by(|left, right| weighted[*left].total_cmp(&weighted[*right]));
@@ -126,7 +127,7 @@ mod tests {
 
     #[test]
     fn an_interval_holds_zero_if_p_is_large() {
-        let result = TestResult::of([3.0, 20.0], (0.5_f64 + 100.0 / 3.0).sqrt(), 2.0602);
+        let result = TestResult::from_t_test([3.0, 20.0], (0.5_f64 + 100.0 / 3.0).sqrt(), 2.0602);
         near(result.p, two_sided(2.922_65, 2.0602));
         let interval = result.interval(0.95);
         near(interval[0] + interval[1], 34.0);
@@ -136,29 +137,29 @@ mod tests {
     #[test]
     fn constants_differ_for_certain_or_not_at_all() {
         assert_eq!(
-            [[0.1, 0.1], [0.0, 0.0], [0.1, 0.2]].map(|means| TestResult::of(means, 0.0, 6.0).p),
+            [[0.1, 0.1], [0.0, 0.0], [0.1, 0.2]].map(|means| TestResult::from_t_test(means, 0.0, 6.0).p),
             [1.0, 1.0, 0.0]
         );
     }
 
     #[test]
     fn holm_steps_down() {
-        let adjusted = holm(&[0.01, 0.04, 0.03, 0.005], &[0.25; 4]);
+        let adjusted = adjust_by_holm(&[0.01, 0.04, 0.03, 0.005], &[0.25; 4]);
         for (found, expected) in adjusted.iter().zip([0.03, 0.06, 0.06, 0.02]) {
             near(*found, expected);
         }
-        assert_eq!(holm(&[0.9, 0.8], &[0.5; 2]), [1.0, 1.0]);
-        assert_eq!(holm(&[], &[]), [0.0; 0]);
+        assert_eq!(adjust_by_holm(&[0.9, 0.8], &[0.5; 2]), [1.0, 1.0]);
+        assert_eq!(adjust_by_holm(&[], &[]), [0.0; 0]);
     }
 
     #[test]
     fn weights_share_out_the_level() {
         // The first test may use half of the significance level, and the others a fifth and a tenth. The remaining fifth is never used.
-        let adjusted = holm(&[0.01, 0.02, 0.02], &[0.5, 0.2, 0.1]);
+        let adjusted = adjust_by_holm(&[0.01, 0.02, 0.02], &[0.5, 0.2, 0.1]);
         for (found, expected) in adjusted.iter().zip([0.02, 0.3 / 0.8 * 0.1, 0.3 / 0.8 * 0.1]) {
             near(*found, expected);
         }
-        let alone = holm(&[0.03], &[0.8]);
+        let alone = adjust_by_holm(&[0.03], &[0.8]);
         near(alone[0], 0.0375);
     }
 }

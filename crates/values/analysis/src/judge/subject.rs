@@ -1,4 +1,4 @@
-//! The measurements that are watched, and how large a change of each must be to matter.
+//! The kinds of measurement that are checked for findings, and the smallest change of each that is reported.
 
 use flamelake_model::is_state;
 
@@ -6,7 +6,7 @@ use crate::kind::{is_same_kind, usual_type};
 
 const MIB: f64 = 1_048_576.0;
 
-/// What a profile type measures, as far as findings are concerned.
+/// The quantity that a profile type measures, among those that are checked for findings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Subject {
     /// CPU time in nanoseconds.
@@ -26,11 +26,11 @@ pub enum Subject {
 }
 
 impl Subject {
-    /// The subjects in which a release is judged, in the order of their importance.
+    /// The measurements in which a release is checked for regressions, the most important first.
     pub const COSTS: [Self; 3] = [Self::Cpu, Self::Wall, Self::Allocations];
 
-    /// Returns `None` for a type that is not watched.
-    pub fn of(profile_type: &str) -> Option<Self> {
+    /// Classifies a profile type ID. Returns `None` for a type that is not checked for findings.
+    pub fn from_profile_type(profile_type: &str) -> Option<Self> {
         let is = |kind: &str| is_same_kind(profile_type, usual_type(kind));
         let mut parts = profile_type.split(':');
         let [name, sample_type, unit] = [(); 3].map(|()| parts.next().unwrap_or_default().replace(['_', '-'], ""));
@@ -47,7 +47,7 @@ impl Subject {
         }
     }
 
-    /// Turns a stored amount per second into the unit that people read, which is also returned.
+    /// Converts a stored amount per second to its display unit, such as cores. Returns the value and the unit.
     pub fn to_rate(self, per_second: f64) -> (f64, &'static str) {
         match self {
             Self::Cpu => (per_second / 1e9, "cores"),
@@ -56,22 +56,22 @@ impl Subject {
         }
     }
 
-    /// What one sample usually stands for: 10 ms, or Go's 512 KiB between sampled allocations.
+    /// The usual stored value of one sample: 10 ms, or the 512 KiB between Go's sampled allocations.
     pub(crate) fn usual_sample(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 1e7 } else { MIB / 2.0 }
     }
 
-    /// A regression must add this part of the service's total.
+    /// The smallest fraction of the service's total that a regression must add.
     pub(crate) fn share_min(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 0.0075 } else { 0.03 }
     }
 
-    /// A regression must add this stored amount per second, in all processes together.
+    /// The smallest stored amount per second that a regression must add, in all processes together.
     pub(crate) fn rate_min(self) -> f64 {
         if matches!(self, Self::Cpu | Self::Wall) { 0.005 * 1e9 } else { MIB / 4.0 }
     }
 
-    /// A leak must add this much between two restarts of a process.
+    /// The smallest amount that a leak must add between two restarts of a process.
     pub(crate) fn rise_min(self) -> f64 {
         match self {
             Self::Goroutines => 30.0,
@@ -99,7 +99,7 @@ mod tests {
             ("goroutines:goroutine:count:goroutine:count", Some(Subject::Goroutines)),
             ("goroutine_leak:goroutineleak:count:goroutineleak:count", Some(Subject::LeakedGoroutines)),
         ] {
-            assert_eq!(Subject::of(id), expected, "{id}");
+            assert_eq!(Subject::from_profile_type(id), expected, "{id}");
         }
     }
 }

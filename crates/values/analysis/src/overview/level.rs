@@ -3,20 +3,22 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// A level needs this many values.
+/// Minimum number of values from which a usual level is computed.
 const VALUES_MIN: usize = 4;
-/// A value differs if it is this part of the level away from it, and this many standard deviations.
+/// A value deviates if its distance from the usual level exceeds both the fraction `PART_MIN` of that level and
+/// `SPREADS_MIN` standard deviations.
 const PART_MIN: f64 = 0.35;
 const SPREADS_MIN: f64 = 3.0;
-/// A difference of fewer steps counts only as a spike, which is this many times as far from the level as others must be.
+/// A deviation of fewer than `LASTING_STEPS` steps is reported only as a spike, which must exceed the usual margin by
+/// the factor `SPIKE_FACTOR`.
 const LASTING_STEPS: usize = 5;
 const SPIKE_FACTOR: f64 = 4.0;
 /// Turns the median absolute deviation of normal values into their standard deviation.
 const MAD_TO_SPREAD: f64 = 1.48;
-/// A state grows if its last quarter is this part above its first.
+/// A state, such as memory in use, counts as growing if its last quarter exceeds its first by this fraction.
 const GROWTH_MIN: f64 = 0.25;
 
-/// Steps in a row that differ from the usual level.
+/// Consecutive steps of a series that differ from its usual level.
 #[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Deviation {
     /// The start of the first step.
@@ -25,19 +27,19 @@ pub struct Deviation {
     pub until_ms: i64,
     /// The mean of the steps.
     pub value: f64,
-    /// Whether it is too short to count as another level.
+    /// Whether the deviation is a short spike instead of a lasting change of level.
     pub is_spike: bool,
 }
 
 /// The usual level of a series.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Level {
-    /// The median.
+    /// The median of the series.
     pub value: f64,
     spread: f64,
 }
 
-/// The smallest difference that a person on call cares about, in the unit of a reading.
+/// Returns the smallest difference that is worth reporting to an on-call engineer, in the given unit of a reading.
 pub fn least_difference(unit: &str) -> f64 {
     match unit {
         "cores" => 0.01,
@@ -55,14 +57,15 @@ fn median(values: &[f64]) -> f64 {
 }
 
 impl Level {
-    /// Returns `None` for too few values.
-    pub fn of(values: &[f64]) -> Option<Self> {
+    /// Computes the usual level of `values`. Returns `None` if there are too few values.
+    pub fn from_values(values: &[f64]) -> Option<Self> {
         let value = (values.len() >= VALUES_MIN).then(|| median(values))?;
         let distances = Vec::from_iter(values.iter().map(|one| (one - value).abs()));
         Some(Self { value, spread: MAD_TO_SPREAD * median(&distances) })
     }
 
-    /// Lists the deviations of the steps that have a value, the largest first. Each point has the start of its step.
+    /// Lists the deviations from this level, the largest first. Each point consists of the start of a step and its
+    /// value.
     pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<Deviation> {
         let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(least_difference(unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
@@ -98,7 +101,7 @@ mod tests {
 
     fn deviations(change: impl Fn(i64) -> f64) -> Vec<(i64, i64, bool)> {
         let points = Vec::from_iter((0..60).map(|at| (at, (1.0 + 0.02 * (at * 7 % 5) as f64) * change(at))));
-        let level = Level::of(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
+        let level = Level::from_values(&Vec::from_iter(points[..20].iter().map(|point| point.1))).unwrap();
         level.find_deviations(&points, 1, "cores").iter().map(|it| (it.from_ms, it.until_ms, it.is_spike)).collect()
     }
 

@@ -2,17 +2,18 @@
 
 use flamelake_model::StatusError;
 
-/// An id in lower-case hexadecimal digits.
+/// A trace id or a span id, in lower-case hexadecimal digits.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RequestId {
-    /// It has 32 digits.
+    /// A trace id, which has 32 digits.
     Trace(String),
-    /// It has 16 digits.
+    /// A span id, which has 16 digits.
     Span(String),
 }
 
 impl RequestId {
-    /// Finds the id among the words of a text. A trace wins, because the span in a `traceparent` is the caller's and has no samples.
+    /// Finds an id among the words of a text. A trace id takes precedence, because the span id in a `traceparent`
+    /// belongs to the caller and has no samples.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         let find = |digits: usize| {
             let is_id = |word: &&str| word.len() == digits && word.bytes().all(|byte| byte.is_ascii_hexdigit());
@@ -21,12 +22,12 @@ impl RequestId {
         };
         find(32).map(Self::Trace).or_else(|| find(16).map(Self::Span)).ok_or_else(|| {
             StatusError::invalid_argument(
-                "the id must be a trace id of 32 hex digits, a span id of 16, or a traceparent, and not zero",
+                "the id must be a trace id (32 hex digits), a span id (16 hex digits) or a traceparent, and must not be all zeros",
             )
         })
     }
 
-    /// The label that selects its samples, and the value.
+    /// Returns the name and the value of the label that selects the samples of this request.
     pub fn label(&self) -> (&'static str, &str) {
         match self {
             Self::Trace(id) => ("trace_id", id),

@@ -1,4 +1,4 @@
-//! Says how to turn on the kinds of profile that a service does not send, in the terms of its SDK.
+//! Instructions, per SDK, for enabling the kinds of profile that a service does not send.
 
 use super::MissingKind;
 use super::topic::Topic;
@@ -7,9 +7,9 @@ use super::topic::Topic;
 pub const SDK_LABELS: [&str; 3] = ["pyroscope_spy", "otel.scope.name", "otel_scope_name"];
 
 struct Sdk {
-    /// A value of one of [`SDK_LABELS`] ends with one of these.
+    /// The suffixes by which this SDK is recognised in the values of [`SDK_LABELS`].
     marks: [&'static str; 2],
-    /// What it can record beyond its defaults, and how.
+    /// The topics that the SDK can record, each with the instruction for enabling it.
     advice: &'static [(Topic, &'static str)],
 }
 
@@ -51,7 +51,8 @@ const OTHER_PROFILERS: &[(Topic, &str)] = &[(
     "A CPU profile does not show locks or slow backends. Turn on your profiler's wall-clock, lock or off-CPU profile.",
 )];
 
-/// Lists what a service could send besides `sent`. `marks` are its values of [`SDK_LABELS`].
+/// Lists the kinds of profile that a service could send in addition to `sent`. `marks` are the service's values of
+/// [`SDK_LABELS`].
 pub fn list_missing(service: &str, marks: &[&str], sent: &[Topic]) -> Vec<MissingKind> {
     let is_used = |sdk: &&Sdk| marks.iter().any(|mark| sdk.marks.iter().any(|end| mark.ends_with(end)));
     let advice = SDKS.iter().find(is_used).map_or(OTHER_PROFILERS, |sdk| sdk.advice);

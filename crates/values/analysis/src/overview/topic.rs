@@ -21,11 +21,12 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
     "transaction",
 ];
 
-/// Keeps the own code that runs below the frames with which common servers hand out a request.
+/// A stack filter that keeps only own code that runs within a request, which is recognised by the dispatch frames of
+/// common servers.
 pub const IN_REQUESTS: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
 
-/// What a kind of measurement is about, in the order of an overview.
+/// The category of a kind of measurement. An overview lists the topics in this order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Topic {
@@ -45,7 +46,7 @@ pub enum Topic {
 
 impl Topic {
     /// Returns the topic of a kind.
-    pub fn of(kind: &Kind) -> Self {
+    pub fn from_kind(kind: &Kind) -> Self {
         let id = &kind.types[0];
         let is_like = |name: &str| is_same_family(usual_type(name), id);
         let unit = ProfileType::parse(id).map(|id| rate_unit(&id).0).unwrap_or_default();
@@ -61,18 +62,19 @@ impl Topic {
     }
 }
 
-/// Lists the kinds of some types by topic. A count is left out if its profile also has an amount, as contentions have their delay.
+/// Returns the kinds of measurement in `types`, sorted by topic. A count is left out if its profile also has an amount,
+/// such as the number of contentions beside their delay.
 pub fn list_main_kinds(types: &[String]) -> Vec<Kind> {
     let is_count = |id: &str| unit_of(id) == "count";
     let has_amount =
         |id: &str| types.iter().any(|other| !is_count(other) && other.split(':').next() == id.split(':').next());
     let mut kinds = list_kinds(types);
     kinds.retain(|kind| !(is_count(&kind.types[0]) && has_amount(&kind.types[0])));
-    kinds.sort_by_key(Topic::of);
+    kinds.sort_by_key(Topic::from_kind);
     kinds
 }
 
-/// Returns the name of a kind for people.
+/// Returns the display name of a kind of measurement.
 pub fn title_of(kind: &str) -> &str {
     match kind {
         "cpu" => "CPU",
@@ -86,9 +88,10 @@ pub fn title_of(kind: &str) -> &str {
     }
 }
 
-/// Whether threads that wait for work count in a kind. They then outweigh all waiting that matters.
+/// Whether a kind of measurement includes idle threads that wait for work. Their time then outweighs the waiting that
+/// matters.
 pub fn has_idle_threads(kind: &Kind) -> bool {
-    Topic::of(kind) == Topic::Waiting && !is_lock(&kind.name)
+    Topic::from_kind(kind) == Topic::Waiting && !is_lock(&kind.name)
 }
 
 /// Whether a kind measures only the waiting for locks.

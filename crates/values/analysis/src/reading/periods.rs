@@ -6,20 +6,25 @@
 
 use flamelake_model::coverage::{PushSummary, SILENCE_MAX_MS};
 
-/// A longer time between two pushes is a pause, however regular it is. This allows for a scrape every hour.
+/// A longer gap between two pushes always counts as a pause, even if it is regular. The value allows for one scrape per
+/// hour.
 const HOLD_MAX_MS: i64 = 75 * 60_000;
-/// Gaps between pushes belong to one rhythm if they differ by at most this factor, which allows for one missed push.
+/// Two gaps between pushes count as the same regular interval if they differ by at most this factor, which allows for
+/// one missed push.
 const RHYTHM_FACTOR: f64 = 2.5;
-/// Profiles that take more than this multiple of the time that they cover come from several processes with the same labels.
+/// If the durations of profiles add up to more than this multiple of the time that they cover, they come from several
+/// processes with the same labels.
 const OVERLAP_FACTOR: f64 = 1.2;
-/// A push that comes after at least this part of the previous profile's duration is merely early.
+/// A push that follows after at least this fraction of the previous profile's duration counts as slightly early, and
+/// not as overlapping.
 const EARLY_PART: f64 = 0.9;
-/// A process was running at an edge if less than this part of its interval is missing. A successor starts a whole interval later.
+/// A process counts as running at the start or end of the profiled time if the gap is less than this fraction of its
+/// push interval. A process that replaces another starts a whole interval later.
 const EDGE_PART: f64 = 0.98;
 /// A running process can have just one profile in a time of up to this many intervals, since its newest may not have arrived yet.
 const SINGLE_INTERVALS_MAX: i64 = 3;
-/// Under a sampling rule, a process is taken to have stopped once its silence is less likely than this. For a gap between two of its
-/// pushes, the threshold is the square of this.
+/// Under a sampling rule, a process counts as stopped once a gap this long would occur with less than this probability.
+/// For a gap between two of its pushes, the threshold is the square of this value.
 const SILENCE_CHANCE: f64 = 0.005;
 /// The interval of most agents. It is assumed for sampled profiles that have no duration.
 const USUAL_INTERVAL_MS: f64 = 15_000.0;
@@ -33,15 +38,16 @@ pub struct ActivePeriod {
     pub last_ms: i64,
     /// Start of the time that the profiles stand for.
     pub from_ms: i64,
-    /// End of that time, exclusive. Equal to the start if they are amounts without a duration.
+    /// The exclusive end of the time that the profiles stand for. It equals `from_ms` for amounts without a duration.
     pub until_ms: i64,
     /// Number of pushes.
     pub pushes: u64,
-    /// Sum of their selected values.
+    /// The sum of the selected values of the profiles.
     pub sum: i64,
-    /// Sum of their own durations; 0 if unknown.
+    /// The sum of the durations that the profiles state; 0 if unknown.
     pub duration_ns: i64,
-    /// Multiplies `sum` into the amount for the whole time: 6 for a profile of 10 s that holds for a minute.
+    /// The factor that extrapolates `sum` to the whole period. For example, it is 6 for a profile of 10 s that
+    /// represents a minute.
     pub weight: f64,
     /// The latest end of a profile.
     end_ms: i64,
@@ -57,17 +63,17 @@ impl ActivePeriod {
         self.until_ms - self.from_ms
     }
 
-    /// That time, counted once for each of several processes that have the same labels.
+    /// The length of the period, multiplied by the number of processes that share the same labels.
     pub(super) fn process_ms(&self) -> f64 {
         (self.duration_ns as f64 / 1e6 * self.weight).max(self.held_ms() as f64)
     }
 
-    /// How many processes ran at once.
+    /// Returns the number of processes with the same labels that ran at once.
     pub(super) fn count_processes(&self) -> f64 {
         self.process_ms() / self.held_ms().max(1) as f64
     }
 
-    /// Changes the time, and keeps the rate.
+    /// Changes the start and end of the period, and adjusts the weight so that the rate stays the same.
     fn hold(&mut self, from_ms: i64, until_ms: i64) {
         self.weight *= (until_ms - from_ms) as f64 / self.held_ms() as f64;
         self.from_ms = from_ms;
@@ -78,11 +84,12 @@ impl ActivePeriod {
 /// The gaps between the pushes of one process.
 struct Rhythm<'a>(&'a [PushSummary], Option<Sampled>);
 
-/// The gaps that a sampling rule leaves. They are random, so neighbouring gaps say nothing about each other.
+/// The gaps between the pushes of a process whose profiles a sampling rule drops. They are random, so one gap does not
+/// predict the next.
 #[derive(Clone, Copy)]
 struct Sampled {
     mean_ms: i64,
-    /// A running process is rarely silent for longer.
+    /// The longest gap that is still plausible for a running process.
     silence_ms: i64,
 }
 
@@ -130,16 +137,18 @@ impl Rhythm<'_> {
         self.within(at).or_else(|| self.after(at).filter(|_| self.continues(at)))
     }
 
-    /// The interval at the end of a push summary. Of two earlier gaps the shorter counts, because the longer may be a restart.
+    /// The push interval at the end of a push summary. If it must be taken from the two previous gaps, the shorter is
+    /// used, because the longer may be a restart.
     fn closing(&self, at: usize) -> Option<i64> {
         let earlier = (0..at).rev().take(2).take_while(|earlier| self.continues(*earlier));
         self.within(at).or_else(|| earlier.filter_map(|earlier| self.after(earlier)).min())
     }
 }
 
-/// Returns one active period for each push summary, with a sum of 0. No active period holds for long after `range_end_ms`.
+/// Returns one active period for each push summary, with a sum of 0. No period extends far beyond `range_end_ms`.
 ///
-/// If a sampling rule has kept only `kept_share` of the profiles, each of them also holds for the dropped ones that followed it.
+/// If a sampling rule has kept only `kept_share` of the profiles, each kept profile also represents the dropped ones
+/// that followed it.
 pub(super) fn hold_summaries(
     summaries: &[PushSummary],
     are_states: bool,
@@ -202,13 +211,14 @@ pub(super) fn hold_summaries(
     summaries.iter().enumerate().map(period).collect()
 }
 
-/// Like [`hold_summaries`], for a pool whose profiles all have this weight.
+/// Like [`hold_summaries`], for a pool of similar processes whose profiles all have the given `weight`.
 pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
     let mut periods: Vec<ActivePeriod> = Vec::with_capacity(summaries.len());
     for (at, &PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }) in summaries.iter().enumerate() {
         let next_ms =
             summaries.get(at + 1).map(|next| next.first_ms).filter(|next_ms| *next_ms - end_ms <= end_ms - last_ms);
-        // The last profiles of the processes end one after the other. They count as if as many processes as before ended together.
+        // The last profiles of a pool's processes end at different times. Choose the end of the period so that the
+        // number of processes stays the same as in the previous period.
         let even_ms = |before: &ActivePeriod| {
             first_ms + (before.held_ms() as f64 * duration_ns as f64 / before.duration_ns.max(1) as f64) as i64
         };
@@ -235,7 +245,8 @@ pub(super) fn hold_pool(summaries: &[PushSummary], weight: f64) -> Vec<ActivePer
     periods
 }
 
-/// Like [`hold_summaries`], for hourly sums. These know their time, and their durations tell how many processes there were.
+/// Like [`hold_summaries`], for hourly sums. These store the time that they cover, and their durations give the number
+/// of processes.
 pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActivePeriod> {
     let period = |&PushSummary { first_ms, last_ms, end_ms, pushes, duration_ns, .. }| {
         let from_ms = first_ms;
@@ -261,12 +272,13 @@ pub(super) fn hold_hourly(summaries: &[PushSummary], weight: f64) -> Vec<ActiveP
     summaries.iter().map(period).collect()
 }
 
-/// Extends the processes that were running at the edges of the time with profiles, and returns the spans of that time.
+/// Extends the periods of processes that were running at the start or end of the profiled time up to that boundary.
+/// Returns the spans of the profiled time.
 pub(super) fn extend_to_edges(periods: &mut [&mut ActivePeriod], range_end_ms: i64) -> Vec<(i64, i64)> {
     let spans = unite(periods.iter().map(|period| (period.from_ms, period.until_ms)));
     let span_of = |period: &ActivePeriod| spans.partition_point(|(from_ms, _)| *from_ms <= period.from_ms) - 1;
-    // The last scrape holds for longer than it was measured, and a long profile reaches beyond the range. Neither means that the other
-    // processes have stopped.
+    // Use the measured end of each span. The last scrape represents more time than it measured, and a long profile can
+    // reach beyond the range. Neither means that the other processes have stopped.
     let mut measured_ends = vec![i64::MIN; spans.len()];
     for period in periods.iter().filter(|period| period.held_ms() > 0) {
         let end_ms = &mut measured_ends[span_of(period)];

@@ -4,13 +4,14 @@ use flamelake_model::coverage::GroupSums;
 
 use super::{Note, Process};
 
-/// Removes the annotation of the sampling rule, which follows the first `labels` values of each group, and returns its lowest share.
+/// Removes the sampling rule's annotation, which follows the first `labels` values of each group. Returns the lowest
+/// fraction of profiles that the rule kept.
 pub(super) fn take_kept_share(groups: &mut Vec<GroupSums>, labels: usize) -> f64 {
     let mut lowest = 1.0_f64;
     for sums in groups.iter_mut().filter(|sums| sums.group.len() > labels) {
         lowest = sums.group.drain(labels..).flatten().filter_map(|text| probability(&text)).fold(lowest, f64::min);
     }
-    // A change of the share has split a group.
+    // Merge the groups that differed only in the annotation, as happens when the sampling probability changes.
     groups.dedup_by(|next, sums| {
         let is_same = next.group == sums.group;
         if is_same {
@@ -22,7 +23,8 @@ pub(super) fn take_kept_share(groups: &mut Vec<GroupSums>, labels: usize) -> f64
     lowest
 }
 
-/// Reads `{"body":{"source":{"probability":0.25,"usageGroup":"shop"}}}`. Quotes within the group's name are escaped, so it cannot match.
+/// Extracts the probability from an annotation such as `{"body":{"source":{"probability":0.25,"usageGroup":"shop"}}}`.
+/// Quotes in the name of the usage group are escaped, so that name cannot cause a false match.
 fn probability(annotation: &str) -> Option<f64> {
     let (_, rest) = annotation.split_once(r#""probability":"#)?;
     rest.split([',', '}']).next()?.parse().ok().filter(|share| *share > 0.0)

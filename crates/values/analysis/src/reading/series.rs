@@ -18,11 +18,12 @@ impl Readings {
         self.steps.timestamps()
     }
 
-    /// The number of steps in which every process pushes once, leaving out slower ones that together have little of the value. Fewer steps
-    /// have the samples of only some processes, and so give wrong shares. A single process always has its own shares.
+    /// Returns the number of steps within which every process pushes at least once, ignoring slower processes that
+    /// together have little of the value. A shorter window would contain the samples of only some processes, and so
+    /// give wrong shares. For a single process, the result is 1.
     pub fn steps_per_round(&self) -> usize {
         const LEFT_OUT_PART: f64 = 0.05;
-        // An interval that is longer than a step by less than this part is taken for jitter.
+        // An interval that exceeds a whole number of steps by less than this fraction is treated as jitter.
         const JITTER_PART: f64 = 0.1;
         if self.processes.len() < 2 {
             return 1;

@@ -16,7 +16,7 @@ pub struct Steps {
 }
 
 impl Steps {
-    /// Without a length, a round one is chosen for the range.
+    /// Creates the steps for a range. If `step_ms` is `None`, a round length that suits the range is chosen.
     pub fn new(range: TimeRange, step_ms: Option<i64>) -> Self {
         Self { range, step_ms: step_ms.unwrap_or_else(|| round_step_ms(range)).max(1) }
     }
@@ -62,7 +62,7 @@ impl Steps {
         (self.range.start().0.div_euclid(self.step_ms) + at as i64).saturating_mul(self.step_ms)
     }
 
-    /// Adds `per_ms` to each step for every millisecond that it shares with a span.
+    /// Adds `per_ms` to each step's value for every millisecond in which the step overlaps the span.
     pub(super) fn spread(self, values: &mut [f64], (from_ms, until_ms): (i64, i64), per_ms: f64) {
         let first = self.index(from_ms);
         for (at, value) in values.iter_mut().enumerate().take(self.index(until_ms) + 1).skip(first) {

@@ -1,4 +1,4 @@
-//! Known loads in many rhythms, and the numbers that a person must read for them.
+//! Tests the rates and averages of known loads that are pushed at many different intervals.
 
 mod charts;
 mod money;
@@ -23,7 +23,8 @@ struct Push {
     values: Vec<(&'static str, i64)>,
 }
 
-/// Profiles of `cores` that last `duration` seconds and begin every `interval` seconds of `seconds`.
+/// Simulates an agent whose process uses `cores`. Each profile lasts `duration` seconds, and one begins every
+/// `interval` seconds within `seconds`.
 fn agent(pod: &'static str, cores: f64, duration: i64, interval: usize, seconds: std::ops::Range<i64>) -> Vec<Push> {
     let values = vec![("", (cores * duration as f64 * 1e9) as i64)];
     let push = |time: i64| Push { pod, time_ms: time * 1000, duration_ms: duration * 1000, values: values.clone() };
@@ -49,7 +50,9 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
             };
             let mut summary = PushSummary::of_push(START_MS + push.time_ms, push.duration_ms * 1_000_000);
             if at > 0 {
-                (summary.pushes, summary.timed_pushes, summary.duration_ns) = (0, 0, 0);
+                summary.pushes = 0;
+                summary.timed_pushes = 0;
+                summary.duration_ns = 0;
             }
             let groups = vec![GroupSums { group: group_by.iter().map(label).collect(), sums: vec![(0, *value)] }];
             let processes = vec![ProcessCoverage { labels: process(push.pod), summaries: vec![summary], groups }];
@@ -61,7 +64,7 @@ fn read(type_id: &str, pushes: &[Push], seconds: i64, group_by: &[&str], step_ms
     let group_by = group_by.iter().map(|name| (*name).to_owned()).collect();
     Readings::new(
         vec![coverage],
-        Scope { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
+        ReadingScope { profile_type: ProfileType::parse(type_id).unwrap(), steps, group_by, sample_labels },
     )
 }
 
@@ -87,7 +90,7 @@ fn kinds(readings: &Readings) -> Vec<String> {
     readings.notes().into_iter().map(|note| note.kind).collect()
 }
 
-/// One core each, for an hour.
+/// Returns the pushes of processes with different push patterns. Each process uses one core for an hour.
 fn rhythms() -> Vec<Vec<Push>> {
     vec![
         agent("10 s", 1.0, 10, 10, 3..3600),
@@ -240,7 +243,7 @@ fn many_agents_that_profile_all_the_time_need_one_query() {
     );
 }
 
-/// The value of some pushes, computed as a table of functions does it.
+/// Computes the value of some pushes from weight groups, in the same way as a table of functions does.
 fn by_weight_groups(readings: &Readings, pushes: &[Push]) -> f64 {
     let of_weight_group = |weight_group: WeightGroup| {
         let is_member = |push: &&Push| {

@@ -13,7 +13,7 @@ use super::{Note, Process};
 const COMPARED_MAX: usize = 8;
 const NAMED_MAX: usize = 5;
 
-/// The stored type, and the values of the labels that name a profiler.
+/// Identifies a profiler by the index of its profile type and the values of the labels that name it.
 type Profiler<'a> = (usize, [&'a str; Meaning::Profiler.names().len()]);
 
 /// Returns a warning if some processes seem to be measured twice.
@@ -64,7 +64,8 @@ fn place(process: &Process) -> Option<&str> {
 fn are_twins(one: &Process, other: &Process) -> bool {
     let agrees = |meaning: Meaning| Some(meaning.find(&one.labels)? == meaning.find(&other.labels)?);
     let [pod, host, container, pid] = [Pod, Host, Container, ProcessId].map(agrees);
-    // In a pod, the name of the machine is that of the pod for an SDK, and that of the node for an agent.
+    // Within a pod, an SDK reports the pod's name as the host, but an agent reports the node's. So compare hosts only
+    // if a pod label is missing.
     let same_place = pod.or(host);
     let describes_profiler = |name: &str| {
         name == SERVICE_NAME

@@ -9,18 +9,19 @@ use flamelake_model::process::{PushRanges, fingerprint};
 
 use super::{ActivePeriod, Measure, Process, Readings};
 
-/// Each weight group costs a query. If there would be more, their weights may differ more.
+/// Maximum number of weight groups, because each costs a query. To stay within it, the tolerance for weights in one
+/// group is raised.
 const WEIGHT_GROUPS_MAX: usize = 8;
-/// The weights of amounts in one weight group differ by at most this part.
+/// For rates, the weights within one weight group differ by at most this fraction.
 const RATE_TOLERANCE: f64 = 0.02;
-/// With up to [`FEW_PROCESSES`], they differ by at most this part, which is below the digits that are shown. Among more processes, the
-/// differences cancel out.
+/// The tolerance for selections of up to [`FEW_PROCESSES`] processes. It is too small to affect the displayed digits.
+/// With more processes, the errors cancel out and a wider tolerance is enough.
 const FINE_TOLERANCE: f64 = 0.0005;
 const FEW_PROCESSES: usize = 4;
 /// A *rhythm* is the pattern in which a process pushes: how often, and how long each profile lasts. Weights or intervals that differ by
 /// more than this part belong to different rhythms.
 const RHYTHM_TOLERANCE: f64 = 0.25;
-/// Snapshots that are closer together than this were sent by hand. Their interval says nothing.
+/// Snapshots that are closer together than this are assumed to be manual uploads, whose interval is meaningless.
 const INTERVAL_MIN_MS: f64 = 1000.0;
 
 /// Profiles of one type whose sums are multiplied by the same factor.
@@ -28,7 +29,8 @@ const INTERVAL_MIN_MS: f64 = 1000.0;
 pub struct WeightGroup {
     /// The index of the profile type among those that were read.
     pub part: usize,
-    /// The pushes by the fingerprint of their process. `None` means all of the type.
+    /// The time ranges of the group's pushes, by the fingerprint of their process. `None` means all pushes of the
+    /// profile type.
     pub ranges: Option<BTreeMap<u64, PushRanges>>,
     /// Turns a sum of these profiles into their contribution to a reading's value.
     pub factor: f64,
@@ -36,7 +38,7 @@ pub struct WeightGroup {
 
 /// Consecutive pushes of a process in one rhythm.
 #[derive(Clone, Copy)]
-struct Run {
+struct PushRun {
     first_ms: i64,
     pushes: f64,
     /// The sum of the weights of all pushes.
@@ -45,14 +47,14 @@ struct Run {
     weighted_sum: f64,
 }
 
-impl Run {
+impl PushRun {
     fn new(period: &ActivePeriod, weight: f64) -> Self {
         let pushes = period.pushes as f64;
         let sum = period.sum as f64;
         Self { first_ms: period.first_ms, pushes, weights: pushes * weight, sum, weighted_sum: sum * weight }
     }
 
-    /// The part by which the larger mean weight exceeds the smaller.
+    /// Returns the fraction by which the larger of the two mean weights exceeds the smaller.
     fn distance(&self, other: &Self) -> f64 {
         let ratio = (self.weights / self.pushes) / (other.weights / other.pushes);
         ratio.max(1.0 / ratio) - 1.0
@@ -88,12 +90,12 @@ impl Readings {
                 members.push((id, (from_ms, to_ms), *run));
             }
         }
-        let weight = |run: &Run| run.weighted_sum / run.sum;
+        let weight = |run: &PushRun| run.weighted_sum / run.sum;
         let is_few = self.processes.iter().filter(|process| process.part == part).count() <= FEW_PROCESSES;
         let tolerance = if is_few && !self.has_pools() { FINE_TOLERANCE } else { RATE_TOLERANCE };
-        // In a large fleet, some process has always just begun, and its few pushes have an odd weight.
+        // In a large fleet, there is always a process that has just started, and its few pushes have an unusual weight.
         let all = || members.iter().map(|(_, _, run)| run);
-        let is_short = |run: &&Run| run.pushes * RATE_TOLERANCE < 1.0;
+        let is_short = |run: &&PushRun| run.pushes * RATE_TOLERANCE < 1.0;
         let [short, whole] = [true, false]
             .map(|only| all().filter(|run| !only || is_short(run)).map(|run| run.weighted_sum.abs()).sum::<f64>());
         let skips_short = self.has_pools() && short < whole * RATE_TOLERANCE / 4.0;
@@ -101,7 +103,8 @@ impl Readings {
         let mut weight_groups = vec![(BTreeMap::<u64, PushRanges>::new(), 0.0, 0.0); floors.len()];
         for (id, (from_ms, to_ms), run) in members {
             let (ranges, sum, weighted_sum) = &mut weight_groups[find_cluster(&floors, weight(&run))];
-            (*sum, *weighted_sum) = (*sum + run.sum, *weighted_sum + run.weighted_sum);
+            *sum += run.sum;
+            *weighted_sum += run.weighted_sum;
             let ranges = ranges.entry(id).or_default();
             match ranges.last_mut() {
                 Some(last) if last.1.checked_add(1) == Some(from_ms) => last.1 = to_ms,
@@ -118,10 +121,11 @@ impl Readings {
     }
 
     /// Splits a process where its rhythm changes. A single late push is not worth a weight group of its own.
-    fn split_into_runs(&self, process: &Process) -> Vec<Run> {
+    fn split_into_runs(&self, process: &Process) -> Vec<PushRun> {
         let weight =
             |period: &ActivePeriod| if self.measure == Measure::Sum { 1.0 } else { self.weight(process, period) };
-        let mut runs: Vec<Run> = process.periods.iter().map(|period| Run::new(period, weight(period))).collect();
+        let mut runs: Vec<PushRun> =
+            process.periods.iter().map(|period| PushRun::new(period, weight(period))).collect();
         runs.dedup_by(|next, run| run.absorb_if(next, run.distance(next) <= RHYTHM_TOLERANCE));
         // A second pass also joins runs of different rhythms, if one is so short that the error stays within the tolerance.
         let error_max = runs.iter().map(|run| run.pushes).sum::<f64>() * RATE_TOLERANCE;

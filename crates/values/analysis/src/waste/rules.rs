@@ -2,20 +2,21 @@
 
 use crate::function_name::ends_with_part;
 
-/// Where the code that causes a kind of waste is found.
+/// Where to look for the code that causes a kind of waste.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Blame {
-    /// In the callers of the matched functions.
+    /// The callers of the matched functions are the cause.
     Callers,
-    /// Likewise, but if the work runs on a thread of its own, in the callers of these functions.
+    /// Like `Callers`. If the matched functions have no caller because they run on their own thread, the callers of the
+    /// listed functions are the cause.
     CallersOr(&'static [&'static str]),
-    /// In the code that creates an object. The matched functions run in its constructors.
+    /// The code that creates an object is the cause. The matched functions run in the object's constructors.
     Creators,
-    /// In the functions that allocate most.
+    /// The functions that allocate most are the cause.
     Allocations,
 }
 
-/// One kind of waste.
+/// A rule that recognises one kind of waste.
 #[derive(Debug)]
 pub(super) struct Rule {
     pub(super) name: &'static str,
@@ -23,7 +24,8 @@ pub(super) struct Rule {
     pub(super) remedy: &'static str,
     /// The functions whose cost, with all that they call, is the waste. See [`matches()`].
     pub(super) functions: &'static [&'static str],
-    /// Healthy programs spend up to this part of their CPU time in these functions.
+    /// The share of CPU time above which the rule reports waste. Healthy programs can spend up to this share in the
+    /// matched functions.
     pub(super) share_min: f64,
     pub(super) blame: Blame,
 }
@@ -38,7 +40,8 @@ pub(crate) const COLLECTORS: &[&str] = &[
     "runtime.bgsweep",
     "runtime.gcStart",
     "ConcurrentGCThread::run",
-    // The JVM's pool of workers has had both names. It does hardly anything but collect.
+    // The JVM's worker pool has one of these two names, depending on the version. It is used almost only for garbage
+    // collection.
     "GangWorker::run",
     "WorkerThread::run",
     "VM_G1CollectForAllocation::doit",

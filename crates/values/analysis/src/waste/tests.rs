@@ -4,7 +4,7 @@ use std::io::Read as _;
 
 use super::*;
 
-/// The function of both programs that has the fault of each rule.
+/// For each rule, the function that contains the fault in both the Go and the Java program.
 const CULPRITS: [(&str, &str); 6] = [
     ("garbage-collection", "copyOrders"),
     ("regexp-compile", "validateEmail"),
@@ -38,7 +38,7 @@ fn each_rule_finds_its_fault_and_not_the_repaired_program() {
             let find = |state: &str| {
                 let [cpu, allocations] =
                     ["cpu", "alloc"].map(|kind| recording(&format!("{rule}.{language}.{state}.{kind}")));
-                // With so many cores, only the share decides.
+                // With 100 cores, the minimum number of cores is always reached, so only the share matters.
                 find_waste(&cpu.unwrap(), 100.0, allocations.as_ref())
             };
             let faulty = find("faulty");

@@ -1,4 +1,5 @@
-//! The processes of one service with their totals over time. It is cheap to read, and shows which stacks are worth reading.
+//! The processes of one service with their totals over time. These totals are cheap to read, and determine which stacks
+//! are worth reading.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,38 +9,39 @@ use flamelake_model::tree::Tree;
 use flamelake_model::{Labels, MINUTE_MS};
 
 use crate::judge::call_paths::join_ranges;
-use crate::judge::growth::Usage;
+use crate::judge::growth::FleetUsage;
 use crate::judge::own_code::OwnCode;
 use crate::reading::{ActivePeriod, Readings};
 
-/// Time is divided into *cells* of this length. A process has at most one [`Point`] per cell.
+/// Time is divided into *cells* of this length. A process has at most one [`CellPoint`] per cell.
 pub const CELL_MS: i64 = 10 * MINUTE_MS;
-/// New code is not judged for this long, because caches are cold and compilers are busy.
+/// A new version is not judged during this warm-up time, because its caches are cold and just-in-time compilers are
+/// busy.
 pub(super) const WARM_UP_MS: i64 = 10 * MINUTE_MS;
 /// A *run* is a time in which a version had profiles continuously. A gap of up to this length does not end it.
 pub(super) const PAUSE_MS: i64 = 15 * MINUTE_MS;
 
 /// A time range in Unix milliseconds. The end is exclusive.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Span {
-    /// The start.
+pub struct TimeSpan {
+    /// The inclusive start.
     pub from_ms: i64,
-    /// The end.
+    /// The exclusive end.
     pub until_ms: i64,
 }
 
-impl Span {
+impl TimeSpan {
     /// Creates a span.
     pub fn new(from_ms: i64, until_ms: i64) -> Self {
         Self { from_ms, until_ms }
     }
 
-    /// Its length, or 0 if it ends before it starts.
+    /// The length of the span, or 0 if it ends before it starts.
     pub fn length_ms(self) -> i64 {
         (self.until_ms - self.from_ms).max(0)
     }
 
-    /// The part that is also in `other`.
+    /// Returns the intersection of this span and `other`.
     #[must_use]
     pub fn within(self, other: Self) -> Self {
         Self::new(self.from_ms.max(other.from_ms), self.until_ms.min(other.until_ms))
@@ -51,7 +53,7 @@ impl Span {
         Self::new(self.from_ms.max(self.until_ms - length_ms), self.until_ms)
     }
 
-    /// The shortest span that contains both.
+    /// Returns the shortest span that contains both this span and `other`.
     pub(super) fn join(self, other: Self) -> Self {
         Self::new(self.from_ms.min(other.from_ms), self.until_ms.max(other.until_ms))
     }
@@ -61,84 +63,84 @@ impl Span {
     }
 }
 
-/// Profiles whose stacks a rule needs.
+/// A selector and a time span that identify the profiles whose stacks a rule needs.
 #[derive(Clone, Debug, Default)]
-pub struct Part {
-    /// Selects their series.
+pub struct ProfileSelection {
+    /// Selects the series of the profiles.
     pub selector: Selector,
-    /// When they began.
-    pub span: Span,
+    /// The span in which the profiles began.
+    pub span: TimeSpan,
     /// If true, only the frames of own code are needed, as with the filter `own`.
     pub is_own_only: bool,
 }
 
-impl Part {
-    /// All frames of the profiles that a selector matches within a span.
-    pub fn new(selector: Selector, span: Span) -> Self {
+impl ProfileSelection {
+    /// Selects all frames of the profiles that `selector` matches within `span`.
+    pub fn new(selector: Selector, span: TimeSpan) -> Self {
         Self { selector, span, is_own_only: false }
     }
 
-    /// Reads which of its functions are own code.
-    pub(super) fn read_own_code(&self, stacks: Stacks<'_>) -> OwnCode {
+    /// Queries which functions in these profiles are the program's own code.
+    pub(super) fn read_own_code(&self, stacks: StackReader<'_>) -> OwnCode {
         let tree = stacks(&Self { is_own_only: true, ..self.clone() });
-        OwnCode::of(tree.iter().map(|(_, name, _)| name))
+        OwnCode::from_names(tree.iter().map(|(_, name, _)| name))
     }
 }
 
-/// Returns the merged stacks of a part.
-pub type Stacks<'a> = &'a dyn Fn(&Part) -> Tree;
+/// A callback that returns the merged stacks of the selected profiles.
+pub type StackReader<'a> = &'a dyn Fn(&ProfileSelection) -> Tree;
 
-/// What a process pushed within one cell.
+/// The total of what one process pushed within one cell of [`CELL_MS`].
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub struct Point {
+pub struct CellPoint {
     /// The time that the profiles stand for.
-    pub span: Span,
+    pub span: TimeSpan,
     /// Number of pushes.
     pub pushes: u64,
     /// For amounts, the stored unit per second. For states, the average snapshot.
     pub value: f64,
 }
 
-impl Point {
+impl CellPoint {
     pub(super) fn cell(&self) -> i64 {
         self.span.from_ms.div_euclid(CELL_MS)
     }
 }
 
-/// One process.
+/// One process of a fleet, with its totals over time.
 #[derive(Clone, Debug)]
-pub struct Process {
-    /// Its labels, without sample labels.
+pub struct FleetProcess {
+    /// The labels of the process, without sample labels.
     pub labels: Labels,
-    /// Ascending, and never empty.
-    pub points: Vec<Point>,
+    /// One point per cell in which the process has profiles, oldest first. Never empty.
+    pub points: Vec<CellPoint>,
 }
 
-impl Process {
-    /// From its first profile to the end of its last.
-    pub fn span(&self) -> Span {
+impl FleetProcess {
+    /// Returns the span from the start of the process's first profile to the end of its last.
+    pub fn span(&self) -> TimeSpan {
         let ends = self.points.first().zip(self.points.last());
-        ends.map_or_else(Span::default, |(first, last)| Span::new(first.span.from_ms, last.span.until_ms))
+        ends.map_or_else(TimeSpan::default, |(first, last)| TimeSpan::new(first.span.from_ms, last.span.until_ms))
     }
 
-    /// The stored amount that it used within `span`.
-    pub(super) fn amount_in(&self, span: Span) -> f64 {
+    /// Returns how much the process used within `span`, in the stored unit.
+    pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
         self.points.iter().map(|point| point.span.within(span).length_ms() as f64 / 1000.0 * point.value).sum()
     }
 
-    /// The time within `span` for which it has profiles.
-    pub(super) fn time_in(&self, span: Span) -> i64 {
+    /// Returns the milliseconds within `span` for which the process has profiles.
+    pub(super) fn time_in(&self, span: TimeSpan) -> i64 {
         self.points.iter().map(|point| point.span.within(span).length_ms()).sum()
     }
 }
 
-/// One value of the version label.
+/// A version of a service, identified by a value of its version label.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
-    /// The value. It is empty for processes without the label.
+    /// The value of the version label. It is empty for processes without the label.
     pub name: String,
-    /// The times in which it ran without a long pause. Ascending, and never empty.
-    pub runs: Vec<Span>,
+    /// The spans in which the version ran without a long pause. Ascending, and never empty.
+    pub runs: Vec<TimeSpan>,
 }
 
 /// The processes that a selector matches, with one profile type.
@@ -148,59 +150,59 @@ pub struct Fleet {
     pub selector: Selector,
     /// The name of the version label, or empty.
     pub version_label: String,
-    /// The processes.
-    pub processes: Vec<Process>,
+    /// The processes that have profiles.
+    pub processes: Vec<FleetProcess>,
 }
 
 impl Fleet {
     /// Creates a fleet. Its version label is the first of `version_labels` that any process has.
-    pub fn new(selector: Selector, mut processes: Vec<Process>, version_labels: &[String]) -> Self {
+    pub fn new(selector: Selector, mut processes: Vec<FleetProcess>, version_labels: &[String]) -> Self {
         processes.retain(|process| !process.points.is_empty());
         let is_used = |name: &&String| processes.iter().any(|process| process.labels.get(name).is_some());
         Self { selector, version_label: version_labels.iter().find(is_used).cloned().unwrap_or_default(), processes }
     }
 
     /// Like [`new`](Self::new), from readings whose cells are [`CELL_MS`] long.
-    pub fn of_readings(selector: Selector, readings: &Readings, are_states: bool, version_labels: &[String]) -> Self {
-        let processes = readings
-            .processes()
-            .iter()
-            .map(|process| Process { labels: process.labels.clone(), points: to_points(&process.periods, are_states) });
+    pub fn from_readings(selector: Selector, readings: &Readings, are_states: bool, version_labels: &[String]) -> Self {
+        let processes = readings.processes().iter().map(|process| FleetProcess {
+            labels: process.labels.clone(),
+            points: to_points(&process.periods, are_states),
+        });
         Self::new(selector, processes.collect(), version_labels)
     }
 
-    /// From the first profile to the end of the last. `None` without profiles.
-    pub fn span(&self) -> Option<Span> {
-        self.processes.iter().map(Process::span).reduce(Span::join)
+    /// Returns the span from the start of the first profile to the end of the last, or `None` if there are no profiles.
+    pub fn span(&self) -> Option<TimeSpan> {
+        self.processes.iter().map(FleetProcess::span).reduce(TimeSpan::join)
     }
 
     /// The version of a process, or an empty text.
-    pub fn version_of<'a>(&self, process: &'a Process) -> &'a str {
+    pub fn version_of<'a>(&self, process: &'a FleetProcess) -> &'a str {
         process.labels.value_or_empty(&self.version_label)
     }
 
     /// All versions, the oldest first.
     pub fn versions(&self) -> Vec<Version> {
-        let mut spans: BTreeMap<&str, Vec<Span>> = BTreeMap::new();
+        let mut spans: BTreeMap<&str, Vec<TimeSpan>> = BTreeMap::new();
         for process in &self.processes {
             spans.entry(self.version_of(process)).or_default().extend(process.points.iter().map(|point| point.span));
         }
         let version = |(name, spans): (&str, _)| Version { name: name.to_owned(), runs: join_spans(spans, PAUSE_MS) };
         let mut versions: Vec<Version> = spans.into_iter().map(version).collect();
-        versions.sort_by_key(|version| version.runs.iter().copied().reduce(Span::join));
+        versions.sort_by_key(|version| version.runs.iter().copied().reduce(TimeSpan::join));
         versions
     }
 
-    /// The processes of each environment with its name, the costliest first.
+    /// Splits the fleet by environment. Returns the name and the processes of each environment, the costliest first.
     pub fn environments(&self) -> Vec<(String, Self)> {
         let differing = self.differing_labels();
-        let mut groups = BTreeMap::<Vec<&str>, Vec<Process>>::new();
+        let mut groups = BTreeMap::<Vec<&str>, Vec<FleetProcess>>::new();
         let names = Vec::from_iter(Meaning::list_names(&Meaning::PLACES).filter(|name| differing.contains(name)));
         for process in &self.processes {
             let values = names.iter().map(|name| process.labels.value_or_empty(name)).collect();
             groups.entry(values).or_default().push(process.clone());
         }
-        let environment = |processes: Vec<Process>| {
+        let environment = |processes: Vec<FleetProcess>| {
             let selector = self.narrow(&processes[0], &names);
             let name = name_environment(&processes[0].labels);
             (name, Self { selector, version_label: self.version_label.clone(), processes })
@@ -220,7 +222,7 @@ impl Fleet {
     }
 
     /// The processes of one version.
-    pub(super) fn of_version(&self, version: &str) -> Self {
+    pub(super) fn filter_by_version(&self, version: &str) -> Self {
         let processes = self.processes.iter().filter(|process| self.version_of(process) == version).cloned().collect();
         let all = self.selector.clone();
         let version_label = self.version_label.clone();
@@ -228,34 +230,38 @@ impl Fleet {
         Self { selector, version_label, processes }
     }
 
-    fn points(&self) -> impl Iterator<Item = &Point> {
+    fn points(&self) -> impl Iterator<Item = &CellPoint> {
         self.processes.iter().flat_map(|process| &process.points)
     }
 
-    /// The profiles of all processes within a span.
-    pub fn part(&self, span: Span) -> Part {
-        Part::new(self.selector.clone(), span)
+    /// Selects the profiles of all processes within a span.
+    pub fn part(&self, span: TimeSpan) -> ProfileSelection {
+        ProfileSelection::new(self.selector.clone(), span)
     }
 
-    /// What the processes used within a span, while any of them ran.
-    pub fn usage(&self, span: Span) -> Usage {
+    /// Returns the average usage of the processes within a span, counting only the time in which at least one of them
+    /// ran.
+    pub fn usage(&self, span: TimeSpan) -> FleetUsage {
         let process_ms = self.time_in(span) as f64;
         let covered_ms = count_covered_ms(self.points().map(|point| point.span.within(span))).max(1) as f64;
-        Usage { per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0), processes: process_ms / covered_ms }
+        FleetUsage {
+            per_process: self.amount_in(span) * 1000.0 / process_ms.max(1.0),
+            processes: process_ms / covered_ms,
+        }
     }
 
     /// Number of pushes in the cells that begin within a span.
-    pub fn count_pushes(&self, span: Span) -> u64 {
+    pub fn count_pushes(&self, span: TimeSpan) -> u64 {
         self.points().filter(|point| span.contains(point.span.from_ms)).map(|point| point.pushes).sum()
     }
 
     /// The stored amount that the processes used within a span.
-    pub(super) fn amount_in(&self, span: Span) -> f64 {
+    pub(super) fn amount_in(&self, span: TimeSpan) -> f64 {
         self.processes.iter().map(|process| process.amount_in(span)).sum()
     }
 
     /// The mean stored amount per second within a span. For a job, that includes its usual pauses.
-    pub fn mean_in(&self, span: Span) -> f64 {
+    pub fn mean_in(&self, span: TimeSpan) -> f64 {
         let runs = join_spans(self.points().map(|point| point.span), PAUSE_MS);
         let running_ms: i64 = runs.iter().skip(1).map(|run| run.length_ms()).sum();
         // With two or more pauses, the service is taken to be a periodic job. A single pause is an outage, and does not lower the mean.
@@ -266,15 +272,15 @@ impl Fleet {
         self.usage(span).together() * duty
     }
 
-    /// If most processes at the end of a span began within it, returns when the first of them did.
-    pub(super) fn find_replacement(&self, span: Span) -> Option<i64> {
-        let running = || self.processes.iter().map(Process::span).filter(|uptime| uptime.contains(span.until_ms));
+    /// If most processes that run at the end of `span` started within it, returns the earliest of their start times.
+    pub(super) fn find_replacement(&self, span: TimeSpan) -> Option<i64> {
+        let running = || self.processes.iter().map(FleetProcess::span).filter(|uptime| uptime.contains(span.until_ms));
         let starts = || running().map(|uptime| uptime.from_ms).filter(|at_ms| *at_ms >= span.from_ms - CELL_MS);
         starts().min().filter(|_| starts().count() * 2 > running().count())
     }
 
     /// The time within a span for which processes have profiles, added up over all of them.
-    pub(super) fn time_in(&self, span: Span) -> i64 {
+    pub(super) fn time_in(&self, span: TimeSpan) -> i64 {
         self.processes.iter().map(|process| process.time_in(span)).sum()
     }
 
@@ -285,7 +291,8 @@ impl Fleet {
         all.map(|label| &*label.name).filter(|name| shared.get(name).is_none()).collect()
     }
 
-    /// The fewest labels that tell the processes of one version apart.
+    /// Returns the names of the labels that distinguish the processes of one version. A single label is preferred if it
+    /// is enough.
     pub fn process_labels(&self) -> Vec<String> {
         let differing = self.differing_labels();
         let is_enough = |name: &&str| {
@@ -300,14 +307,14 @@ impl Fleet {
     }
 
     /// Selects one process. `labels` are the [`process_labels`](Self::process_labels).
-    pub(super) fn select(&self, process: &Process, labels: &[String]) -> Selector {
+    pub(super) fn select(&self, process: &FleetProcess, labels: &[String]) -> Selector {
         let is_open = |name: &&String| self.selector.matchers().iter().all(|matcher| matcher.name() != *name);
         let version = Some(&self.version_label).filter(|name| !name.is_empty()).filter(is_open);
         self.narrow(process, &Vec::from_iter(version.into_iter().chain(labels).map(String::as_str)))
     }
 
     /// Selects the processes that agree with `process` in the labels with these names.
-    fn narrow(&self, process: &Process, names: &[&str]) -> Selector {
+    fn narrow(&self, process: &FleetProcess, names: &[&str]) -> Selector {
         names.iter().fold(self.selector.clone(), |all, name| all.with_equal(name, process.labels.value_or_empty(name)))
     }
 }
@@ -318,22 +325,22 @@ pub fn name_environment(labels: &Labels) -> String {
 }
 
 /// Names a process by the values of some labels.
-pub(super) fn name_of(process: &Process, labels: &[String]) -> String {
+pub(super) fn name_of(process: &FleetProcess, labels: &[String]) -> String {
     labels.iter().map(|name| process.labels.value_or_empty(name)).collect::<Vec<_>>().join("/")
 }
 
 /// Sorts spans, and joins those with at most `pause_ms` between them.
-pub(super) fn join_spans(spans: impl IntoIterator<Item = Span>, pause_ms: i64) -> Vec<Span> {
+pub(super) fn join_spans(spans: impl IntoIterator<Item = TimeSpan>, pause_ms: i64) -> Vec<TimeSpan> {
     let joined = join_ranges(spans.into_iter().map(|span| span.from_ms..span.until_ms + pause_ms));
-    joined.into_iter().map(|range| Span::new(range.start, range.end - pause_ms)).collect()
+    joined.into_iter().map(|range| TimeSpan::new(range.start, range.end - pause_ms)).collect()
 }
 
 /// The time that is within any of these spans.
-pub(super) fn count_covered_ms(spans: impl Iterator<Item = Span>) -> i64 {
-    join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(Span::length_ms).sum()
+pub(super) fn count_covered_ms(spans: impl Iterator<Item = TimeSpan>) -> i64 {
+    join_spans(spans.filter(|span| span.length_ms() > 0), 0).into_iter().map(TimeSpan::length_ms).sum()
 }
 
-fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
+fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<CellPoint> {
     let point = |periods: &[ActivePeriod]| {
         let from_ms = periods[0].first_ms;
         let pushes = periods.iter().map(|period| period.pushes).sum::<u64>();
@@ -344,7 +351,7 @@ fn to_points(periods: &[ActivePeriod], are_states: bool) -> Vec<Point> {
         let sum: f64 = periods.iter().map(|period| period.sum as f64).sum();
         let weighted: f64 = periods.iter().map(|period| period.sum as f64 * period.weight).sum();
         let value = if are_states { sum / pushes.max(1) as f64 } else { weighted * 1000.0 / held_ms as f64 };
-        Point { span: Span::new(from_ms, until_ms), pushes, value }
+        CellPoint { span: TimeSpan::new(from_ms, until_ms), pushes, value }
     };
     let cell = |period: &ActivePeriod| period.first_ms.div_euclid(CELL_MS);
     periods.chunk_by(|left, right| cell(left) == cell(right)).map(point).collect()

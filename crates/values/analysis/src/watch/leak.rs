@@ -12,26 +12,29 @@ use flamelake_model::top_k::SourceTree;
 use flamelake_model::tree::Tree;
 use serde::{Deserialize, Serialize};
 
-use super::fleet::{CELL_MS, Fleet, Part, Point, Process, Span, count_covered_ms, name_of};
+use super::fleet::{CELL_MS, CellPoint, Fleet, FleetProcess, ProfileSelection, TimeSpan, count_covered_ms, name_of};
 use super::uptime::{UPTIME_MIN_MS, Uptime, cut_uptimes};
 use crate::amount::format_reading;
 use crate::finding::Restart;
-use crate::judge::growth::Usage;
+use crate::judge::growth::FleetUsage;
 use crate::judge::noise::quantile;
 use crate::judge::subject::Subject;
 
-/// A leak is judged by this much time, because memory that follows the load falls again within a day.
+/// The length of the window in which leaks are searched for. Memory that only follows the load falls again within a
+/// day.
 pub const LEAK_WINDOW_MS: i64 = 24 * HOUR_MS;
 /// A leak is *steep* if the function gains this many times as much as the rest of its process holds. A steep leak is reported after
 /// [`STEEP_MIN_MS`], without a whole day of profiles or evidence from other processes.
 const STEEP: f64 = 2.0;
 const STEEP_MIN_MS: i64 = 4 * HOUR_MS;
-/// Uptimes in which the floor rises must cover this much of the window, and this part of the time of all uptimes.
+/// Uptimes in which the memory floor rises must cover `RISING_MIN_MS` of the window, and the fraction `RISING_PART` of
+/// the time of all uptimes.
 const RISING_MIN_MS: i64 = 14 * HOUR_MS;
 const RISING_PART: f64 = 0.55;
-/// Within one uptime, a leak adds at least this part of what the process holds.
+/// Within one uptime, a leak must add at least this fraction of what the process holds.
 const LEVEL_PART: f64 = 0.05;
-/// At most this many processes are read over time, this many uptimes have snapshots, and this many functions are suspect.
+/// Limits on the cost of one check: the processes that are read over time, the uptimes of which snapshots are read, and
+/// the suspected functions.
 const PROCESSES_MAX: usize = 16;
 const PROBES_MAX: usize = 2;
 const SUSPECTS_MAX: usize = 6;
@@ -41,8 +44,8 @@ const RESTARTS_MAX: usize = 64;
 
 /// A function that holds memory or goroutines.
 #[derive(Clone, Debug, PartialEq)]
-pub struct Site {
-    /// The innermost function of the service's own code in its stacks.
+pub struct LeakSite {
+    /// The innermost function of the service's own code in the stacks that hold the memory.
     pub function: String,
     /// The value of the stacks that are attributed to it.
     pub own: f64,
@@ -52,10 +55,11 @@ pub struct Site {
 
 /// Attributes each stack to its innermost function of the service's own code, or else to its innermost one outside the runtime. Returns the
 /// largest site first, with values per push.
-pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<Site> {
+pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<LeakSite> {
     let rank = |name: &str| 2 * u8::from(is_own_code(name)) + u8::from(!name.starts_with("runtime."));
     let ranks = Vec::from_iter(tree.names().map(rank));
-    // Each node has its parent and its name, and its site with the rank of that name.
+    // For each node, `calls` holds its parent and its name, and `best` holds the site to which it is attributed and the
+    // rank of that site.
     let mut calls = vec![(0, 0)];
     let mut best = vec![("", 0)];
     let mut own = BTreeMap::<&str, f64>::new();
@@ -73,9 +77,9 @@ pub fn find_sites(tree: &Tree, pushes: u64) -> Vec<Site> {
     let sums = stacks.function_sums(&FunctionMatch::All);
     let pushes = pushes.max(1) as f64;
     let site = |(name, [_, total]): (&str, [i64; 2])| {
-        Some(Site { own: own.get(name)? / pushes, total: total as f64 / pushes, function: name.to_owned() })
+        Some(LeakSite { own: own.get(name)? / pushes, total: total as f64 / pushes, function: name.to_owned() })
     };
-    let mut sites: Vec<Site> = sums.iter().filter_map(site).collect();
+    let mut sites: Vec<LeakSite> = sums.iter().filter_map(site).collect();
     sites.sort_by(|left, right| right.own.total_cmp(&left.own));
     sites
 }
@@ -87,16 +91,16 @@ pub struct Leak {
     pub per_hour: f64,
     /// How much all running processes have gained, on average over an uptime.
     pub held: f64,
-    /// In how many of the newest processes it was seen, and how many were examined.
+    /// The number of the newest processes that show the leak, and the number that were examined.
     pub processes: [usize; 2],
-    /// The start of the first uptime that shows it.
+    /// The start of the first uptime that shows the leak.
     pub since_ms: i64,
-    /// The version of that uptime.
+    /// The version that ran during the first uptime that shows the leak.
     pub version: String,
-    /// Whether an earlier version did not show it.
+    /// Whether an earlier version ran without the leak.
     pub is_new_in_version: bool,
-    /// The start and the end of the newest long uptime that shows it.
-    pub ends: [Part; 2],
+    /// The profiles at the start and at the end of the newest long uptime that shows the leak.
+    pub ends: [ProfileSelection; 2],
     /// The restarts of the processes that were examined.
     pub restarts: Vec<Restart>,
 }
@@ -118,47 +122,48 @@ impl Leak {
     }
 }
 
-/// What the levels of one function say.
+/// The result of checking one function for a leak.
 #[derive(Clone, Debug)]
 pub enum LeakVerdict {
-    /// It leaks.
+    /// The function leaks.
     Leaks(Box<Leak>),
-    /// It does not qualify as a leak, but it has not stopped growing either.
+    /// The function does not qualify as a leak, but it has not stopped growing either.
     Unclear,
-    /// It does not grow in the newest uptimes.
+    /// The function does not grow in the newest uptimes.
     Steady,
 }
 
-/// Which leaks the profiles of a service could show. A later variant covers more.
+/// Which leaks could be detected with the available profiles of a service. Later variants cover more.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum LeakCoverage {
-    /// None, because no process lived for 90 minutes.
+    /// No leaks, because no process ran for 90 minutes.
     ShortLives,
-    /// None so far. The service will have four hours of profiles at this time, in Unix milliseconds.
+    /// No leaks so far. The value is the time, in Unix milliseconds, at which the service will have four hours of
+    /// profiles.
     TooEarly(i64),
     /// Only steep leaks, because the service has less than 14 hours of profiles.
     Steep,
-    /// All leaks that the rule knows.
+    /// All leaks that the rule can detect.
     All,
 }
 
-/// The profiles that show whether a service leaks.
+/// The profiles that must be read to check a service for leaks.
 #[derive(Debug)]
 pub struct LeakPlan {
     subject: Subject,
     /// The processes that are examined.
     fleet: Fleet,
-    /// What all processes held.
-    usage: Usage,
+    /// The average memory or goroutine usage of all processes, including those that are not examined.
+    usage: FleetUsage,
     /// The last day of the service's profiles.
-    pub window: Span,
-    /// The labels that tell processes apart.
+    pub window: TimeSpan,
+    /// The labels that distinguish the processes.
     pub process_labels: Vec<String>,
     /// For a few long uptimes: snapshots of their start, middle and end, each with its number of pushes.
-    pub probes: Vec<[(Part, u64); 3]>,
-    /// The processes in which suspects must be read over time.
-    pub processes: Vec<Part>,
+    pub probes: Vec<[(ProfileSelection, u64); 3]>,
+    /// The profiles of each examined process, in which the suspected functions must be read over time.
+    pub processes: Vec<ProfileSelection>,
 }
 
 impl LeakPlan {
@@ -175,14 +180,14 @@ impl LeakPlan {
             .iter_mut()
             .for_each(|process| process.points.retain(|point| window.contains(point.span.from_ms)));
         fleet.processes.retain(|process| !process.points.is_empty());
-        fleet.processes.sort_by_key(Process::span);
+        fleet.processes.sort_by_key(FleetProcess::span);
         let usage = fleet.usage(window);
         fleet.processes.retain(|process| process.span().length_ms() >= UPTIME_MIN_MS);
         // The examined processes are spread evenly over the day, and include the newest.
         let all = fleet.processes.len();
         let count = fleet.processes.len().min(PROCESSES_MAX);
         fleet.processes = (1..=count).map(|at| fleet.processes[at * all / count - 1].clone()).collect();
-        let part = |process| Part::new(fleet.select(process, &process_labels), window);
+        let part = |process| ProfileSelection::new(fleet.select(process, &process_labels), window);
         let processes = fleet.processes.iter().map(part).collect();
         let mut plan = Self { subject, fleet, usage, window, process_labels, probes: Vec::new(), processes };
         let mut uptimes = plan.cut(|_, point| point.value);
@@ -193,36 +198,40 @@ impl LeakPlan {
         if plan.probes.is_empty() { Err(LeakCoverage::ShortLives) } else { Ok(plan) }
     }
 
-    /// Which leaks the planned profiles can show.
+    /// Returns which leaks can be detected with the planned profiles.
     pub fn coverage(&self) -> LeakCoverage {
-        let covered_ms = count_covered_ms(self.fleet.processes.iter().map(Process::span));
+        let covered_ms = count_covered_ms(self.fleet.processes.iter().map(FleetProcess::span));
         if covered_ms >= RISING_MIN_MS { LeakCoverage::All } else { LeakCoverage::Steep }
     }
 
-    /// Cuts all processes into uptimes. `level` takes the position of a process, and one of its points.
-    fn cut(&self, level: impl Fn(usize, &Point) -> f64) -> Vec<Uptime> {
-        let uptimes = |(at, process): (usize, &Process)| {
+    /// Splits all processes into uptimes. `level` returns the usage for the index of a process and one of its points.
+    fn cut(&self, level: impl Fn(usize, &CellPoint) -> f64) -> Vec<Uptime> {
+        let uptimes = |(at, process): (usize, &FleetProcess)| {
             cut_uptimes(at, &Vec::from_iter(process.points.iter().map(|point| (point.span, level(at, point)))))
         };
         self.fleet.processes.iter().enumerate().flat_map(uptimes).collect()
     }
 
-    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &Point> {
+    fn points_of(&self, uptime: &Uptime) -> impl Iterator<Item = &CellPoint> {
         self.fleet.processes[uptime.process].points.iter().filter(|point| uptime.span.contains(point.span.from_ms))
     }
 
-    fn snapshots(&self, uptime: &Uptime) -> [(Part, u64); 3] {
+    fn snapshots(&self, uptime: &Uptime) -> [(ProfileSelection, u64); 3] {
         let points = Vec::from_iter(self.points_of(uptime));
         // The first and the last cell can be shared with another uptime.
         [1, points.len() / 2 - 1, points.len() - 1 - SNAPSHOT_CELLS].map(|first| {
             let cells = &points[first..first + SNAPSHOT_CELLS];
-            let span = Span::new(cells[0].cell() * CELL_MS, (cells[SNAPSHOT_CELLS - 1].cell() + 1) * CELL_MS);
-            (Part { span, ..self.processes[uptime.process].clone() }, cells.iter().map(|point| point.pushes).sum())
+            let span = TimeSpan::new(cells[0].cell() * CELL_MS, (cells[SNAPSHOT_CELLS - 1].cell() + 1) * CELL_MS);
+            (
+                ProfileSelection { span, ..self.processes[uptime.process].clone() },
+                cells.iter().map(|point| point.pushes).sum(),
+            )
         })
     }
 
-    /// Returns the functions that grew in both halves of a probe, the most first. `probes` holds the sites of each snapshot.
-    pub fn choose_suspects(&self, probes: &[[Vec<Site>; 3]]) -> Vec<String> {
+    /// Returns the functions that grew in both halves of a probed uptime, the largest growth first. `probes` holds the
+    /// sites of each snapshot.
+    pub fn choose_suspects(&self, probes: &[[Vec<LeakSite>; 3]]) -> Vec<String> {
         let mut growths: BTreeMap<&str, f64> = BTreeMap::new();
         for [early, middle, late] in probes {
             let least = self.rise_min(late.iter().map(|site| site.own).sum()) / 2.0;
@@ -251,7 +260,7 @@ impl LeakPlan {
 
     /// Judges one function. `sums` has an entry for each of `processes`: the function's sum in each cell, by the number of the cell.
     pub fn judge(&self, sums: &[BTreeMap<i64, f64>]) -> LeakVerdict {
-        let level = |at: usize, point: &Point| {
+        let level = |at: usize, point: &CellPoint| {
             sums.get(at).and_then(|sums| sums.get(&point.cell())).map_or(0.0, |sum| sum / point.pushes.max(1) as f64)
         };
         let mut uptimes = self.cut(level);
@@ -259,7 +268,8 @@ impl LeakPlan {
         let name = |uptime: &Uptime| name_of(&processes[uptime.process], &self.process_labels);
         let restarts = uptimes.iter().filter(|uptime| uptime.restarts[0]).take(RESTARTS_MAX);
         let restarts = restarts.map(|uptime| Restart { process: name(uptime), at_ms: uptime.span.from_ms }).collect();
-        // A short uptime between two restarts speaks against a leak. One whose start or end is unknown says nothing.
+        // A short uptime between two restarts is evidence against a leak. A short uptime with an unknown start or end
+        // is not evidence, so drop it.
         uptimes.retain(|uptime| uptime.is_long() || uptime.restarts == [true, true]);
         uptimes.sort_by_key(|uptime| uptime.span);
         let least = self.rise_min(self.usage.per_process);

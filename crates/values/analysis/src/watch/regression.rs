@@ -1,17 +1,18 @@
-//! A regression, and its course: where and until when it shows, and what it costs on average.
+//! A regression and its *course* over time: in which environments and until when it is visible, and what it costs on
+//! average.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_model::{DAY_MS, Labels};
 use serde::{Deserialize, Serialize};
 
-use super::fleet::{Part, Span};
+use super::fleet::{ProfileSelection, TimeSpan};
 use super::requests::Requests;
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
-use crate::judge::contrast::{FREEDOM_MIN, SAMPLES_MIN, SHOWN};
-use crate::judge::controls::Expectation;
+use crate::judge::contrast::{DEGREES_OF_FREEDOM_MIN, SAMPLES_MIN, SHOWN_FRACTION_MIN};
+use crate::judge::controls::ExpectedCost;
 use crate::judge::explanation::Explanation;
-use crate::judge::growth::{Growth, describe_indirect_growth, format_rate};
+use crate::judge::growth::{CostGrowth, describe_indirect_growth, format_rate};
 use crate::judge::kinds::learn_kinds;
 use crate::judge::runtime_work::{COLLECTOR, RuntimeWork};
 use crate::judge::subject::Subject;
@@ -19,91 +20,96 @@ use crate::percent::format_percent;
 
 /// The size of a drift is measured over this much time at its end.
 pub(super) const DRIFT_SIDE_MS: i64 = 3 * SIDE_MS;
-/// A release that has less than this part of the service's work is a canary or in staging.
+/// A release that has less than this fraction of the service's work is treated as a canary or a staging deployment.
 const CANARY_PART: f64 = 0.25;
 
-/// What coincides with the start of a regression.
+/// The event that coincides with the start of a regression.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Cause {
-    /// A new version.
+pub enum RegressionCause {
+    /// A new version was deployed.
     #[default]
     Release,
-    /// New processes with the same version, or without one.
+    /// The processes were replaced without a change of the version label.
     Restart,
-    /// Nothing that the profiles show.
+    /// The profiles show no event at that time.
     Unknown,
-    /// It has no single start.
+    /// The cost grew gradually, without a single start.
     Drift,
 }
 
-/// What must be stored with a finding to follow its regression later.
+/// The details of how a regression began. They are stored with its finding, so that later checks can track the
+/// regression.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Onset {
-    /// What coincides with it.
-    pub cause: Cause,
-    /// Neighbouring releases that may have brought it instead.
+pub struct RegressionOnset {
+    /// The event that coincides with the start of the regression.
+    pub cause: RegressionCause,
+    /// Neighbouring releases that may have caused the regression instead.
     pub other_versions: Vec<String>,
-    /// The additional cost as a part of the mean of the costs before and after. Findings of earlier releases have 0.
+    /// The additional cost as a fraction of the mean of the costs before and after. It is 0 in findings that older
+    /// Flamelake versions stored.
     pub rise: f64,
-    /// The stored amount per request before it, for each environment in which counted requests have shown it.
+    /// The cost per request before the regression, in the stored unit, for each environment in which request counts
+    /// revealed it.
     pub per_request: BTreeMap<String, f64>,
     /// The function whose growth is measured, if that is not the named one. It is then a library function, or a caller.
     pub measured_function: String,
-    /// What is behind the growth.
+    /// The likely cause of the growth.
     pub explanation: Explanation,
 }
 
 /// A function that costs more than it did, for the same work.
 #[derive(Clone, Debug, Default)]
 pub struct Regression {
-    /// Empty if all code costs more alike.
+    /// The function to name as the cause. Empty if the cost of all code grew evenly.
     pub function: String,
     /// Further functions that cost more.
     pub others: Vec<String>,
-    /// The versions before and after its start.
+    /// The versions before and after the start of the regression.
     pub versions: [String; 2],
     /// The profiles that were compared.
-    pub sides: [Part; 2],
-    /// When it first showed.
+    pub sides: [ProfileSelection; 2],
+    /// When the regression first appeared in the profiles.
     pub since_ms: i64,
-    /// The numbers that made the verdict, in a few sentences. Empty if all code costs more alike.
+    /// The measurements on which the verdict is based, in a few sentences. Empty if the cost of all code grew evenly.
     pub basis: String,
-    /// How it began.
-    pub onset: Onset,
-    /// One for each environment in which it could be measured, the costliest first.
-    pub courses: Vec<Course>,
+    /// How the regression began.
+    pub onset: RegressionOnset,
+    /// The course of the regression in each environment in which it could be measured, the costliest first.
+    pub courses: Vec<RegressionCourse>,
 }
 
-/// How a regression went on in one environment.
+/// How a regression has developed in one environment.
 #[derive(Clone, Debug, Default)]
-pub struct Course {
+pub struct RegressionCourse {
     /// The labels that all processes of the environment share.
     pub labels: Labels,
-    /// The end of the last profiles that show it, if any do.
+    /// The end of the last profiles that show the regression, or `None` if no profiles of this environment do.
     pub seen_ms: Option<i64>,
-    /// Whether it is still there.
+    /// Whether the regression is still present.
     pub is_open: bool,
-    /// In stored amounts per second.
-    pub(super) growth: Growth,
-    /// The whole cost of the affected processes, in the same unit.
+    /// The size of the regression, in stored amounts per second.
+    pub(super) growth: CostGrowth,
+    /// The total cost of the affected processes, in stored amounts per second.
     pub(super) affected: f64,
 }
 
 impl Regression {
-    /// Whether it is still there in any environment.
+    /// Whether the regression is still present in any environment.
     pub fn is_open(&self) -> bool {
         self.courses.iter().any(|course| course.is_open)
     }
 
-    /// Returns its growth in stored amounts per second, and a sentence that states it. `total` is the cost of the whole service.
-    pub fn describe(&self, subject: Subject, total: f64) -> (Growth, String) {
+    /// Returns the growth in stored amounts per second, and a sentence that describes it. `total` is the cost of the
+    /// whole service.
+    pub fn describe(&self, subject: Subject, total: f64) -> (CostGrowth, String) {
         let courses = || self.courses.iter().filter(|course| course.is_open == self.is_open());
         let part = courses().map(|course| course.affected).sum::<f64>() / total;
         // A canary has little of the work, so its growth is scaled up to what a full rollout would cost.
-        let is_projected = self.is_open() && self.onset.cause == Cause::Release && 0.0 < part && part < CANARY_PART;
-        let growth = courses().map(|course| course.growth).fold(Growth::default(), Growth::plus);
+        let is_projected =
+            self.is_open() && self.onset.cause == RegressionCause::Release && 0.0 < part && part < CANARY_PART;
+        let growth = courses().map(|course| course.growth).fold(CostGrowth::default(), CostGrowth::plus);
         let growth = if is_projected { growth.times(1.0 / part) } else { growth };
         let amount = format!("{} for all pods", format_rate(subject, growth.excess()));
         let detail = match self.onset.measured_function.is_empty() {
@@ -122,10 +128,10 @@ impl Regression {
             text += &format!(", since this release or {}", self.onset.other_versions.join(" or "));
         }
         text += match self.onset.cause {
-            Cause::Release => "",
-            Cause::Restart => ", since its pods were replaced",
-            Cause::Unknown => ", without a release (a flag, a setting or other input?)",
-            Cause::Drift => ", after it grew little by little",
+            RegressionCause::Release => "",
+            RegressionCause::Restart => ", since its pods were replaced",
+            RegressionCause::Unknown => ", without a release (a flag, a setting or other input?)",
+            RegressionCause::Drift => ", after it grew little by little",
         };
         (growth, text + &self.onset.explanation.describe(&self.function, str::to_owned))
     }
@@ -137,17 +143,20 @@ impl Regression {
         requests: &Requests,
         baseline: Option<&[&Slice]>,
         since_ms: i64,
-    ) -> Option<Course> {
+    ) -> Option<RegressionCourse> {
         let mut later: Vec<&Slice> = timeline.slices.iter().filter(|slice| slice.span.from_ms >= since_ms).collect();
         later.sort_by_key(|slice| slice.span);
         let usual = self.onset.per_request.get(&timeline.name);
         let by_requests = |slice: &&Slice| {
-            Some(Growth { actual: 1.0, expected: usual? / requests.cost_in(slice.span)? }.times(slice.column.total()))
+            Some(
+                CostGrowth { actual: 1.0, expected: usual? / requests.cost_in(slice.span)? }
+                    .times(slice.column.total()),
+            )
         };
-        // If all code costs more alike, only the version of a slice says whether it is affected.
+        // If all code grew evenly, no function stands out, so the version of a slice decides whether it is affected.
         let by_version = |slice: &&Slice| {
             let side = self.versions.iter().position(|version| *version == timeline.stages[slice.stage].version)?;
-            let growth = Growth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
+            let growth = CostGrowth { actual: 1.0, expected: (2.0 - self.onset.rise) / (2.0 + self.onset.rise) };
             Some(growth.times(side as f64 * slice.column.total()))
         };
         let growths = match &*self.function {
@@ -159,34 +168,39 @@ impl Regression {
         let mut seen_ms = None;
         let mut clear_ms = 0;
         for (slice, growth) in later.into_iter().zip(growths).filter_map(|(slice, growth)| Some((slice, growth?))) {
-            let matters = growth.excess() >= SHOWN * SHOWN * timeline.subject.share_min() * slice.column.total();
-            if matters && growth.rise() >= (self.onset.rise / 2.0).max(SHOWN * SHOWN * f64::from(usual.is_none())) {
+            let matters = growth.excess()
+                >= SHOWN_FRACTION_MIN * SHOWN_FRACTION_MIN * timeline.subject.share_min() * slice.column.total();
+            if matters
+                && growth.rise()
+                    >= (self.onset.rise / 2.0).max(SHOWN_FRACTION_MIN * SHOWN_FRACTION_MIN * f64::from(usual.is_none()))
+            {
                 seen_ms = seen_ms.max(Some(slice.span.until_ms));
                 clear_ms = 0;
                 affected.push((slice, growth));
             } else {
-                clear_ms += slice.span.within(Span::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
+                clear_ms += slice.span.within(TimeSpan::new(seen_ms.unwrap_or(since_ms), i64::MAX)).length_ms();
             }
             // If the growth returns after two hours without it, that is a new regression.
-            if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != Cause::Drift {
+            if seen_ms.is_some() && clear_ms >= 2 * SIDE_MS && self.onset.cause != RegressionCause::Drift {
                 break;
             }
         }
         let is_open = clear_ms * 2 < SIDE_MS;
         let fleet = &timeline.fleet;
-        let Some(until_ms) = seen_ms else { return (!is_open).then(Course::default) };
-        let length_ms = if self.onset.cause == Cause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
+        let Some(until_ms) = seen_ms else { return (!is_open).then(RegressionCourse::default) };
+        let length_ms = if self.onset.cause == RegressionCause::Drift { DRIFT_SIDE_MS } else { DAY_MS };
         affected.retain(|(slice, _)| slice.span.until_ms + length_ms > until_ms);
-        let (slices, growths): (Vec<&Slice>, Vec<Growth>) = affected.into_iter().unzip();
+        let (slices, growths): (Vec<&Slice>, Vec<CostGrowth>) = affected.into_iter().unzip();
         let versions = BTreeSet::from_iter(slices.iter().map(|slice| &timeline.stages[slice.stage].version));
-        // The part of the processes that has it at the end counts, so that the hours of a canary do not lower the mean.
+        // Use the share of affected processes in the last hour, so that an earlier canary phase does not lower the
+        // mean.
         let end = span_of(&slices).last(SIDE_MS);
-        let reach = versions.iter().map(|version| fleet.of_version(version).amount_in(end)).sum::<f64>()
+        let reach = versions.iter().map(|version| fleet.filter_by_version(version).amount_in(end)).sum::<f64>()
             / fleet.amount_in(end).max(1.0);
         let affected = reach * fleet.mean_in(span_of(&slices));
         let growth =
-            growths.into_iter().fold(Growth::default(), Growth::plus).times(affected / add_up(&slices).total());
-        Some(Course { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
+            growths.into_iter().fold(CostGrowth::default(), CostGrowth::plus).times(affected / add_up(&slices).total());
+        Some(RegressionCourse { labels: fleet.shared_labels(), seen_ms, is_open, growth, affected })
     }
 
     /// Returns the growth in samples for each slice in which the function can be judged.
@@ -195,27 +209,27 @@ impl Regression {
         timeline: &Timeline<'_>,
         baseline: Option<&[&Slice]>,
         later: &[&Slice],
-    ) -> Option<Vec<Option<Growth>>> {
+    ) -> Option<Vec<Option<CostGrowth>>> {
         let Timeline { call_paths, fleet, .. } = timeline;
-        let span = Span::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms);
+        let span = TimeSpan::new(self.sides[0].span.from_ms.min(self.since_ms - SIDE_MS), self.since_ms);
         let before = baseline.map_or_else(|| timeline.read_column(&fleet.part(span)), add_up);
         if before.total() < SAMPLES_MIN || later.is_empty() {
             return None;
         }
         let mut history = timeline.history(later[0].span.from_ms, &[self.since_ms]);
-        if self.onset.cause == Cause::Drift {
+        if self.onset.cause == RegressionCause::Drift {
             history = timeline.history_for_drift();
-        } else if history.count_freedom() < 3 * FREEDOM_MIN {
+        } else if history.count_freedom() < 3 * DEGREES_OF_FREEDOM_MIN {
             history = timeline.history(later[later.len() / 2].span.until_ms, &[self.since_ms]);
         }
         let name = if self.onset.measured_function.is_empty() { &self.function } else { &self.onset.measured_function };
-        let collects = RuntimeWork::of(name) == Some(RuntimeWork::GarbageCollection);
+        let collects = RuntimeWork::from_function_name(name) == Some(RuntimeWork::GarbageCollection);
         let function = call_paths.find(COLLECTOR).filter(|_| collects).or_else(|| call_paths.find(name));
         let kinds = learn_kinds(call_paths, &history);
         let paths = function.map_or(&[][..], |found| &found.paths);
         let of_slice = |slice: &&Slice| {
-            let expectation = Expectation::new(paths, &kinds, [&before, &slice.column], true);
-            let is_judged = slice.column.of_all(&expectation.judged) * 3.0 >= slice.column.of_all(paths);
+            let expectation = ExpectedCost::new(paths, &kinds, [&before, &slice.column], true);
+            let is_judged = slice.column.cost_of_paths(&expectation.judged) * 3.0 >= slice.column.cost_of_paths(paths);
             is_judged.then(|| expectation.growth_in(paths, &slice.column))
         };
         Some(later.iter().map(of_slice).collect())

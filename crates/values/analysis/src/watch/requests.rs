@@ -1,25 +1,27 @@
-//! Compares the whole cost per request, where a tenant has said how its requests are counted.
+//! Compares the total cost per request, for tenants that have configured a query that counts their requests.
 
 use std::collections::BTreeMap;
 
 use flamelake_model::Labels;
 use flamelake_model::label_meaning::Meaning;
 
-use super::fleet::{CELL_MS, Fleet, Span};
+use super::fleet::{CELL_MS, Fleet, TimeSpan};
 use super::timeline::{Slice, span_of};
-use crate::judge::contrast::{ERRORS, FREEDOM_MIN};
-use crate::judge::growth::Growth;
+use crate::judge::contrast::{DEGREES_OF_FREEDOM_MIN, STANDARD_ERRORS_MIN};
+use crate::judge::growth::CostGrowth;
 use crate::judge::noise::quantile;
 
-/// Machines differ, so a smaller growth says nothing about the code.
+/// The smallest relative growth per request that is reported. A smaller growth can be due to differences between
+/// machines.
 const GROWTH_MIN: f64 = 0.1;
 
-/// One series of requests.
+/// One time series of request rates.
 #[derive(Clone, Debug)]
 pub struct RequestSeries {
-    /// The series applies to every process that does not contradict these labels in where it runs, such as its namespace.
+    /// The labels that say where the requests were served, such as the namespace. The series applies to every process
+    /// whose labels do not contradict them.
     pub labels: Labels,
-    /// The requests per second by the number of the cell.
+    /// The requests per second, by the index of the cell (Unix milliseconds divided by [`CELL_MS`]).
     pub cells: BTreeMap<i64, f64>,
 }
 
@@ -28,10 +30,12 @@ pub struct RequestSeries {
 pub(super) struct Requests(BTreeMap<i64, (f64, f64)>);
 
 impl Requests {
-    /// It is empty if the series also count much work of the service's other environments.
+    /// Pairs the cost of an environment with its request rates. Series that also count much work of the service's other
+    /// environments are ignored, so the result can be empty.
     pub(super) fn new(all: &[RequestSeries], environment: &Fleet, service: &Fleet) -> Self {
         let cost = |fleet: &Fleet, series: &RequestSeries| -> f64 {
-            // Prometheus says `namespace` where OpenTelemetry says `k8s.namespace.name`.
+            // Compare labels by meaning, because Prometheus uses `namespace` where OpenTelemetry uses
+            // `k8s.namespace.name`.
             let differs =
                 |place: &Meaning, own| place.find(&series.labels).zip(place.find(own)).is_some_and(|(a, b)| a != b);
             let agrees = |own| !Meaning::PLACES.iter().any(|place| differs(place, own));
@@ -46,7 +50,7 @@ impl Requests {
         let mut cells = BTreeMap::<i64, (f64, f64)>::new();
         let mut counts = BTreeMap::<i64, f64>::new();
         for (cell, rate) in own.flat_map(|series| &series.cells).filter(|(_, rate)| rate.is_finite() && **rate > 0.0) {
-            let used = || environment.usage(Span::new(cell * CELL_MS, (cell + 1) * CELL_MS)).together();
+            let used = || environment.usage(TimeSpan::new(cell * CELL_MS, (cell + 1) * CELL_MS)).together();
             cells.entry(*cell).or_insert_with(|| (used(), 0.0)).1 += rate;
             *counts.entry(*cell).or_default() += 1.0;
         }
@@ -57,7 +61,7 @@ impl Requests {
     }
 
     /// The mean cost and requests per second in the cells that are mostly within a span.
-    fn mean_in(&self, span: Span) -> Option<(f64, f64)> {
+    fn mean_in(&self, span: TimeSpan) -> Option<(f64, f64)> {
         let [first, end] = [span.from_ms, span.until_ms].map(|at_ms| (at_ms + CELL_MS / 2).div_euclid(CELL_MS));
         let count = self.0.range(first..end).count() as f64;
         self.0
@@ -66,27 +70,29 @@ impl Requests {
             .reduce(|sum, cell| (sum.0 + cell.0, sum.1 + cell.1))
     }
 
-    /// The stored amount per request.
-    pub(super) fn cost_in(&self, span: Span) -> Option<f64> {
+    /// Returns the mean cost per request within a span, in the stored unit.
+    pub(super) fn cost_in(&self, span: TimeSpan) -> Option<f64> {
         self.mean_in(span).map(|(cost, requests)| cost / requests)
     }
 
     /// Returns the growth, and the cost per request before it, if every slice of the candidate exceeds what the history explains.
-    pub(super) fn compare(&self, sides: [&[&Slice]; 2], all: &[Slice]) -> Option<(Growth, f64)> {
+    pub(super) fn compare(&self, sides: [&[&Slice]; 2], all: &[Slice]) -> Option<(CostGrowth, f64)> {
         let before = self.mean_in(span_of(sides[0]))?;
         let after = self.mean_in(span_of(sides[1]))?;
         let earlier = all.iter().filter(|slice| slice.span.until_ms <= span_of(sides[0]).until_ms);
         let history: Vec<(f64, f64)> = earlier.filter_map(|slice| self.mean_in(slice.span)).collect();
         // How much the cost per request usually changes between slices that are two apart. That sets the threshold.
         let moves = history.windows(3).map(|means| (means[2].0 / means[2].1 / means[0].0 * means[0].1).ln().abs());
-        let least = (ERRORS * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
+        let least = (STANDARD_ERRORS_MIN * quantile(moves, 2.0 / 3.0)).max(GROWTH_MIN);
         // A fall in requests may only mean missing counts, and constant work costs more per request when there are few. So fewer requests
         // do not lower the expected cost, and after a clear fall nothing is reported.
         let usual = before.0 / before.1;
         let exceeds = |slice: &&Slice| {
             self.mean_in(slice.span).is_some_and(|mean| mean.0 >= (1.0 + least) * usual * mean.1.max(before.1))
         };
-        (history.len() > FREEDOM_MIN && after.1 >= (1.0 - GROWTH_MIN) * before.1 && sides[1].iter().all(exceeds))
-            .then_some((Growth { actual: after.0, expected: usual * after.1 }, usual))
+        (history.len() > DEGREES_OF_FREEDOM_MIN
+            && after.1 >= (1.0 - GROWTH_MIN) * before.1
+            && sides[1].iter().all(exceeds))
+        .then_some((CostGrowth { actual: after.0, expected: usual * after.1 }, usual))
     }
 }

@@ -1,4 +1,5 @@
-//! Looks for the moments at which a function of a service became more expensive, in each environment, and says what coincides with them.
+//! Searches each environment of a service for the moments at which a function became more expensive, and identifies the
+//! event that coincides with each.
 //!
 //! At every boundary between two slices of time, the profiles before and after it are compared in a [`Contrast`]. If a version begins at
 //! that boundary, the result is also the verdict on that release.
@@ -6,77 +7,81 @@
 use flamelake_model::{DAY_MS, HOUR_MS};
 
 use super::beside;
-use super::fleet::{CELL_MS, Fleet, PAUSE_MS, Part, Span, Stacks, WARM_UP_MS};
-use super::regression::{Cause, Course, DRIFT_SIDE_MS, Onset, Regression};
+use super::fleet::{CELL_MS, Fleet, PAUSE_MS, ProfileSelection, StackReader, TimeSpan, WARM_UP_MS};
+use super::regression::{DRIFT_SIDE_MS, Regression, RegressionCause, RegressionCourse, RegressionOnset};
 use super::requests::{RequestSeries, Requests};
 use super::timeline::{SIDE_MS, Slice, Timeline, add_up, span_of};
 use crate::judge::call_paths::intersect;
-use crate::judge::contrast::{Contrast, Judgement, Occasion, PERIODS};
-use crate::judge::growth::{Obstacle, describe_doubt};
+use crate::judge::contrast::{Contrast, ContrastPurpose, DetectedRegression, PERIOD_COUNT};
+use crate::judge::growth::{NoVerdictReason, describe_doubt};
 use crate::judge::subject::Subject;
 
-/// How far the history of a contrast reaches back.
+/// How far back the profiles are read from which the usual behaviour of a service is learnt.
 pub const HISTORY_MS: i64 = DAY_MS;
-/// A release that keeps running can pass this long after its first profile.
+/// The time after its first profile at which a running release can get the verdict "pass".
 pub const JUDGED_AFTER_MS: i64 = WARM_UP_MS + SIDE_MS;
 /// Only this many of the costliest environments are searched.
 const ENVIRONMENTS_MAX: usize = 32;
 /// A baseline with fewer samples than this is extended into the past, up to a length of [`BASELINE_MAX_MS`].
 const BASELINE_SAMPLES: f64 = 20_000.0;
 const BASELINE_MAX_MS: i64 = 8 * HOUR_MS;
-/// A pass would mislead if a regression of more than this part of the service could have been missed.
+/// A release does not pass if the noise could hide a regression of more than this fraction of the service's cost.
 const UNSEEN_MAX: f64 = 0.25;
 
-/// What a contrast says about a release in one environment.
+/// The result of checking a release in one environment.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum RolloutOutcome {
-    /// A regression of this part of the service's cost would have been seen.
+    /// No regression was found. The value is the size of a regression that would have been detected, as a fraction of
+    /// the service's cost.
     Pass(f64),
-    /// The release caused the regression with this index in [`Search::regressions`].
+    /// The release caused the regression with this index in [`RegressionSearch::regressions`].
     Fail(usize),
-    /// It has no verdict.
-    Open(Obstacle),
+    /// The release has no verdict, for the given reason.
+    Open(NoVerdictReason),
 }
 
-/// The arrival of a version in one environment.
+/// The deployment of a version to one environment.
 #[derive(Clone, Debug)]
 pub struct Rollout {
-    /// The version.
+    /// The value of the version label.
     pub version: String,
     /// The name of the environment.
     pub environment: String,
-    /// When its first profile was taken there.
+    /// When the version's first profile was taken in this environment.
     pub since_ms: i64,
-    /// The version before it and both sides, if they were compared.
-    pub compared: Option<(String, [Part; 2])>,
-    /// The verdict.
+    /// The previous version and the profiles of both sides, if a comparison took place.
+    pub compared: Option<(String, [ProfileSelection; 2])>,
+    /// The result of the check.
     pub outcome: RolloutOutcome,
-    /// A sentence about a whole kind of request that costs more, if nothing counts the requests. It can be empty.
+    /// A sentence about a kind of request whose cost grew, which may be due to more requests. Empty if no kind grew,
+    /// or if requests are counted.
     pub doubt: String,
 }
 
-/// The search of one service.
+/// The inputs and results of searching one service for regressions.
 #[derive(Debug)]
-pub struct Search {
-    /// What is measured.
+pub struct RegressionSearch {
+    /// The measurement that is searched, such as CPU time.
     pub subject: Subject,
-    /// Changes without a release are looked for within this span. Its end is the present.
-    pub span: Span,
+    /// The span that is searched for changes without a release. Its end is treated as the current time.
+    pub span: TimeSpan,
     /// The versions to judge, each with the name of its environment.
     pub due: Vec<(String, String)>,
-    /// If false, half an hour of a running release is enough for a pass.
+    /// Whether a running release stays pending until it has a full hour of profiles. If false, half an hour is enough
+    /// for a pass.
     pub may_wait: bool,
     /// The requests of the service, if they are counted.
     pub requests: Vec<RequestSeries>,
-    /// Initially the known regressions. The search adds new ones, and adds to each its course in every environment.
+    /// Holds the known regressions before the search. The search appends new ones, and adds the course in every
+    /// environment to each.
     pub regressions: Vec<Regression>,
     /// The result for each due version that has profiles.
     pub rollouts: Vec<Rollout>,
 }
 
-impl Search {
+impl RegressionSearch {
     /// Searches the environments one after the other, so that only one timeline is in memory.
-    pub fn run(&mut self, service: &Fleet, stacks: Stacks<'_>) {
+    pub fn run(&mut self, service: &Fleet, stacks: StackReader<'_>) {
         for (name, fleet) in service.environments().into_iter().take(ENVIRONMENTS_MAX) {
             let is_due =
                 self.span.length_ms() > 0 || !self.regressions.is_empty() || self.due.iter().any(|due| due.1 == name);
@@ -98,14 +103,14 @@ impl Search {
     }
 }
 
-/// The search of one environment.
+/// The state of the search within one environment.
 struct Scan<'a> {
-    search: &'a mut Search,
+    search: &'a mut RegressionSearch,
     timeline: &'a Timeline<'a>,
     requests: Requests,
-    /// The course of each regression here.
-    courses: Vec<Option<Course>>,
-    /// When regressions began. No baseline reaches across these.
+    /// The course of each regression in this environment, in the order of [`RegressionSearch::regressions`].
+    courses: Vec<Option<RegressionCourse>>,
+    /// The start times of regressions. A baseline never extends across one of these times.
     cuts_ms: Vec<i64>,
 }
 
@@ -118,20 +123,20 @@ impl<'a> Scan<'a> {
         // A rollback is not a new release, but a second attempt after an aborted one is.
         self.search
             .rollouts
-            .retain(|rollout| !is_same(rollout) || rollout.outcome != RolloutOutcome::Open(Obstacle::TooShort));
+            .retain(|rollout| !is_same(rollout) || rollout.outcome != RolloutOutcome::Open(NoVerdictReason::TooShort));
         let is_due = self.search.due.iter().any(|due| due.0 == version && due.1 == environment);
         if !is_due || self.search.rollouts.iter().any(is_same) {
             return;
         }
         let since_ms = own.span().from_ms;
-        let outcome = RolloutOutcome::Open(Obstacle::TooYoung);
+        let outcome = RolloutOutcome::Open(NoVerdictReason::TooYoung);
         let mut rollout = Rollout { version, environment, since_ms, compared: None, outcome, doubt: String::new() };
         rollout.outcome = self.try_release(stage, &mut rollout).unwrap_or_else(RolloutOutcome::Open);
         self.search.rollouts.push(rollout);
     }
 
     /// Returns the reason why these slices are not enough for a release to pass, if there is one.
-    fn find_obstacle(&self, stage: usize, after: &[&Slice]) -> Option<Obstacle> {
+    fn find_obstacle(&self, stage: usize, after: &[&Slice]) -> Option<NoVerdictReason> {
         let Timeline { stages, slices, .. } = self.timeline;
         let now_ms = self.search.span.until_ms;
         let since_ms = stages[stage].span().from_ms;
@@ -139,47 +144,55 @@ impl<'a> Scan<'a> {
         let is_running = stages[last].span().until_ms + PAUSE_MS > now_ms;
         let is_young = is_running && now_ms < since_ms + JUDGED_AFTER_MS;
         match span_of(after).length_ms() * 2 < SIDE_MS {
-            is_short if is_young && (is_short || self.search.may_wait) => Some(Obstacle::TooYoung),
-            true if after.is_empty() && is_running => Some(Obstacle::TooFewSamples),
-            true => Some(Obstacle::TooShort),
-            false => (since_ms - slices[0].span.from_ms < SIDE_MS).then_some(Obstacle::TooLittleHistory),
+            is_short if is_young && (is_short || self.search.may_wait) => Some(NoVerdictReason::TooYoung),
+            true if after.is_empty() && is_running => Some(NoVerdictReason::TooFewSamples),
+            true => Some(NoVerdictReason::TooShort),
+            false => (since_ms - slices[0].span.from_ms < SIDE_MS).then_some(NoVerdictReason::TooLittleHistory),
         }
     }
 
-    fn try_release(&mut self, stage: usize, rollout: &mut Rollout) -> Result<RolloutOutcome, Obstacle> {
+    fn try_release(&mut self, stage: usize, rollout: &mut Rollout) -> Result<RolloutOutcome, NoVerdictReason> {
         let timeline = self.timeline;
         let since_ms = rollout.since_ms;
         let after = self.choose_candidate(stage);
-        let previous = timeline.find_predecessor(stage).ok_or(Obstacle::NoPredecessor)?;
+        let previous = timeline.find_predecessor(stage).ok_or(NoVerdictReason::NoPredecessor)?;
         // A release with too few profiles to pass can still fail after a few minutes, under the higher thresholds of an early check.
         let span = span_of(&after);
         let obstacle = self.find_obstacle(stage, &after);
-        if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIODS || span.length_ms() * 2 < WARM_UP_MS) {
+        if let Some(obstacle) = obstacle.filter(|_| after.len() < PERIOD_COUNT || span.length_ms() * 2 < WARM_UP_MS) {
             return Err(obstacle);
         }
-        // Beside a canary, the old version serves the same mix of requests. A few stragglers do not.
+        // While a canary runs, the old version serves the same mix of requests and is the best baseline. That does not
+        // apply to a few leftover pods of a rollout.
         let old = &timeline.stages[previous];
         let new = &timeline.stages[stage];
         let is_beside = old.span().until_ms + CELL_MS / 2 >= span.until_ms
-            && old.fleet.time_in(span) * 4 >= old.fleet.time_in(Span::new(since_ms - span.length_ms(), since_ms));
+            && old.fleet.time_in(span) * 4 >= old.fleet.time_in(TimeSpan::new(since_ms - span.length_ms(), since_ms));
         let before = self.choose_baseline(previous, if is_beside { span.until_ms } else { since_ms });
         let sides = [&before[..], &after];
         let until_ms = span_of(&before).until_ms;
         let is_early = obstacle.is_some();
         let is_close = span.from_ms - until_ms < BASELINE_MAX_MS;
-        let occasion = Occasion::Release { is_early, is_close, is_beside };
+        let occasion = ContrastPurpose::Release { is_early, is_close, is_beside };
         let contrast = timeline.prepare(sides, timeline.history(until_ms, &self.cuts_ms), occasion);
         let judged = contrast.judge().map_err(|own| obstacle.unwrap_or(own))?;
         let mut found = judged.and_then(|judged| self.blame_release(&contrast, judged, sides));
-        // If no function stands out, the old processes beside it or the requests can still show that all code costs more.
+        // If no single function stands out, all code may have become slower. Check against old processes that still
+        // run, or against request counts.
         if found.is_none() && !is_early {
             let growth = is_beside.then(|| beside::compare_processes([&old.fleet, &new.fleet], since_ms, span));
-            let of_all = |growth| self.describe(Judgement { growth, ..Judgement::default() }, sides, Cause::Release);
-            found = growth.flatten().map(of_all).or_else(|| self.compare_requests(sides, Cause::Release));
+            let of_all = |growth| {
+                self.describe(
+                    DetectedRegression { growth, ..DetectedRegression::default() },
+                    sides,
+                    RegressionCause::Release,
+                )
+            };
+            found = growth.flatten().map(of_all).or_else(|| self.compare_requests(sides, RegressionCause::Release));
         }
         // A regression that was found from request counts stays in force while those counts are unavailable.
         let is_counted = |known: &Regression| {
-            (known.onset.cause, &known.versions[1]) == (Cause::Release, &new.version)
+            (known.onset.cause, &known.versions[1]) == (RegressionCause::Release, &new.version)
                 && known.onset.per_request.contains_key(&timeline.name)
                 && self.requests.cost_in(span).is_none()
         };
@@ -188,7 +201,10 @@ impl<'a> Scan<'a> {
             (Some(found), _) => RolloutOutcome::Fail(self.add(Regression { since_ms, ..found }, &before)),
             (None, Some(obstacle)) => return Err(obstacle),
             (None, None) => RolloutOutcome::Pass(
-                contrast.estimate_unseen().filter(|unseen| *unseen <= UNSEEN_MAX).ok_or(Obstacle::TooNoisy)?,
+                contrast
+                    .estimate_detectable_growth()
+                    .filter(|unseen| *unseen <= UNSEEN_MAX)
+                    .ok_or(NoVerdictReason::TooNoisy)?,
             ),
         };
         if let Some((function, growth)) = contrast.find_doubt().filter(|_| self.requests.cost_in(span).is_none()) {
@@ -211,7 +227,7 @@ impl<'a> Scan<'a> {
                 stages[..stage].iter().all(|old| old.version != stages[slice.stage].version)
                     && self.timeline.find_predecessor(slice.stage) == Some(last)
             };
-            if length_ms >= SIDE_MS && slices.len() >= PERIODS
+            if length_ms >= SIDE_MS && slices.len() >= PERIOD_COUNT
                 || slice.stage != last && (length_ms * 2 >= SIDE_MS || !is_successor())
             {
                 break;
@@ -230,7 +246,9 @@ impl<'a> Scan<'a> {
         let mut samples = 0.0;
         let mut next = Some(stage);
         while let Some(stage) = next.filter(|_| span_of(&slices).length_ms() * 2 < SIDE_MS) {
-            for slice in self.timeline.of_stage(stage).into_iter().rev().filter(|slice| slice.span.from_ms < until_ms) {
+            for slice in
+                self.timeline.slices_of_stage(stage).into_iter().rev().filter(|slice| slice.span.from_ms < until_ms)
+            {
                 let length_ms = span_of(&slices).length_ms();
                 if length_ms >= if samples < BASELINE_SAMPLES { BASELINE_MAX_MS } else { SIDE_MS }
                     || length_ms > 0 && slice.span.from_ms < cut_ms
@@ -247,7 +265,12 @@ impl<'a> Scan<'a> {
 
     /// Decides whether the growth is due to this release, since a side can span several. The first release of the candidate must show at
     /// least half of the growth. Neighbouring releases that may have caused it are named too.
-    fn blame_release(&self, contrast: &Contrast<'_>, judged: Judgement, sides: [&[&Slice]; 2]) -> Option<Regression> {
+    fn blame_release(
+        &self,
+        contrast: &Contrast<'_>,
+        judged: DetectedRegression,
+        sides: [&[&Slice]; 2],
+    ) -> Option<Regression> {
         let [before, after] =
             sides.map(|side| side.chunk_by(|left, right| left.stage == right.stage).collect::<Vec<_>>());
         let rise = |slices: &[&Slice]| contrast.measure(&judged.measured, &add_up(slices)).rise();
@@ -255,18 +278,18 @@ impl<'a> Scan<'a> {
         let previous = before[before.len() - 1];
         let part = rise(after[0]) / full;
         let doubtful = [(rise(previous) > full / 4.0).then_some(&previous), after.get(1).filter(|_| part < 0.75)];
-        let mut found = self.describe(judged, sides, Cause::Release);
+        let mut found = self.describe(judged, sides, RegressionCause::Release);
         found.onset.other_versions =
             doubtful.iter().flatten().map(|own| self.timeline.stages[own[0].stage].version.clone()).collect();
         (part >= 0.5).then_some(found)
     }
 
-    /// Tries each slice of a stage as the one in which a change began.
+    /// Searches a stage for sudden changes without a release, by trying each slice as the start of the change.
     fn find_steps(&mut self, stage: usize) {
         let timeline = self.timeline;
-        let slices = self.timeline.of_stage(stage);
+        let slices = self.timeline.slices_of_stage(stage);
         for (at, slice) in slices.iter().enumerate().skip(1) {
-            let mut longer = (at + PERIODS..slices.len()).map(|last| &slices[at + 1..=last]);
+            let mut longer = (at + PERIOD_COUNT..slices.len()).map(|last| &slices[at + 1..=last]);
             let Some(after) = longer.find(|after| span_of(after).length_ms() >= SIDE_MS) else { break };
             if span_of(after).until_ms <= self.search.span.from_ms
                 || slice.span.from_ms - timeline.slices[0].span.from_ms < HISTORY_MS / 4
@@ -276,17 +299,19 @@ impl<'a> Scan<'a> {
             let mut before = self.choose_baseline(stage, slice.span.from_ms);
             before.retain(|slice| slice.stage == stage);
             let sides = [&before[..], after];
-            let contrast = timeline.prepare(sides, timeline.history(slice.span.from_ms, &self.cuts_ms), Occasion::Step);
+            let contrast =
+                timeline.prepare(sides, timeline.history(slice.span.from_ms, &self.cuts_ms), ContrastPurpose::Step);
             let Ok(Some(judged)) = contrast.judge() else {
-                if let Some(found) = self.compare_requests(sides, Cause::Unknown) {
+                if let Some(found) = self.compare_requests(sides, RegressionCause::Unknown) {
                     self.add(Regression { since_ms: after[0].span.from_ms, ..found }, &before);
                 }
                 continue;
             };
-            // After a change of the code, the function moves with its controls again. After a change of the traffic, it does not.
+            // Confirm the result with a history that includes the time after the change. After a code change, the
+            // function follows its controls again. After a traffic change, it does not.
             let cuts_ms = [&self.cuts_ms[..], &[slice.span.from_ms, after[0].span.from_ms]].concat();
             let until_ms = (span_of(after).until_ms + SIDE_MS).max(timeline.slices[0].span.from_ms + HISTORY_MS / 2);
-            let again = timeline.prepare(sides, timeline.history(until_ms, &cuts_ms), Occasion::Step);
+            let again = timeline.prepare(sides, timeline.history(until_ms, &cuts_ms), ContrastPurpose::Step);
             if !matches!(again.judge(), Ok(Some(_))) {
                 continue;
             }
@@ -299,7 +324,8 @@ impl<'a> Scan<'a> {
             };
             let since_ms = after[0].span.until_ms - changed_ms(after[0]) - changed_ms(slice);
             let restart_ms = timeline.fleet.find_replacement(slice.span.join(after[0].span));
-            let (cause, since_ms) = restart_ms.map_or((Cause::Unknown, since_ms), |at_ms| (Cause::Restart, at_ms));
+            let (cause, since_ms) =
+                restart_ms.map_or((RegressionCause::Unknown, since_ms), |at_ms| (RegressionCause::Restart, at_ms));
             self.add(Regression { since_ms, ..self.describe(judged, sides, cause) }, &before);
         }
     }
@@ -312,42 +338,48 @@ impl<'a> Scan<'a> {
         let stations = [0, 1, 2, 3, 4].map(|at| {
             let from_ms = all.from_ms + (all.length_ms() - DRIFT_SIDE_MS) * at / 4;
             let is_inside =
-                |slice: &&Slice| slice.span.within(Span::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0;
+                |slice: &&Slice| slice.span.within(TimeSpan::new(from_ms, from_ms + DRIFT_SIDE_MS)).length_ms() > 0;
             timeline.slices.iter().filter(is_inside).collect::<Vec<_>>()
         });
-        // Within two days, a daily wave could pass for a drift.
+        // With less than two days of profiles, the daily traffic cycle could be mistaken for a drift.
         if all.length_ms() < 2 * DAY_MS || self.search.span.length_ms() == 0 || stations.iter().any(Vec::is_empty) {
             return;
         }
         let sides = [&stations[0][..], &stations[4]];
         let history = timeline.history_for_drift();
-        let contrast = timeline.prepare(sides, history, Occasion::Drift);
+        let contrast = timeline.prepare(sides, history, ContrastPurpose::Drift);
         let Ok(Some(judged)) = contrast.judge() else { return };
         let parts = stations
             .each_ref()
             .map(|own| contrast.measure(&judged.measured, &add_up(own)).rise() / judged.growth.rise());
         if parts.windows(2).all(|pair| (-0.25..0.75).contains(&(pair[1] - pair[0]))) {
             let since_ms = span_of(sides[0]).until_ms;
-            self.add(Regression { since_ms, ..self.describe(judged, sides, Cause::Drift) }, sides[0]);
+            self.add(Regression { since_ms, ..self.describe(judged, sides, RegressionCause::Drift) }, sides[0]);
         }
     }
 
-    /// If no function stands out, the requests can still show that all code costs more.
-    fn compare_requests(&self, sides: [&[&Slice]; 2], cause: Cause) -> Option<Regression> {
+    /// Uses request counts to check whether all code costs more per request, which no single function would show.
+    fn compare_requests(&self, sides: [&[&Slice]; 2], cause: RegressionCause) -> Option<Regression> {
         let (growth, usual) = self.requests.compare(sides, &self.timeline.slices)?;
-        let found = self.describe(Judgement { growth, ..Judgement::default() }, sides, cause);
+        let found = self.describe(DetectedRegression { growth, ..DetectedRegression::default() }, sides, cause);
         let per_request = [(self.timeline.name.clone(), usual)].into();
-        Some(Regression { onset: Onset { per_request, ..found.onset }, ..found })
+        Some(Regression { onset: RegressionOnset { per_request, ..found.onset }, ..found })
     }
 
-    fn describe(&self, judged: Judgement, sides: [&[&Slice]; 2], cause: Cause) -> Regression {
+    fn describe(&self, judged: DetectedRegression, sides: [&[&Slice]; 2], cause: RegressionCause) -> Regression {
         let stages = [sides[0][sides[0].len() - 1].stage, sides[1][0].stage];
         let measured_function = if judged.measured == judged.function { String::new() } else { judged.measured };
         let rise = judged.growth.rise();
         Regression {
-            onset: Onset { cause, rise, measured_function, explanation: judged.explanation, ..Onset::default() },
+            onset: RegressionOnset {
+                cause,
+                rise,
+                measured_function,
+                explanation: judged.explanation,
+                ..RegressionOnset::default()
+            },
             basis: judged.basis,
-            courses: vec![Course {
+            courses: vec![RegressionCourse {
                 labels: self.timeline.fleet.shared_labels(),
                 seen_ms: Some(span_of(sides[1]).until_ms),
                 is_open: span_of(sides[1]).until_ms + SIDE_MS > self.search.span.until_ms,
@@ -370,15 +402,17 @@ impl<'a> Scan<'a> {
         };
         // A release has at most one regression. Any other regression matches a known one in the same code, if that began at about the same
         // time or was still going on.
-        let is_same = |(old, here): (&Regression, &Option<Course>)| {
+        let is_same = |(old, here): (&Regression, &Option<RegressionCourse>)| {
             let lasts = old.courses.iter().chain(here).any(|course| course.seen_ms > Some(new.since_ms));
             let is_near = (old.since_ms - new.since_ms).abs() < SIDE_MS;
             let is_related = new.function.is_empty() || !intersect(paths(old), paths(&new)).is_empty();
             match (old.onset.cause, new.onset.cause) {
-                (Cause::Release, Cause::Release) => old.versions[1] == new.versions[1],
-                (_, Cause::Release) => false,
+                (RegressionCause::Release, RegressionCause::Release) => old.versions[1] == new.versions[1],
+                (_, RegressionCause::Release) => false,
                 (_, cause) => {
-                    is_related && (is_near || lasts && (cause == Cause::Drift || old.since_ms < new.since_ms + DAY_MS))
+                    is_related
+                        && (is_near
+                            || lasts && (cause == RegressionCause::Drift || old.since_ms < new.since_ms + DAY_MS))
                 }
             }
         };
@@ -395,7 +429,7 @@ impl<'a> Scan<'a> {
             self.search.regressions[at].onset.per_request = new.onset.per_request;
         }
         let regression = &mut self.search.regressions[at];
-        if cause == Cause::Release
+        if cause == RegressionCause::Release
             || cause == regression.onset.cause
                 && self.courses[at].as_ref().is_none_or(|course| course.seen_ms.is_none())
         {

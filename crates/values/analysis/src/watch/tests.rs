@@ -1,4 +1,5 @@
-//! Tests the rules against simulated services whose truth is known. The simulation answers each [`Part`] as the storage would.
+//! Tests the rules against simulated services with known faults. The simulation returns the stacks of each [`ProfileSelection`] as
+//! a querier would.
 
 mod releases;
 mod deployments;
@@ -35,12 +36,12 @@ impl Storage {
         self.profiles.push(Profile { labels: Labels::from_pairs(labels.iter().copied()), cell, stacks });
     }
 
-    fn select<'a>(&'a self, part: &'a Part) -> impl Iterator<Item = &'a Profile> {
+    fn select<'a>(&'a self, part: &'a ProfileSelection) -> impl Iterator<Item = &'a Profile> {
         self.profiles.iter().filter(|it| part.span.contains(it.cell * CELL_MS) && part.selector.matches(&it.labels))
     }
 
-    fn tree(&self, part: &Part) -> Tree {
-        // Without an answer, names decide what is own code.
+    fn tree(&self, part: &ProfileSelection) -> Tree {
+        // Return no own code, so that the rules guess it from function names.
         if part.is_own_only {
             return Tree::new();
         }
@@ -51,15 +52,15 @@ impl Storage {
         tree
     }
 
-    /// `seconds` is the duration of a profile, or 1 for snapshots.
+    /// Builds the fleet of all stored profiles. `seconds` is the duration of a profile, or 1 for snapshots.
     fn fleet(&self, seconds: f64) -> Fleet {
-        let mut processes: BTreeMap<&Labels, Vec<Point>> = BTreeMap::new();
+        let mut processes: BTreeMap<&Labels, Vec<CellPoint>> = BTreeMap::new();
         for Profile { labels, cell, stacks } in &self.profiles {
             let value = stacks.iter().map(|(_, value)| *value as f64).sum::<f64>() / seconds;
-            let span = Span::new(cell * CELL_MS, (cell + 1) * CELL_MS);
-            processes.entry(labels).or_default().push(Point { span, pushes: 1, value });
+            let span = TimeSpan::new(cell * CELL_MS, (cell + 1) * CELL_MS);
+            processes.entry(labels).or_default().push(CellPoint { span, pushes: 1, value });
         }
-        let processes = processes.into_iter().map(|(labels, points)| Process { labels: labels.clone(), points });
+        let processes = processes.into_iter().map(|(labels, points)| FleetProcess { labels: labels.clone(), points });
         Fleet::new(Selector::all(), processes.collect(), &["version".to_owned()])
     }
 }
@@ -79,17 +80,17 @@ impl Dice {
         (-2.0 * self.between(1e-12, 1.0).ln()).sqrt() * self.between(0.0, std::f64::consts::TAU).cos()
     }
 
-    /// A factor around 1.
+    /// Draws a log-normal factor around 1.
     fn factor(&mut self, spread: f64) -> f64 {
         (spread * self.normal()).exp()
     }
 
-    /// About a Poisson count.
+    /// Draws a count that approximately follows a Poisson distribution.
     fn count(&mut self, mean: f64) -> i64 {
         (mean + mean.sqrt() * self.normal()).round().max(0.0) as i64
     }
 
-    /// A daily wave of its own, with a shorter one and some noise on top.
+    /// Draws a traffic curve: a daily wave with a random phase, plus a shorter wave and some noise.
     fn traffic(&mut self, cells: i64) -> Vec<f64> {
         let [day, hours] = [(); 2].map(|()| self.between(0.0, std::f64::consts::TAU));
         let period = self.between(3.0, 7.0);

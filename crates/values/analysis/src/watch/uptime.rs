@@ -5,10 +5,10 @@
 
 use flamelake_model::HOUR_MS;
 
-use super::fleet::Span;
+use super::fleet::TimeSpan;
 use crate::judge::noise::quantile;
 
-/// In a shorter uptime, a cache that fills cannot be told from a leak.
+/// The shortest uptime that is examined. In a shorter one, a filling cache cannot be distinguished from a leak.
 pub(super) const UPTIME_MIN_MS: i64 = 3 * HOUR_MS / 2;
 const POINTS_MIN: usize = 7;
 /// An uptime has this many parts, each with its own floor.
@@ -18,19 +18,20 @@ const PARTS: usize = 6;
 const LOST_OF_GAIN: f64 = 0.6;
 const LOST_OF_LEVEL: f64 = 0.1;
 const LOST_OF_JITTER: f64 = 6.0;
-/// Growth that slows down faster than with this time constant is levelling off.
+/// Growth counts as levelling off if it decays faster than an exponential curve with this time constant.
 const LEVELLING_MS: f64 = 7.0 * HOUR_MS as f64;
 
-/// The level of a process in the time of one cell.
-pub(super) type Level = (Span, f64);
+/// The time span of one cell, and the memory or goroutine usage of a process within it.
+pub(super) type CellLevel = (TimeSpan, f64);
 
 /// The time between two restarts.
 #[derive(Clone, Debug)]
 pub(super) struct Uptime {
-    /// The position of its process.
+    /// The index of the process in the fleet.
     pub(super) process: usize,
-    pub(super) span: Span,
-    /// Whether it begins and ends with a restart, instead of the edge of what is known.
+    pub(super) span: TimeSpan,
+    /// Whether the uptime begins with a restart, and whether it ends with one. False means that the profiles begin or
+    /// end there.
     pub(super) restarts: [bool; 2],
     /// The floor of each part. Empty if the uptime is too short.
     floors: Vec<f64>,
@@ -40,8 +41,8 @@ pub(super) struct Uptime {
     jitter: f64,
 }
 
-/// Cuts the levels of one process at its restarts.
-pub(super) fn cut_uptimes(process: usize, levels: &[Level]) -> Vec<Uptime> {
+/// Splits the usage of one process into uptimes, at the drops that indicate a restart.
+pub(super) fn cut_uptimes(process: usize, levels: &[CellLevel]) -> Vec<Uptime> {
     let jitter = quantile(levels.windows(2).map(|pair| (pair[1].1 - pair[0].1).abs()), 0.5);
     let mut uptimes = Vec::new();
     let mut start = 0;
@@ -56,7 +57,8 @@ pub(super) fn cut_uptimes(process: usize, levels: &[Level]) -> Vec<Uptime> {
         // The next point must be low too, so that a single dip does not count.
         if at > start + 1 && lost > least && high - value(at + 1) > lost / 2.0 {
             uptimes.push(Uptime::new(process, &levels[start..at], [start > 0, true], jitter));
-            (start, lowest) = (at, f64::INFINITY);
+            start = at;
+            lowest = f64::INFINITY;
         }
         // The first point of an uptime is still warming up.
         lowest = if at == start + 1 { value(at) } else { lowest.min(value(at)) };
@@ -66,8 +68,8 @@ pub(super) fn cut_uptimes(process: usize, levels: &[Level]) -> Vec<Uptime> {
 }
 
 impl Uptime {
-    fn new(process: usize, levels: &[Level], restarts: [bool; 2], jitter: f64) -> Self {
-        let span = Span::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
+    fn new(process: usize, levels: &[CellLevel], restarts: [bool; 2], jitter: f64) -> Self {
+        let span = TimeSpan::new(levels[0].0.from_ms, levels[levels.len() - 1].0.until_ms);
         let warm = &levels[1..];
         let floor = |part: usize| {
             quantile(warm[warm.len() * part / PARTS..warm.len() * (part + 1) / PARTS].iter().map(|level| level.1), 0.25)
@@ -101,7 +103,8 @@ impl Uptime {
             && self.rise_between(PARTS - 2, PARTS - 1) >= 0.15 * usual
     }
 
-    /// Whether the floor rose at all in the later half. A leak may rest at night.
+    /// Whether the floor rose noticeably in the second half of the uptime. The threshold is low, because a leak may
+    /// pause at night.
     pub(super) fn has_risen_lately(&self, least: f64) -> bool {
         self.rise_between(PARTS / 2 - 1, PARTS - 1) >= (0.1 * self.rise()).max(least / 4.0)
     }

@@ -57,7 +57,7 @@ impl WeightedTree {
     }
 }
 
-/// Some stacks, followed to one of their frames.
+/// A position in the walk over callers or callees: a set of stacks, and the frame of them that has been reached.
 #[derive(Clone, Copy, Debug)]
 struct Path {
     /// The node of the frame.
@@ -72,7 +72,8 @@ impl Path {
     }
 }
 
-/// A stored sum with its weighted value, in the units of a [`WeightedTree`]. Equal costs are equal in whatever order they were added up.
+/// A stored sum with its weighted value, in the units of a [`WeightedTree`]. Both are integers, so the result does not
+/// depend on the order of additions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 struct ExactCost {
     sum: i64,
@@ -105,12 +106,13 @@ impl AddAssign for ExactCosts {
     }
 }
 
-/// The nodes of a tree, prepared for one function. A direct repeat has passed its cost and its children to the first frame of its run.
+/// The nodes of a tree, prepared for listing the calls of one function. Directly recursive frames are folded into the
+/// first frame of the recursion.
 struct Frames<'a> {
     tree: &'a WeightedTree,
     names: Vec<&'a str>,
     parents: Vec<u32>,
-    /// A total leaves out the stacks that call the function again further down.
+    /// The costs of each node. A total leaves out the stacks that call the function again further down.
     costs: Vec<ExactCosts>,
 }
 
@@ -148,7 +150,8 @@ impl<'a> Frames<'a> {
         Candidate { name, parent, costs, paths }
     }
 
-    /// Lists the rows that `step` reaches from `starts`. It appends the paths that lead one frame further away from the function.
+    /// Lists the rows that are reachable from `starts`, costliest first. `step` appends the paths that lead one frame
+    /// further away from the function.
     fn list(
         &self,
         name: &str,
@@ -233,7 +236,8 @@ struct Listed<'a> {
 fn in_preorder(tree: &WeightedTree, listed: &[Listed<'_>], total: &Reading) -> Vec<CallRow> {
     let to_amount = |cost: ExactCost| Cost { sum: cost.sum, value: tree.to_value(cost.units) }.to_amount(total);
     let mut rows = Vec::new();
-    // An entry with `true` is reached after the row's children, and stands for its rest.
+    // An entry with `true` is popped after the row's children, and produces the row that sums up the children that were
+    // cut.
     let mut todo = vec![(0, false)];
     while let Some((at, other)) = todo.pop() {
         let row = &listed[at];

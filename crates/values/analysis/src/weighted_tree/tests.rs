@@ -116,7 +116,7 @@ fn by_path(rows: &[CallRow]) -> BTreeMap<Vec<String>, (i64, i64)> {
 #[test]
 fn tables_are_as_in_the_shared_cases() {
     #[derive(serde::Deserialize)]
-    struct Case {
+    struct CallsCase {
         name: String,
         stacks: Vec<String>,
         functions: BTreeMap<String, (i64, i64)>,
@@ -124,12 +124,12 @@ fn tables_are_as_in_the_shared_cases() {
         callers: BTreeMap<String, i64>,
         callees: BTreeMap<String, i64>,
     }
-    let cases: Vec<Case> = serde_json::from_str(include_str!("../../testdata/calls.json")).unwrap();
+    let cases: Vec<CallsCase> = serde_json::from_str(include_str!("../../testdata/calls.json")).unwrap();
     let totals = |rows: Vec<CallRow>| -> BTreeMap<String, i64> {
         by_path(&rows).into_iter().map(|(path, (_, total))| (path.join(";"), total)).collect()
     };
     assert!(!cases.is_empty());
-    for Case { name, stacks, functions, function, callers, callees } in cases {
+    for CallsCase { name, stacks, functions, function, callers, callees } in cases {
         let tree = weighted(&[(&stacks.join(", "), 1.0)]);
         let total = cores(1.0);
         assert_eq!(totals(tree.callers(&function, ALL, &total)), callers, "{name}");
@@ -153,7 +153,8 @@ proptest! {
             let Some(call) = stack.iter().rposition(|name| name == "f") else { continue };
             let add = |rows: &mut BTreeMap<Vec<String>, (i64, i64)>, path: Vec<String>, is_own: bool| {
                 let (own, total) = rows.entry(path).or_default();
-                (*own, *total) = (*own + value * i64::from(is_own), *total + value);
+                *own += value * i64::from(is_own);
+                *total += value;
             };
             (0..=call).for_each(|top| add(&mut up, stack[top..=call].iter().rev().cloned().collect(), call + 1 == stack.len()));
             (call..stack.len()).for_each(|end| add(&mut down, stack[call..=end].to_vec(), end + 1 == stack.len()));
@@ -165,7 +166,7 @@ proptest! {
     }
 }
 
-/// As floats, a tenth and two tenths are more than three tenths.
+/// In floating point, 0.1 + 0.2 is greater than 0.3, which must not affect the order of the rows.
 #[test]
 fn equal_sums_are_cut_by_name_in_any_order_of_the_nodes() {
     for stacks in ["x;b;f 1, y;b;f 2, a;f 3", "a;f 3, y;b;f 2, x;b;f 1"] {

@@ -12,11 +12,13 @@ const NO_FUNCTION: u32 = u32::MAX;
 /// The number of the function for each stored name, and whether both sides have the function.
 pub(super) type FunctionNumbers = HashMap<String, (usize, bool)>;
 
-/// The common paths without the calls that are not judged. A function that is replaced or unknown passes its cost to its caller.
+/// A call trie over the shared paths of a comparison, without the calls that are not tested. The cost of a replaced or
+/// unknown function is attributed to its caller.
 #[derive(Debug)]
 pub(super) struct FunctionTrie {
     trie: CallTrie,
-    /// For each common path, the nearest node at or above it, and the function that gets its own cost.
+    /// For each shared path, the nearest trie node at or above it, and the function to which the path's self cost is
+    /// attributed.
     owners: Vec<(u32, u32)>,
     /// Each function that has a node, with its name id in the trie.
     names: Vec<(u32, u32)>,
@@ -24,7 +26,7 @@ pub(super) struct FunctionTrie {
 }
 
 impl FunctionTrie {
-    /// Only the calls of the functions that are `wanted` get nodes, and only these get a total.
+    /// Builds the trie. Only functions that are marked in `wanted` get nodes, and therefore a total cost.
     pub(super) fn new(
         paths: &Tree,
         places: &[NodePlace],
@@ -60,7 +62,8 @@ impl FunctionTrie {
         Self { trie, owners, names, functions: wanted.len() }
     }
 
-    /// Takes the self values of common paths, and returns the sums in the order of the functions.
+    /// Returns the own and the total value of each function, by function number. `values` holds the self values of the
+    /// shared paths.
     pub(super) fn add_up(&self, values: &[(u32, i64)]) -> Vec<[f64; 2]> {
         let mut sums = vec![[0_i64; 2]; self.functions];
         let mut of_nodes = Vec::with_capacity(values.len());

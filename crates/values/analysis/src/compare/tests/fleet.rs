@@ -32,7 +32,7 @@ pub(super) fn poisson(random: &mut StdRng, mean: f64) -> i64 {
 
 /// The profiles of some pods that run at the same time.
 #[derive(Clone, Debug)]
-pub(super) struct Fleet {
+pub(super) struct SimulatedFleet {
     /// Pods of different versions are different processes.
     pub(super) version: u64,
     pub(super) measure: Measure,
@@ -44,7 +44,7 @@ pub(super) struct Fleet {
     pub(super) costs: Vec<Vec<Vec<f64>>>,
 }
 
-impl Fleet {
+impl SimulatedFleet {
     /// A service whose functions are all called by `main`. `cost` takes the numbers of a pod, a profile and a function.
     pub(super) fn flat(
         version: u64,
@@ -102,14 +102,14 @@ impl Fleet {
 }
 
 /// Compares two fleets as the querier would.
-pub(super) fn compare_fleets(fleets: [&Fleet; 2], options: &CompareOptions) -> Comparison {
+pub(super) fn compare_fleets(fleets: [&SimulatedFleet; 2], options: &CompareOptions) -> Comparison {
     let subject = ComparisonSetup {
         unit: "nanoseconds".to_owned(),
         has_two_selections: fleets[0].version != fleets[1].version,
         cost: (fleets[0].measure == Measure::Rate).then_some(watch::Subject::Cpu),
         ..ComparisonSetup::default()
     };
-    let sides = fleets.map(Fleet::observe);
+    let sides = fleets.map(SimulatedFleet::observe);
     let trees = fleets.map(|fleet| vec![(fleet.merge(|_, _| true).into(), 1.0)]);
     let mut table = Table::new(&trees, subject.usual_sample());
     for (side, fleet) in fleets.into_iter().enumerate() {

@@ -8,21 +8,21 @@ use rand::seq::SliceRandom;
 use super::OPTIONS;
 use crate::compare::*;
 use crate::reading::{Measure, Reading};
-use crate::recorded_runs::{Run, read_runs};
+use crate::recorded_runs::{RecordedRun, read_runs};
 use crate::watch;
 
 const LANGUAGES: [&str; 3] = ["go", "node", "python"];
 const BOUND: f64 = 0.02;
 
-fn merge(runs: &[Run]) -> Tree {
+fn merge(runs: &[RecordedRun]) -> Tree {
     let mut tree = Tree::new();
     runs.iter().flatten().for_each(|(stack, value)| tree.add(stack.split(';'), *value));
     tree
 }
 
 /// Each run is a process that keeps one core busy.
-fn observe(side: usize, runs: &[Run]) -> Observations {
-    let process = |(at, run): (usize, &Run)| {
+fn observe(side: usize, runs: &[RecordedRun]) -> Observations {
+    let process = |(at, run): (usize, &RecordedRun)| {
         let sum = run.iter().map(|it| it.1 as f64).sum();
         ProcessCost { fingerprint: (side * 1000 + at) as u64, cost: sum, sum, levels: vec![1.0] }
     };
@@ -43,7 +43,7 @@ fn observe(side: usize, runs: &[Run]) -> Observations {
 }
 
 /// Returns the comparisons for the same work and for the same load.
-fn compare_runs(runs: [&[Run]; 2]) -> [Comparison; 2] {
+fn compare_runs(runs: [&[RecordedRun]; 2]) -> [Comparison; 2] {
     let cost = Some(watch::Subject::Cpu);
     let subject = ComparisonSetup {
         unit: "nanoseconds".to_owned(),
@@ -118,7 +118,7 @@ fn other_names_for_the_same_code_pass() {
 #[test]
 fn a_slower_library_is_judged_at_its_caller() {
     let builds = ["go-base", "go-replaced"].map(read_runs);
-    let share = |runs: &[Run]| {
+    let share = |runs: &[RecordedRun]| {
         let (inside, rest): (Vec<_>, Vec<_>) = runs.iter().flatten().partition(|it| it.0.contains("main.readRules"));
         let handlers = rest.iter().filter(|it| it.0.contains("main.main")).map(|it| it.1 as f64);
         inside.iter().map(|it| it.1 as f64).sum::<f64>() / handlers.sum::<f64>()
@@ -176,7 +176,7 @@ fn a_gate_says_what_the_noise_allows_and_how_many_runs_would_decide() {
 #[test]
 fn a_slower_machine_is_not_blamed_on_a_function() {
     let runs = read_runs("go-base");
-    let slow = |factor: i64| -> Vec<Run> {
+    let slow = |factor: i64| -> Vec<RecordedRun> {
         runs.iter().map(|run| run.iter().map(|(stack, value)| (stack.clone(), value * factor)).collect()).collect()
     };
     let [work, load] = compare_runs([&runs, &slow(2)]);

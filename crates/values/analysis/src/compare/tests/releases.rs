@@ -4,7 +4,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 use super::OPTIONS;
-use super::fleet::{Fleet, compare_fleets, normal, poisson};
+use super::fleet::{SimulatedFleet, compare_fleets, normal, poisson};
 use crate::compare::Comparison;
 use crate::reading::Measure;
 
@@ -13,24 +13,24 @@ const KINDS: [f64; 8] = [0.3, 0.25, 0.15, 0.1, 0.08, 0.06, 0.04, 0.02];
 const CURVES: usize = 4;
 /// Each kind has this many stacks. Every fourth ends in a library function that other kinds call too.
 const STACKS: usize = 16;
-/// The function that a release can change, and its share.
+/// The function whose cost a simulated release can change, and its share of the total.
 const PLANTED: &str = "applyDiscounts";
 const PLANTED_SHARE: f64 = 0.05;
 /// The samples of one profile: half a core at 100 Hz for ten minutes.
 const SAMPLES: f64 = 30_000.0;
 
-/// What a release does, and how it is observed.
+/// The parameters of a simulated release: how it changes the cost, and how many profiles observe it.
 #[derive(Clone, Copy, Debug)]
-struct Release {
+struct SimulatedRelease {
     /// The numbers of pods before and after.
     pods: [usize; 2],
-    /// The profiles of each pod.
+    /// The number of profiles per pod.
     profiles: usize,
     /// Multiplies the cost of the planted function in the new version. It takes the numbers of a pod and a profile.
     factor: fn(usize, usize) -> f64,
 }
 
-const SAME_CODE: Release = Release { pods: [3, 3], profiles: 24, factor: |_, _| 1.0 };
+const SAME_CODE: SimulatedRelease = SimulatedRelease { pods: [3, 3], profiles: 24, factor: |_, _| 1.0 };
 
 /// A stack with its share of the cost, its traffic curve and the number of its innermost function.
 struct Stack {
@@ -73,13 +73,13 @@ fn draw_traffic(random: &mut StdRng, length: usize) -> Vec<f64> {
     (0..length).map(rate).collect()
 }
 
-impl Release {
+impl SimulatedRelease {
     fn compare(self, seed: u64) -> Comparison {
         let random = &mut StdRng::seed_from_u64(seed);
         let stacks = draw_program(random);
         let traffic: Vec<Vec<f64>> = (0..CURVES).map(|_| draw_traffic(random, 2 * self.profiles)).collect();
         let leaves = 1 + (KINDS.len() + 1) * STACKS;
-        // Each function wanders by 3 % in all pods alike, with a memory of half an hour.
+        // Each function's cost drifts by about 3 %, equally in all pods, with a correlation time of half an hour.
         let mut wander: Vec<f64> = (0..leaves).map(|_| 0.03 * normal(random)).collect();
         let [before, after] = [0, 1].map(|version| {
             // Pods differ by 10 % as a whole, and by 5 % in each function.
@@ -107,7 +107,7 @@ impl Release {
                 }
             }
             let stacks = stacks.iter().map(|stack| stack.names.clone()).collect();
-            Fleet { version: version as u64, measure: Measure::Rate, seconds: 600.0, stacks, costs }
+            SimulatedFleet { version: version as u64, measure: Measure::Rate, seconds: 600.0, stacks, costs }
         });
         compare_fleets([&before, &after], &OPTIONS)
     }
@@ -133,11 +133,11 @@ fn blames_planted(found: &Comparison) -> bool {
 fn releases_of_the_same_code_report_growth_in_at_most_five_percent() {
     for (kind, release) in [
         ("three pods", SAME_CODE),
-        ("one pod", Release { pods: [1, 1], profiles: 40, ..SAME_CODE }),
-        ("a canary", Release { pods: [4, 1], ..SAME_CODE }),
-        ("one hour", Release { profiles: 6, ..SAME_CODE }),
-        ("one odd pod", Release { factor: |pod, _| if pod == 0 { 3.0 } else { 1.0 }, ..SAME_CODE }),
-        ("a burst", Release { factor: |_, at| if at / 2 == 2 { 3.0 } else { 1.0 }, ..SAME_CODE }),
+        ("one pod", SimulatedRelease { pods: [1, 1], profiles: 40, ..SAME_CODE }),
+        ("a canary", SimulatedRelease { pods: [4, 1], ..SAME_CODE }),
+        ("one hour", SimulatedRelease { profiles: 6, ..SAME_CODE }),
+        ("one odd pod", SimulatedRelease { factor: |pod, _| if pod == 0 { 3.0 } else { 1.0 }, ..SAME_CODE }),
+        ("a burst", SimulatedRelease { factor: |_, at| if at / 2 == 2 { 3.0 } else { 1.0 }, ..SAME_CODE }),
     ] {
         let alarms = release.percent(&format!("growth reported, {kind}"), reports_growth);
         assert!(alarms <= 5.0, "{kind}: {alarms}");
@@ -146,19 +146,19 @@ fn releases_of_the_same_code_report_growth_in_at_most_five_percent() {
 
 #[test]
 fn thirty_percent_more_in_a_twentieth_of_the_cost_is_found() {
-    let slower = Release { factor: |_, _| 1.3, ..SAME_CODE };
+    let slower = SimulatedRelease { factor: |_, _| 1.3, ..SAME_CODE };
     let has_true_size = |found: &Comparison| {
         let planted = found.changed.iter().find(|change| change.function == PLANTED);
         blames_planted(found) && planted.and_then(|it| it.same_work.relative).is_some_and(|it| (0.1..0.5).contains(&it))
     };
     assert!(slower.percent("+30 % found, three pods", has_true_size) >= 85.0);
-    assert!(Release { pods: [6, 6], ..slower }.percent("+30 % found, six pods", has_true_size) >= 95.0);
+    assert!(SimulatedRelease { pods: [6, 6], ..slower }.percent("+30 % found, six pods", has_true_size) >= 95.0);
 }
 
 #[test]
 fn larger_changes_are_found_with_one_pod_or_in_half_of_the_range() {
-    let alone = Release { pods: [1, 1], profiles: 40, factor: |_, _| 1.6 };
+    let alone = SimulatedRelease { pods: [1, 1], profiles: 40, factor: |_, _| 1.6 };
     assert!(alone.percent("+60 % found, one pod", blames_planted) >= 90.0);
-    let late = Release { factor: |_, at| if at < 12 { 1.0 } else { 3.0 }, ..SAME_CODE };
+    let late = SimulatedRelease { factor: |_, at| if at < 12 { 1.0 } else { 3.0 }, ..SAME_CODE };
     assert!(late.percent("+200 % in the second half found", blames_planted) >= 85.0);
 }

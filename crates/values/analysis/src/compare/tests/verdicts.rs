@@ -1,10 +1,10 @@
-//! Small comparisons whose truth is known, each with the verdict that a person should get.
+//! Tests small comparisons with a known true change against the verdict that a user should get.
 
 use rand::SeedableRng;
 use rand::rngs::StdRng;
 
 use super::OPTIONS;
-use super::fleet::{Fleet, compare_fleets, normal};
+use super::fleet::{SimulatedFleet, compare_fleets, normal};
 use crate::compare::*;
 use crate::finding::Verdict;
 use crate::reading::Measure;
@@ -13,14 +13,16 @@ const NAMES: [&str; 3] = ["parse", "encode", "log"];
 const SAME_LOAD: CompareOptions = CompareOptions { same_load: true, ..OPTIONS };
 const BOUND: f64 = 0.02;
 
-/// One pod with 40 profiles, in which each function has this cost with 3 % of noise.
-fn noisy(version: u64, seed: u64, cost: impl Fn(usize, usize) -> f64) -> Fleet {
+/// Builds one pod with 40 profiles, in which each function has the given `cost` with 3 % of noise.
+fn noisy(version: u64, seed: u64, cost: impl Fn(usize, usize) -> f64) -> SimulatedFleet {
     let mut random = StdRng::seed_from_u64(seed * 10 + version);
-    Fleet::flat(version, &NAMES, [1, 40], |_, at, function| cost(at, function) * (0.03 * normal(&mut random)).exp())
+    SimulatedFleet::flat(version, &NAMES, [1, 40], |_, at, function| {
+        cost(at, function) * (0.03 * normal(&mut random)).exp()
+    })
 }
 
-fn exact(version: u64, size: [usize; 2], costs: [f64; 3]) -> Fleet {
-    Fleet::flat(version, &NAMES, size, |_, _, function| costs[function])
+fn exact(version: u64, size: [usize; 2], costs: [f64; 3]) -> SimulatedFleet {
+    SimulatedFleet::flat(version, &NAMES, size, |_, _, function| costs[function])
 }
 
 /// Returns what fails the gate: a function, `total`, or nothing.
@@ -96,7 +98,8 @@ fn the_gate_follows_the_verdict_of_an_older_server() {
     ] {
         let fleets = [noisy(1, 0, |_, function| usual[function]), noisy(2, 0, |_, function| after[function])];
         let mut found = compare_fleets(fleets.each_ref(), &OPTIONS);
-        (found.release, found.regressions) = (Some(release), None);
+        found.release = Some(release);
+        found.regressions = None;
         assert_eq!(blame(found.find_regression(BOUND)), expected, "{}", found.summary);
     }
 }
@@ -152,7 +155,7 @@ fn under_the_same_load_the_total_counts_if_no_function_is_large() {
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     // The load is distributed very unevenly among the pods.
     let fleet = |version: u64| {
-        Fleet::flat(version, &names, [3, 10], |pod, _, _| 0.01 * (version * (1 + 3 * pod as u64)) as f64)
+        SimulatedFleet::flat(version, &names, [3, 10], |pod, _, _| 0.01 * (version * (1 + 3 * pod as u64)) as f64)
     };
     let found = compare_fleets([&fleet(1), &fleet(2)], &SAME_LOAD);
     assert_eq!(blame(found.find_regression(BOUND)), "total", "{}", found.summary);
@@ -188,7 +191,7 @@ fn a_leak_is_a_change_of_a_state() {
     const MIB: f64 = 1_048_576.0;
     let heap = |start: usize| {
         let bytes = |_, at: usize, function: usize| [64.0, 32.0, 12.5 + (start + at) as f64][function] * MIB;
-        Fleet { measure: Measure::Average, ..Fleet::flat(1, &NAMES, [2, 40], bytes) }
+        SimulatedFleet { measure: Measure::Average, ..SimulatedFleet::flat(1, &NAMES, [2, 40], bytes) }
     };
     let found = compare_fleets([&heap(0), &heap(40)], &OPTIONS);
     assert_eq!(
@@ -199,8 +202,9 @@ fn a_leak_is_a_change_of_a_state() {
 
 #[test]
 fn one_odd_pod_is_shown_but_not_blamed() {
-    let odd =
-        Fleet::flat(2, &NAMES, [3, 40], |pod, _, function| [0.5, 0.3, if pod == 0 { 0.8 } else { 0.2 }][function]);
+    let odd = SimulatedFleet::flat(2, &NAMES, [3, 40], |pod, _, function| {
+        [0.5, 0.3, if pod == 0 { 0.8 } else { 0.2 }][function]
+    });
     let found = compare_fleets([&exact(1, [3, 40], [0.5, 0.3, 0.2]), &odd], &OPTIONS);
     assert_eq!((found.changed_count, found.uncertain[0].function.as_str()), (0, "log"), "{}", found.summary);
     assert!(
@@ -233,9 +237,9 @@ fn the_functions_of_a_small_kind_speak_for_each_other_but_not_for_themselves() {
     let names: Vec<String> = (0..65).map(|number| format!("f{number:02}")).collect();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
     // The first five functions follow one wave, and the first `grown` cost 60 % more.
-    let fleet = |version: u64, grown: usize| Fleet {
+    let fleet = |version: u64, grown: usize| SimulatedFleet {
         seconds: 600.0,
-        ..Fleet::flat(version, &names, [1, 24], |_, at, function| {
+        ..SimulatedFleet::flat(version, &names, [1, 24], |_, at, function| {
             let wave = if function < 5 { 1.0 + 0.2 * (at as f64).sin() } else { 1.0 };
             0.02 * wave * if function < grown { 1.6 } else { 1.0 }
         })
@@ -260,7 +264,8 @@ fn the_summary_says_that_busier_processes_may_be_slower_code() {
 fn moved_lines_and_the_profiler_do_not_fail_the_gate() {
     let fleet = |version: u64| {
         let names = [&*format!("app.js:parse:{version}0"), "encode", "log", "runtime/pprof.profileWriter"];
-        let mut fleet = Fleet::flat(version, &names, [1, 40], |_, _, at| [0.5, 0.3, 0.2, 0.1 * version as f64][at]);
+        let mut fleet =
+            SimulatedFleet::flat(version, &names, [1, 40], |_, _, at| [0.5, 0.3, 0.2, 0.1 * version as f64][at]);
         fleet.stacks[3].push("encode".to_owned());
         fleet
     };
@@ -272,7 +277,7 @@ fn moved_lines_and_the_profiler_do_not_fail_the_gate() {
 fn growth_in_many_callees_has_one_function_and_one_amount() {
     let fleet = |version: u64| {
         let cost = |_, _, at: usize| if at < 20 { 0.004 * version as f64 } else { 0.046 };
-        let mut fleet = Fleet::flat(version, &[""; 40], [3, 40], cost);
+        let mut fleet = SimulatedFleet::flat(version, &[""; 40], [3, 40], cost);
         for (at, stack) in fleet.stacks.iter_mut().enumerate() {
             let callers = ["main.order;main.check", "main.order;main.check", "main.order", "main.browse"][at / 10];
             *stack = format!("{callers};strings.f{at}").split(';').map(str::to_owned).collect();
@@ -310,7 +315,8 @@ fn a_wide_estimate_of_the_work_is_stated_but_not_used() {
 fn growth_with_an_objection_does_not_keep_a_gate_undecided() {
     // Half of one function's cost moves into a new function that another one calls.
     let fleet = |version: u64, costs: [f64; 4]| {
-        let mut fleet = Fleet::flat(version, &["parse", "encode", "log", "store"], [3, 40], |_, _, at| costs[at]);
+        let mut fleet =
+            SimulatedFleet::flat(version, &["parse", "encode", "log", "store"], [3, 40], |_, _, at| costs[at]);
         fleet.stacks[3].insert(1, "log".to_owned());
         fleet
     };
@@ -321,7 +327,8 @@ fn growth_with_an_objection_does_not_keep_a_gate_undecided() {
 
 #[test]
 fn a_renamed_function_is_neither_new_nor_a_saving() {
-    let fleet = |version, name| Fleet::flat(version, &["main.parse", "main.log", name], [3, 40], |_, _, _| 0.3);
+    let fleet =
+        |version, name| SimulatedFleet::flat(version, &["main.parse", "main.log", name], [3, 40], |_, _, _| 0.3);
     let found = compare_fleets([&fleet(1, "main.encode"), &fleet(2, "main.write")], &OPTIONS);
     assert!(found.summary.ends_with("no function changed beyond the noise."), "{}", found.summary);
 }
@@ -336,7 +343,7 @@ fn a_large_caller_leads_if_its_whole_library_call_grew_and_not_if_an_inner_part_
             1 | 2 => others,
             _ => 1.0,
         };
-        let mut fleet = Fleet::flat(version, &[""; 60], [3, 40], cost);
+        let mut fleet = SimulatedFleet::flat(version, &[""; 60], [3, 40], cost);
         for (at, stack) in fleet.stacks.iter_mut().enumerate() {
             let path = match at {
                 0..3 => format!("{SUM};crypto/sha1.part{at}"),
@@ -366,7 +373,7 @@ fn a_library_function_that_grew_for_two_similar_callers_is_named_itself() {
             1 => 1.8 * version as f64,
             _ => 1.0,
         };
-        let mut fleet = Fleet::flat(version, &[""; 60], [3, 40], cost);
+        let mut fleet = SimulatedFleet::flat(version, &[""; 60], [3, 40], cost);
         for (at, stack) in fleet.stacks.iter_mut().enumerate() {
             let caller = ["main.read", "main.write"][at % 2];
             let callee = if at < 2 { "crypto/aes.encrypt".to_owned() } else { format!("strings.f{at}") };

@@ -1,4 +1,5 @@
-//! What the charts and totals of the web UI rely on: late profiles, refreshes, unfinished steps, pauses and uploaded files.
+//! Tests the behaviour that the web UI's charts and totals rely on: late profiles, refreshes, unfinished steps, pauses
+//! and uploaded files.
 
 use super::*;
 
@@ -105,9 +106,9 @@ fn a_state_is_the_average_of_its_profiles_however_many_there_are() {
 #[test]
 fn a_rate_is_over_the_time_that_had_profiles() {
     assert_near(cores(&agent("a", 0.5, 10, 10, 0..480), 480), 0.5, 1e-9);
-    // A release that ran for the last quarter does not cost a quarter of what it does.
+    // A release that ran only in the last quarter of the range still shows its full rate, not a quarter of it.
     assert_near(cores(&agent("a", 0.5, 10, 10, 360..480), 480), 0.5, 1e-9);
-    // A pause is not time with profiles, but the gaps between regular scrapes are not pauses.
+    // A pause does not count as profiled time, but the gaps between regular scrapes do.
     assert_eq!(total(&[agent("a", 1.0, 10, 10, 0..30), agent("a", 1.0, 10, 10, 390..410)].concat(), 480).seconds, 50.0);
     assert_eq!(total(&agent("a", 1.0, 10, 40, 0..480), 480).seconds, 480.0);
 }
@@ -128,7 +129,7 @@ fn few_profiles_have_their_rate_wherever_the_range_cuts_them() {
         inside.iter_mut().for_each(|push| push.time_ms -= from * 1000);
         assert_near(cores(&inside, until - from), 1.0, 1e-9);
     }
-    // A pause counts for nothing, and a late profile does not make one.
+    // A pause adds no profiled time, and a slightly late profile is not mistaken for a pause.
     let late = total(&[1, 62, 900].map(|second| agent("a", 1.0, 60, 60, second..second + 1)).concat(), 86_400);
     assert_near(late.value, 1.0, 1e-9);
     assert_near(late.seconds, 181.0, 0.01);

@@ -1,4 +1,5 @@
-//! What would make a cost wrong: profiles that sampling rules drop, and processes that two profilers measure.
+//! Tests two situations that could falsify a cost: sampling rules that drop profiles, and two profilers that measure
+//! one process.
 
 use flamelake_model::coverage::join_summaries;
 use rand::rngs::StdRng;
@@ -10,11 +11,11 @@ fn read_processes(processes: Vec<ProcessCoverage>, seconds: i64) -> Readings {
     let range = TimeRange::new(TimestampMs(START_MS), TimestampMs(START_MS + seconds * 1000)).unwrap();
     let profile_type = ProfileType::parse(CPU).unwrap();
     let steps = Steps::new(range, None);
-    let scope = Scope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() };
+    let scope = ReadingScope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() };
     Readings::new(vec![Coverage { processes, ..Coverage::new(steps.cell_ms()) }], scope)
 }
 
-/// One core, in profiles of `duration` seconds that begin at these seconds.
+/// Builds a process that uses one core, with profiles of `duration` seconds that begin at the given `seconds`.
 fn one_core(labels: &str, duration: i64, seconds: impl Iterator<Item = i64>, share: Option<f64>) -> ProcessCoverage {
     let mut summaries: Vec<PushSummary> =
         seconds.map(|at| PushSummary::of_push(START_MS + at * 1000, duration * 1_000_000_000)).collect();
@@ -32,7 +33,7 @@ fn rates_stand_for_the_profiles_that_sampling_rules_dropped() {
         (0..).zip([(0.9, 15, 15), (0.25, 15, 15), (0.05, 15, 15), (0.25, 10, 60)])
     {
         let mut random = StdRng::seed_from_u64(seed);
-        // Twenty pods run for three hours, and ten more for the second of them.
+        // Twenty pods run for three hours, and ten more pods run only during the second hour.
         let pod = |number: i64| {
             let seconds = if number < 20 { number..10_800 } else { 3600..7200 };
             let kept: Vec<i64> = seconds.step_by(interval).filter(|_| random.random_bool(share)).collect();

@@ -1,4 +1,5 @@
-//! The ways in which teams deploy. In each, `shop.price1` becomes more expensive, or nothing does.
+//! Tests the watch with different deployment patterns. In each test, either `shop.price1` becomes more expensive or
+//! nothing does.
 
 use std::ops::Range;
 
@@ -25,7 +26,7 @@ impl Service {
         Self { dice, traffic, storage: Storage::default(), is_harmless, extra: BTreeMap::new() }
     }
 
-    /// Runs three new pods. `factor` takes the cell.
+    /// Runs three new pods during `cells`. `factor` returns the cost multiplier of the faulty function for a cell.
     fn deploy(&mut self, [env, version]: [&str; 2], cells: Range<i64>, factor: impl Fn(i64) -> f64) {
         let samples = if env == "staging" { 60.0 } else { 600.0 };
         for pod in 0..3 {
@@ -53,8 +54,9 @@ impl Service {
     }
 }
 
-/// Checks eight seeds with and without the fault. The true size is the mean of the cells `sized`, which end at the present.
-fn check(cause: Cause, since_cell: Option<i64>, sized: Range<i64>, story: impl Fn(&mut Service)) {
+/// Checks a scenario with eight seeds, with and without the fault. The expected size is the mean over the cells
+/// `sized`, which end at the current time.
+fn check(cause: RegressionCause, since_cell: Option<i64>, sized: Range<i64>, story: impl Fn(&mut Service)) {
     let run = |seed, is_harmless| {
         let mut service = Service::new(seed, is_harmless);
         story(&mut service);
@@ -107,7 +109,7 @@ fn a_sidecar_neither_hides_a_regression_nor_gets_the_application_blamed() {
 
 #[test]
 fn one_of_many_releases_is_named() {
-    check(Cause::Release, Some(80), 80..100, |service| {
+    check(RegressionCause::Release, Some(80), 80..100, |service| {
         service.deploy(["prod", "first"], 0..70, |_| 1.0);
         for cell in (70..100).step_by(2) {
             service.deploy(["prod", &cell.to_string()], cell..cell + 2, |_| if cell < 80 { 1.0 } else { 2.0 });
@@ -117,10 +119,10 @@ fn one_of_many_releases_is_named() {
 
 #[test]
 fn a_change_without_a_release_has_its_time() {
-    check(Cause::Unknown, Some(100), 100..120, |service| {
+    check(RegressionCause::Unknown, Some(100), 100..120, |service| {
         service.deploy(["prod", "1"], 0..120, |cell| if cell < 100 { 1.0 } else { 2.0 });
     });
-    check(Cause::Restart, Some(100), 100..120, |service| {
+    check(RegressionCause::Restart, Some(100), 100..120, |service| {
         service.deploy(["prod", "1"], 0..100, |_| 1.0);
         service.deploy(["prod", "1"], 100..120, |_| 2.0);
     });
@@ -128,14 +130,14 @@ fn a_change_without_a_release_has_its_time() {
 
 #[test]
 fn a_drift_is_found() {
-    check(Cause::Drift, None, 57 * HOUR..60 * HOUR, |service| {
+    check(RegressionCause::Drift, None, 57 * HOUR..60 * HOUR, |service| {
         service.deploy(["prod", "1"], 0..60 * HOUR, |cell| 1.0 + cell as f64 / (60 * HOUR) as f64);
     });
 }
 
 #[test]
 fn a_nightly_job_costs_what_it_uses_in_a_day() {
-    check(Cause::Release, Some(72 * HOUR), 52 * HOUR..76 * HOUR, |service| {
+    check(RegressionCause::Release, Some(72 * HOUR), 52 * HOUR..76 * HOUR, |service| {
         for (day, version, factor) in [(0, "1", 1.0), (1, "1", 1.0), (2, "1", 1.0), (3, "2", 2.5)] {
             service.deploy(["prod", version], day * 24 * HOUR..(day * 24 + 4) * HOUR, |_| factor);
         }
@@ -150,11 +152,11 @@ fn a_regression_in_staging_is_projected_until_it_reaches_production() {
             service.deploy([env, "2"], cell..120, |_| 4.0);
         }
     };
-    check(Cause::Release, Some(80), 100..120, story);
+    check(RegressionCause::Release, Some(80), 100..120, story);
     let mut service = Service::new(1, false);
     story(&mut service);
     service.storage.profiles.retain(|profile| profile.cell < 100);
-    let total = service.storage.fleet(600.0).mean_in(Span::new(80 * CELL_MS, 100 * CELL_MS));
+    let total = service.storage.fleet(600.0).mean_in(TimeSpan::new(80 * CELL_MS, 100 * CELL_MS));
     let (growth, text) = search(&service.storage, 100, Vec::new()).regressions[0].describe(Subject::Cpu, total);
     let cores = 11.0 * service.extra.range(80..100).map(|it| it.1).sum::<f64>() / 20.0;
     assert!(

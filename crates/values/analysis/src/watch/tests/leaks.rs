@@ -1,4 +1,5 @@
-//! Three pods keep memory for 30 hours. Each has a cache that levels off beside the function under test.
+//! Tests leak detection with three pods that run for 30 hours. Besides the function under test, each pod has a cache
+//! whose size levels off.
 
 use super::*;
 
@@ -6,17 +7,17 @@ const CELLS: i64 = 30 * CELLS_PER_HOUR;
 const SAMPLE: i64 = 1 << 19;
 const SITE: &str = "shop.(*Sessions).remember";
 
-/// What a pod has done so far.
+/// The state of a simulated pod in one cell.
 struct Age {
     pod: i64,
     cell: i64,
-    /// The cells since its last restart, and the traffic in them.
+    /// The number of cells since the pod's last restart. `served` is the traffic in those cells.
     cells: f64,
     served: f64,
     load: f64,
 }
 
-/// The samples that the function holds.
+/// Returns the number of memory samples that the function under test holds.
 type Habit = fn(&Age) -> f64;
 
 fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)> {
@@ -29,11 +30,13 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)>
         let mut served = 0.0;
         let born = dice.between(0.0, 48.0) as i64;
         for (cell, load) in (0..CELLS).zip(traffic.iter().copied()) {
-            (cells, served) = if (cell + born) % (uptime_hours * CELLS_PER_HOUR) == 0 {
-                (0.0, 0.0)
+            if (cell + born) % (uptime_hours * CELLS_PER_HOUR) == 0 {
+                cells = 0.0;
+                served = 0.0;
             } else {
-                (cells + 1.0, served + load)
-            };
+                cells += 1.0;
+                served += load;
+            }
             let held = habit(&Age { pod, cell, cells, served, load });
             let stacks = [
                 ("main.main;shop.load".to_owned(), 300 + dice.count(60.0 * load)),
@@ -52,7 +55,7 @@ fn find_leaks(seed: u64, uptime_hours: i64, habit: Habit) -> Vec<(String, Leak)>
 
 pub(super) fn judge_leaks(storage: &Storage) -> Vec<(String, Leak)> {
     let Ok(plan) = LeakPlan::new(&storage.fleet(1.0), Subject::Memory) else { return Vec::new() };
-    let sites = |(part, pushes): &(Part, u64)| find_sites(&storage.tree(part), *pushes);
+    let sites = |(part, pushes): &(ProfileSelection, u64)| find_sites(&storage.tree(part), *pushes);
     let probes: Vec<_> = plan.probes.iter().map(|snapshots| snapshots.each_ref().map(sites)).collect();
     let judge = |function: String| {
         let sum =

@@ -1,8 +1,8 @@
-//! Five pods of different sizes share the traffic for six hours.
+//! Tests outlier detection with five pods of different sizes that share the traffic for six hours.
 
 use super::*;
 
-/// The factors of the first pod in a cell: for all its work, and for one function.
+/// Returns two cost multipliers for the first pod in a cell: one for all its work, and one for a single function.
 type Oddity = fn(i64) -> [f64; 2];
 
 fn find_outliers(seed: u64, pods: usize, oddity: Oddity) -> Vec<(String, String)> {

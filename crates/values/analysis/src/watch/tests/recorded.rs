@@ -1,11 +1,12 @@
-//! The watch on recordings of real programs. Each run stands for ten minutes of one pod.
+//! Tests the watch on recordings of real programs. Each recorded run represents ten minutes of one pod.
 
 use super::leaks::judge_leaks;
 use super::releases::search;
 use super::*;
-use crate::recorded_runs::{Run, read_runs};
+use crate::recorded_runs::{RecordedRun, read_runs};
 
-/// Makes a run of two seconds large enough to matter, and keeps its number of samples.
+/// Scales the values of a two-second run up, so that they pass the reporting thresholds. The number of samples stays
+/// the same.
 const SCALE: i64 = 25;
 
 /// Returns the release's rollout, and the texts of all regressions.
@@ -18,12 +19,12 @@ fn release(old: &str, new: &str) -> (Rollout, Vec<String>) {
     }
     for (version, runs) in [("1", before), ("2", after)] {
         for run in runs {
-            let stacks: Run = run.into_iter().map(|(stack, value)| (stack, value * SCALE)).collect();
+            let stacks: RecordedRun = run.into_iter().map(|(stack, value)| (stack, value * SCALE)).collect();
             storage.push(&[("version", version)], cell, stacks);
             cell += 1;
         }
     }
-    let Search { mut rollouts, regressions, .. } = search(&storage, cell, Vec::new());
+    let RegressionSearch { mut rollouts, regressions, .. } = search(&storage, cell, Vec::new());
     (rollouts.pop().unwrap(), regressions.iter().map(|it| it.describe(Subject::Cpu, 1.0).1).collect())
 }
 

@@ -1,4 +1,5 @@
-//! A service with four kinds of request, each with its own traffic, gets a release after twelve hours.
+//! Tests the verdicts on releases. The simulated service has four kinds of request, each with its own traffic, and gets
+//! a release after twelve hours.
 
 use super::*;
 
@@ -12,10 +13,11 @@ pub(super) const STEPS: [(&str, f64); 6] = [
     ("render", 2.0),
     ("log", 1.0),
 ];
-/// The stack of about 4 % of the cost.
+/// The stack that the tests make slower. It has about 4 % of the cost.
 const TARGET: &str = "main.main;shop.handle1;shop.price1";
 
-/// Maps a stack of the old version to the stacks of the new one with their factors. It also gets the pod, and the cell since the release.
+/// Maps a stack of the old version to the stacks of the new version, each with a cost multiplier. The other arguments
+/// are the pod and the number of cells since the release.
 type Edit = fn(&str, usize, i64) -> Vec<(String, f64)>;
 
 fn scale(stack: &str, is_hit: bool, factor: f64) -> Vec<(String, f64)> {
@@ -54,12 +56,12 @@ fn simulate(seed: u64, pods: usize, samples: f64, edit: Edit) -> Storage {
 }
 
 /// Judges all versions, and looks for changes in all profiles.
-pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> Search {
+pub(super) fn search(storage: &Storage, now_cell: i64, regressions: Vec<Regression>) -> RegressionSearch {
     let fleet = storage.fleet(600.0);
-    let span = Span::new(0, now_cell * CELL_MS);
+    let span = TimeSpan::new(0, now_cell * CELL_MS);
     let due =
         fleet.processes.iter().map(|it| (fleet.version_of(it).to_owned(), name_environment(&it.labels))).collect();
-    let mut search = Search {
+    let mut search = RegressionSearch {
         subject: Subject::Cpu,
         span,
         due,
@@ -111,7 +113,7 @@ fn regressions_are_led_by_their_function() {
     let cases: [(&str, usize, u64, Edit); 4] = [
         ("shop.price1", 3, 16, |stack, _, _| scale(stack, stack == TARGET, 1.5)),
         ("shop.price1", 1, 19, |stack, _, _| scale(stack, stack == TARGET, 2.0)),
-        // The caller in the service's own code leads, not the library.
+        // The caller in the service's own code is named, not the library.
         ("shop.price1", 3, 19, |stack, _, _| {
             let new = (stack == TARGET).then(|| (format!("{stack};regexp.MustCompile"), 1.0));
             scale(stack, false, 1.0).into_iter().chain(new).collect()
@@ -132,7 +134,7 @@ fn the_size_is_measured_and_goes_away_with_the_cost() {
     assert!(lasting.is_open() && (growth.actual / growth.expected - 2.0).abs() < 0.15, "{lasting:?}");
     let gone = lead(1, 6, 30_000.0, |stack, _, cell| scale(stack, stack == TARGET && cell < 8, 2.0)).unwrap();
     assert!(!gone.is_open(), "{gone:?}");
-    let growth = Growth { actual: 1.3, expected: 1.0 };
+    let growth = CostGrowth { actual: 1.3, expected: 1.0 };
     assert_eq!(growth.describe(Subject::Cpu, "0.130 cores"), "costs 30 % more for the same work, +0.130 cores");
 }
 
@@ -148,14 +150,14 @@ fn a_release_without_evidence_says_why() {
         storage.profiles.retain(|profile| keep(profile.cell));
         explain(&storage, now_cell)
     };
-    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 6, RELEASE_CELL + 6), Some(Obstacle::TooYoung));
+    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 6, RELEASE_CELL + 6), Some(NoVerdictReason::TooYoung));
     assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 7, RELEASE_CELL + 7), None);
-    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 3, CELLS), Some(Obstacle::TooShort));
-    assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL, CELLS), Some(Obstacle::NoPredecessor));
-    assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL - 5, CELLS), Some(Obstacle::TooLittleHistory));
-    assert_eq!(explain(&simulate(1, 1, 20.0, same), CELLS), Some(Obstacle::TooFewSamples));
+    assert_eq!(obstacle(&|cell| cell < RELEASE_CELL + 3, CELLS), Some(NoVerdictReason::TooShort));
+    assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL, CELLS), Some(NoVerdictReason::NoPredecessor));
+    assert_eq!(obstacle(&|cell| cell >= RELEASE_CELL - 5, CELLS), Some(NoVerdictReason::TooLittleHistory));
+    assert_eq!(explain(&simulate(1, 1, 20.0, same), CELLS), Some(NoVerdictReason::TooFewSamples));
     let stripped = simulate(1, 2, 30_000.0, |stack, _, _| vec![(stack.replace("shop.", "0x"), 1.0)]);
-    assert_eq!(explain(&stripped, CELLS), Some(Obstacle::OtherNames));
+    assert_eq!(explain(&stripped, CELLS), Some(NoVerdictReason::OtherNames));
 }
 
 #[test]
@@ -182,7 +184,7 @@ fn a_young_release_fails_only_for_a_large_cost_that_is_not_its_warm_up() {
     for (at, (fails, edit)) in cases.into_iter().enumerate() {
         let mut storage = simulate(1, 3, 30_000.0, edit);
         storage.profiles.retain(|profile| profile.cell < RELEASE_CELL + 4);
-        let expected = if fails { RolloutOutcome::Fail(0) } else { RolloutOutcome::Open(Obstacle::TooYoung) };
+        let expected = if fails { RolloutOutcome::Fail(0) } else { RolloutOutcome::Open(NoVerdictReason::TooYoung) };
         assert_eq!(rollout(&storage, RELEASE_CELL + 4).outcome, expected, "case {at}");
     }
 }
