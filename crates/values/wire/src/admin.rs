@@ -1,4 +1,4 @@
-//! Tenants, tokens, sessions and usage. Types with a secret cannot be printed.
+//! The admin API's types for tenants, tokens, sessions and usage. Types that contain a secret do not implement `Debug`.
 
 use std::collections::BTreeMap;
 
@@ -9,30 +9,32 @@ use serde_json::Value;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct AdminParameters {
-    /// Only this tenant.
+    /// Limits the result to this tenant.
     pub tenant: Option<String>,
-    /// `2026-12`, `this` or `last`.
+    /// The month of the usage report: `2026-12`, `this` or `last`.
     pub month: String,
-    /// `day`, `service`, or both with a comma.
+    /// How usage is grouped: `day`, `service`, or both separated by a comma.
     pub by: String,
-    /// How long from now a removal can be undone: `7d` by default. Without it, or with the same value again, a pending removal keeps its time.
+    /// How long from now a tenant's removal can be undone. Default: `7d`. If it is omitted or unchanged, a pending
+    /// removal keeps its deadline.
     pub grace: Option<String>,
-    /// Only the changes below this version.
+    /// Lists only the changes with a version below this number.
     pub before: Option<u64>,
 }
 
-/// Other parameters are ignored, as release 0.2.0 ignores this one.
+/// The parameters for creating or updating a tenant or token. Unknown parameters are ignored, and release 0.2.0 ignores
+/// `keep`.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct PutParameters {
-    /// Whether a tenant keeps what the body does not name, and a token its expiry.
+    /// If true, a tenant keeps the settings that the body omits, and a token keeps its expiry time.
     pub keep: bool,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct RevokeParameters {
-    /// All tenants of the token, with commas. It chooses among tokens of the same name.
+    /// All tenants of the token, separated by commas. Use it to choose among tokens with the same name.
     pub tenants: Option<String>,
 }
 
@@ -56,9 +58,9 @@ pub struct TenantRow {
     pub bytes_today: u64,
     pub refused_today: u64,
     pub queries_today: u64,
-    /// The reason of a refusal in the last minutes, or empty.
+    /// The reason why a push was refused in the last few minutes, or empty.
     pub refused_now: String,
-    /// Once the tenant is removed, this is the receipt.
+    /// The status of the tenant's removal. Once the tenant is removed, it serves as the receipt.
     pub removal: Option<Removal>,
 }
 
@@ -79,18 +81,18 @@ pub struct LimitValues(pub BTreeMap<String, String>);
 pub struct Limit {
     pub name: String,
     pub value: String,
-    /// `api`, `file` or `default`.
+    /// Where the value comes from: `api`, `file` or `default`.
     pub source: String,
 }
 
-/// Ordered by how far a tenant is from working.
+/// The state of a tenant, ordered from fully working to removed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum TenantState {
     #[default]
     Active,
     Suspended,
-    /// The removal can still be undone.
+    /// The tenant is scheduled for removal, which can still be undone.
     Removing,
     Erasing,
     Removed,
@@ -106,7 +108,8 @@ pub struct Removal {
     /// Whether undoing the removal leaves the tenant suspended.
     #[serde(default)]
     pub was_suspended: bool,
-    /// Set when the logs are purged and the usage is final. Only then are objects deleted.
+    /// The number of objects to delete. It is set once the write-ahead logs are purged and the usage is final, before
+    /// any object is deleted.
     pub objects: Option<usize>,
     pub bytes: u64,
     pub done_at_ms: Option<i64>,
@@ -118,26 +121,26 @@ pub struct Removal {
 #[serde(default, deny_unknown_fields)]
 pub struct TenantPatch {
     pub title: Option<String>,
-    /// By the names that they have under `overrides`. `null` removes a limit.
+    /// The limits to change, by the names that they have under `overrides`. `null` removes a limit.
     pub limits: BTreeMap<String, Value>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct TokenRequest {
-    /// `*` stands for all.
+    /// The tenants that the token may access. `*` means all tenants.
     pub tenants: Vec<String>,
-    /// `push`, `query`, `delete`, `write-settings` or `admin`.
+    /// The rights of the token: `push`, `query`, `delete`, `write-settings` or `admin`.
     pub rights: Vec<String>,
     pub expires_at_ms: Option<i64>,
-    /// Given if the caller has generated the token itself.
+    /// The SHA-256 hash of the token, if the caller has generated the token itself.
     pub sha256: Option<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Token {
     pub name: String,
-    /// `api` or `file`.
+    /// Where the token is defined: `api` or `file`.
     pub source: String,
     /// `valid`, `expired` or `revoked`.
     pub state: String,
@@ -147,7 +150,7 @@ pub struct Token {
     pub times: Option<TokenTimes>,
 }
 
-// The tokens of a file have no times.
+// Tokens that are defined in a file have none of these times.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct TokenTimes {
     pub created_at_ms: i64,
@@ -188,7 +191,7 @@ pub struct SessionRequest {
 #[expect(missing_debug_implementations, reason = "it has a secret")]
 pub struct Session {
     pub token: String,
-    /// In seconds.
+    /// The lifetime of the session's token in seconds.
     pub expires_in: u64,
 }
 
@@ -196,7 +199,7 @@ pub struct Session {
 pub struct UsageReport {
     pub month: String,
     pub rows: Vec<UsageRow>,
-    /// Only if one tenant was asked for.
+    /// The tenant's limits. They are included only if the request names one tenant.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub limits: Option<Vec<Limit>>,
 }
@@ -206,7 +209,7 @@ pub struct UsageRow {
     pub tenant: String,
     /// How many removed tenants had this name before.
     pub life: u64,
-    /// Whether the row is that of a removed tenant whose name another one has now.
+    /// Whether the row belongs to a removed tenant whose name is now used by a new tenant.
     pub is_earlier_life: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub day: Option<String>,
@@ -216,35 +219,35 @@ pub struct UsageRow {
     pub work: Work,
     /// Whether `profiles` includes pushes that have not been counted in blocks, or whose block is damaged.
     pub is_estimate: bool,
-    /// At the last count.
+    /// The size of the stored data when it was last measured.
     pub stored_bytes: u64,
     /// The sum of the stored bytes of all days.
     pub stored_byte_days: u64,
 }
 
-/// The work for one service. Work that belongs to no single service has the empty name.
+/// The usage counters of one service. Usage that belongs to no single service is listed under an empty service name.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct Work {
-    /// Acknowledged profiles, including repetitions.
+    /// The number of acknowledged profiles, including those that were sent more than once.
     pub profiles: u64,
-    /// Their size without compression.
+    /// The uncompressed size of the acknowledged profiles.
     pub bytes: u64,
     /// Profiles that were not stored, by reason.
     pub refused: BTreeMap<String, u64>,
     /// When and why a push last failed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub last_refusal: Option<(i64, String)>,
-    /// Queries of clients.
+    /// The number of queries from clients.
     pub queries: u64,
-    /// The time that they took.
+    /// The total duration of the queries.
     pub query_ms: u64,
-    /// The stored samples and profiles that they read.
+    /// The number of stored samples and profiles that the queries read.
     pub query_rows: u64,
 }
 
 impl Work {
-    /// Adds other work.
+    /// Adds the counters of `other`, and keeps the newer of the two last refusals.
     pub fn add(&mut self, other: &Self) {
         self.profiles += other.profiles;
         self.bytes += other.bytes;
@@ -279,11 +282,11 @@ pub struct Sender {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct ChangeList {
-    /// Newest first.
+    /// The changes, newest first.
     pub changes: Vec<AdminChange>,
 }
 
-/// A change of tenants or tokens. A damaged one has only its version, and the damage as its `action`.
+/// A change of tenants or tokens. If its record is damaged, only `version` is set, and `action` describes the damage.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct AdminChange {
     pub version: u64,
@@ -296,6 +299,6 @@ pub struct AdminChange {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Repair {
-    /// The damage, if there was any.
+    /// A description of the damage that was repaired, if there was any.
     pub repaired: Option<String>,
 }

@@ -22,14 +22,14 @@ pub struct MemberReport {
     pub zone: String,
     pub state: String,
     pub healthy: bool,
-    /// An operator has marked the member for recovery.
+    /// Whether an operator has marked the member for recovery.
     pub forget: bool,
     pub read_only_since_ms: Option<i64>,
     pub log_url: Option<String>,
     pub incarnation: String,
-    /// The time of its first registration, in Unix milliseconds.
+    /// When the member first registered, in Unix milliseconds.
     pub registered_at_ms: i64,
-    /// The time of its last start, in Unix milliseconds.
+    /// When the member last started, in Unix milliseconds.
     #[serde(default)]
     pub started_at_ms: u64,
     /// How long the responding process has seen the member as down.
@@ -37,7 +37,7 @@ pub struct MemberReport {
     pub tokens: usize,
     /// For each role, the fraction of the ring that the member owns, from 0 to 1.
     pub shares: BTreeMap<String, f64>,
-    /// Only the admin API has it.
+    /// The health that the member reports. Only the admin API includes it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub health: Option<Health>,
 }
@@ -50,15 +50,16 @@ pub struct ForgetForm {
     pub accept_loss: bool,
 }
 
-/// What a member says about itself.
+/// The health status that a member reports about itself.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct Health {
     pub version: String,
     pub directory_version: Option<u64>,
-    /// Empty if the member is healthy.
+    /// A description of the member's problem. Empty if the member is healthy.
     pub problem: String,
     pub runbook: String,
-    /// Whether it tells a tenant from an earlier one of the same name, which release 0.2.0 does not.
+    /// Whether the member can distinguish a tenant from a removed tenant of the same name. Members of release 0.2.0
+    /// cannot.
     #[serde(default)]
     pub knows_lives: bool,
 }
@@ -70,7 +71,7 @@ pub struct CompactorStatus {
     /// When the last round of merges without a failure ended, in Unix milliseconds truncated to whole seconds. 0 before the first such
     /// round.
     pub last_merge_round_ms: i64,
-    /// The same for the last round of retention and sweeping.
+    /// When the last round of retention and clean-up ended, in the same format as `last_merge_round_ms`.
     pub last_cleanup_round_ms: i64,
     #[serde(rename = "set_aside")]
     pub excluded: Vec<ExcludedBlock>,
@@ -102,6 +103,6 @@ pub struct ShutdownStatus {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct DownscaleStatus {
-    /// Since when the ingester refuses pushes, in Unix seconds, or 0.
+    /// When the ingester began to refuse pushes, in Unix seconds, or 0 if it accepts them.
     pub timestamp: i64,
 }

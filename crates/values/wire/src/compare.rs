@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct CompareRequest {
-    /// A type ID, or a name for people such as `memory`.
+    /// A profile type ID, or the name of a kind such as `memory`.
     pub profile_type: String,
     pub baseline: SideRequest,
     pub candidate: SideRequest,
@@ -17,7 +17,7 @@ pub struct CompareRequest {
     pub confidence: Option<f64>,
     /// The smallest change to report, as a fraction of the baseline's total.
     pub min_change: Option<f64>,
-    /// The rows of each list: at most 1,000, or 100,000 with `all_functions`.
+    /// Maximum number of rows in each list: at most 1,000, or 100,000 with `all_functions`.
     pub limit: Option<usize>,
     /// Whether both sides did the same work.
     #[serde(default)]
@@ -25,13 +25,13 @@ pub struct CompareRequest {
     /// Whether the answer also lists all functions, without a test.
     #[serde(default)]
     pub all_functions: bool,
-    /// The filter of stacks of both sides.
-    // Releases that know no filters refuse the field.
+    /// The stack filter to apply to both sides.
+    // Omitted if empty, because older servers without stack filters reject the field.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub stacks: String,
 }
 
-/// One set of profiles.
+/// The profiles of one side of a comparison.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct SideRequest {
@@ -42,7 +42,7 @@ pub struct SideRequest {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub profile_type: Option<String>,
     pub from: Moment,
-    /// Defaults to now.
+    /// The end of the range. Default: now.
     pub until: Option<Moment>,
     /// Later ranges of the same side, without overlap, at most 400 in all. The limit on a query's length applies to each range, so a
     /// longer period can be compared in pieces.

@@ -8,17 +8,17 @@ use ulid::Ulid;
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct DeleteBody {
-    /// `{}` selects everything.
+    /// A label selector for the profiles to delete. `{}` selects everything.
     pub selector: String,
     pub profile_type: Option<String>,
-    /// Unix milliseconds. Both ends are included.
+    /// The start of the range in Unix milliseconds. Both `start` and `end` are inclusive.
     pub start: Option<i64>,
     pub end: Option<i64>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct DeleteList {
-    /// The newest 1,000.
+    /// The newest 1,000 deletes.
     pub deletes: Vec<DeleteStatus>,
 }
 
@@ -39,19 +39,19 @@ pub struct DeleteStatus {
     pub end: Option<i64>,
     /// When the delete was accepted, in Unix milliseconds.
     pub requested_at_ms: i64,
-    /// When the fence was set. Rows pushed after that are not affected.
+    /// When the delete's cut-off point (its fence) was set. Rows pushed after that are not affected.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub fenced_at_ms: Option<i64>,
     /// The time from which queries no longer return matching rows.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rewritten_at_ms: Option<i64>,
-    /// Roughly when the receipt will be written, until it is.
+    /// An estimate of when the delete will be done. It is absent once the receipt is written.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub expected_done_at_ms: Option<i64>,
-    /// What can match, but could not be removed. It is known from the state `purging` on.
+    /// Data that may match the delete, but could not be removed. It is known once the state is `purging`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub remaining: Option<Remaining>,
-    /// When an operator restored the rows from a backup. The receipt no longer holds then.
+    /// When an operator restored the rows from a backup. After that, the receipt is no longer valid.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub undone_at_ms: Option<i64>,
     /// The receipt, once the delete is done.
@@ -90,17 +90,18 @@ pub struct Receipt {
     pub blocks: u64,
     pub profiles: u64,
     pub samples: u64,
-    /// The number of bytes by which these blocks shrank.
+    /// The number of bytes by which the rewritten blocks shrank.
     pub bytes: u64,
-    /// Sentences on all that is still stored: what `remaining` names, and copies that the object store retains.
+    /// A description of everything that is still stored: the data in `remaining`, and copies that the object store
+    /// retains.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub kept: Option<String>,
-    /// What can match, but could not be removed.
+    /// Data that may match the delete, but could not be removed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub remaining: Option<Remaining>,
 }
 
-/// What can match a delete, but is still stored and shown by queries.
+/// Data that may match a delete, but is still stored and returned by queries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Remaining {
     /// Sentences that say what was kept and why.
@@ -110,10 +111,11 @@ pub struct Remaining {
     pub whole_hours: Option<WholeHours>,
 }
 
-/// The selector and the range of a delete that removes the kept sums, including their profiles that the first delete did not mean.
+/// The selector and the range for a second delete that removes the remaining hourly sums. It also removes the profiles
+/// in those sums that the first delete did not match.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct WholeHours {
-    /// It matches only hourly sums.
+    /// A label selector that matches only hourly sums.
     pub selector: String,
     /// The inclusive start in Unix milliseconds.
     pub start: i64,

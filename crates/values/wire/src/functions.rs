@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct FunctionList {
-    /// Sorted by name.
+    /// The matching functions, sorted by name.
     pub functions: Vec<IndexedFunction>,
     /// True if more functions match than the limit allows.
     pub more: bool,
@@ -26,9 +26,10 @@ pub struct IndexedFunction {
 pub struct IndexedService {
     pub service_name: String,
     pub profile_types: BTreeSet<String>,
-    /// At most eight.
+    /// The source files of the function, at most eight.
     pub files: BTreeSet<String>,
-    /// Like `last_ms`, it is only as precise as the boundaries of blocks, and can be outside of the range.
+    /// When the function was first seen. Like `last_ms`, it is only as precise as the boundaries of blocks, and can be
+    /// outside the range.
     pub first_ms: i64,
     pub last_ms: i64,
     /// The function's share of the service's total at each timestamp, or `null` where the service has no total.
@@ -43,7 +44,8 @@ pub struct FunctionTimeline {
     pub unit: String,
     pub step_ms: i64,
     pub timestamps: Vec<i64>,
-    /// The sum over all functions and groups, including those that are not listed. Divide by it for shares.
+    /// The sum over all functions and groups at each timestamp, including those that are not listed. Divide a
+    /// function's value by it to get its share.
     pub totals: Vec<i64>,
     /// The totals of each group. Empty unless the request groups by a label.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -66,7 +68,7 @@ pub struct FunctionValues {
     /// The samples whose innermost frame is the function. Inlined frames count.
     #[serde(rename = "self")]
     pub own: Vec<i64>,
-    /// The samples whose stack contains it, each once.
+    /// The samples whose stack contains the function. A recursive stack counts once.
     pub total: Vec<i64>,
 }
 

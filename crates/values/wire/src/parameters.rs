@@ -1,12 +1,13 @@
-//! The parameters of query strings and forms. Each is a text or a list of texts, and empty if it is missing, so that a server can say
-//! what is wrong with one in its own words.
+//! The parameters of query strings and forms. Each is a string or a list of strings, and is empty if it is missing. The
+//! server parses the values itself, so that it can return specific error messages.
 
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-/// Takes the first value of each parameter, or all values for a list. Unknown names are ignored.
+/// Builds parameters from name-value pairs. A string field gets the first value of its name, and a list gets all
+/// values. Unknown names are ignored.
 pub fn from_pairs<T: Default + Serialize + DeserializeOwned>(pairs: &[(String, String)]) -> T {
     let mut fields = json!(T::default());
     for (name, field) in fields.as_object_mut().into_iter().flatten() {
@@ -26,7 +27,7 @@ pub fn to_form(parameters: &impl Serialize) -> String {
     form.finish()
 }
 
-/// A part that a report has only on request.
+/// An optional part of a report, which is requested with the parameter `include`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum Part {
@@ -52,92 +53,95 @@ impl Part {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ReadingsParameters {
-    /// `type{selector}`. The type is an id, the name of a kind, or a part of an id. Without a type: the only kind, or else `cpu` or `wall`.
+    /// The profiles to read, as `type{selector}`. The type is an id, the name of a kind, or a part of an id. Without a
+    /// type: the only kind, or else `cpu` or `wall`.
     pub query: String,
-    /// An hour before `until` by default.
+    /// The start of the range. Default: an hour before `until`.
     pub from: String,
-    /// Now by default.
+    /// The end of the range. Default: now.
     pub until: String,
     pub group_by: Vec<String>,
-    /// The parts of the report. They can also be separated by commas.
+    /// The optional parts to include in the report. Repeat the parameter, or separate the parts with commas.
     #[schemars(with = "Vec<Part>")]
     pub include: Vec<String>,
-    /// Seconds, or a duration such as `15s`. At most 11,000 steps, and 2,000,000 values in the series of groups or functions.
+    /// The length of a step, in seconds or as a duration such as `15s`. At most 11,000 steps, and 2,000,000 values in
+    /// the series of groups or functions.
     pub step: String,
-    /// The rows of each table: 100 by default, at most 100,000.
+    /// Maximum number of rows in each table: 100 by default, at most 100,000.
     #[schemars(with = "u32")]
     pub limit: String,
     /// The order of functions: `self` or `total`.
     pub by: String,
-    /// The exact names of the functions to list. `callers` and `lines` require one. Without one, `callees` is the whole tree.
+    /// The exact names of the functions to list. `callers` and `lines` require a function. Without a function,
+    /// `callees` is the whole tree.
     pub function: Vec<String>,
-    /// An expression for their whole names, instead of `function`.
+    /// A regular expression that must match the whole name of a function. Use it instead of `function`.
     pub regex: String,
-    /// The levels of `callers` and `callees`.
+    /// Maximum number of levels in `callers` and `callees`.
     #[schemars(with = "u32")]
     pub depth: String,
-    /// The nodes of `callers`, `callees` and `tree`. Like `depth`, it never changes a listed number.
+    /// Maximum number of nodes in `callers`, `callees` and `tree`. Like `depth`, it never changes a listed number.
     #[schemars(with = "u32")]
     pub max_nodes: String,
     #[serde(flatten)]
     pub samples: SampleParameters,
 }
 
-/// Which samples count.
+/// The parameters that restrict a query to some of the samples.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default, rename_all = "camelCase")]
 pub struct SampleParameters {
     pub profile_id: Vec<String>,
-    /// Spans and traces give sums.
+    /// Keeps only the samples of these spans. With spans or traces, values are sums instead of rates.
     pub span_id: Vec<String>,
     pub trace_id: Vec<String>,
-    /// Functions from the root on.
+    /// Keeps only the stacks that begin with these functions, starting at the root.
     pub call_site: Vec<String>,
-    /// Terms of a filter of stacks. The answer repeats it, so that a client can tell that it was applied.
+    /// The terms of a stack filter. The response repeats the filter, so that a client can verify that it was applied.
     pub stacks: Vec<String>,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FunctionSearchParameters {
-    /// A part of the name, in any case.
+    /// A substring of the function name. Case is ignored.
     pub q: String,
-    /// An expression for the whole name, instead of `q`.
+    /// A regular expression that must match the whole name. Use it instead of `q`.
     pub regex: String,
-    /// `{selector}` or `type{selector}`.
+    /// The profiles to search, as `{selector}` or `type{selector}`.
     pub query: String,
-    /// A day before `until` by default.
+    /// The start of the range. Default: a day before `until`.
     pub from: String,
-    /// Now by default.
+    /// The end of the range. Default: now.
     pub until: String,
-    /// 100 by default, at most 10,000.
+    /// Maximum number of functions: 100 by default, at most 10,000.
     #[schemars(with = "u32")]
     pub limit: String,
     /// Also returns the shares over time. It requires a type in `query`, and a limit of at most 200.
     #[schemars(with = "bool")]
     pub shares: String,
-    /// The step of the shares.
+    /// The length of a step in the series of shares.
     pub step: String,
 }
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct FindingParameters {
-    /// `open` (the default), `resolved`, `dismissed` or `all`.
+    /// Lists only findings in this state: `open` (the default), `resolved`, `dismissed` or `all`.
     pub state: String,
-    /// `regression`, `leak`, `outlier` or `advice`.
+    /// Lists only findings of this kind: `regression`, `leak`, `outlier` or `advice`.
     pub kind: String,
     pub service: String,
-    /// With `service`, the list has exactly one release, with `markdown`.
+    /// The version of a release. Together with `service`, it selects exactly one release, which includes `markdown`.
     pub version: String,
-    /// 100 by default.
+    /// Maximum number of entries. Default: 100.
     #[schemars(with = "u32")]
     pub limit: String,
-    /// A day before `until` by default.
+    /// The start of the range to refresh. Default: a day before `until`.
     pub from: String,
-    /// Now by default.
+    /// The end of the range to refresh. Default: now.
     pub until: String,
-    /// The finding.
+    /// The id of the finding to dismiss or restore.
     pub id: String,
 }
 

@@ -1,4 +1,4 @@
-//! What became of pushes, and what they cost.
+//! Responses that report whether pushed profiles were stored, and how many resources they used.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -17,12 +17,12 @@ pub struct IngestResponse {
 
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct RefusalList<R = String> {
-    /// The last 100, newest first.
+    /// The last 100 refusals, newest first.
     pub discarded: Vec<Refusal<R>>,
-    /// Those of the last hour by service and reason, newest first.
+    /// The refusals of the last hour, summarised by service and reason, newest first.
     #[serde(default)]
     pub recent: Vec<RefusalSummary>,
-    /// How many distributors did not answer, so that their part is missing.
+    /// The number of distributors that did not respond. Their refusals are missing from the lists.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
 }
@@ -31,7 +31,7 @@ pub struct RefusalList<R = String> {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Refusal<R = String> {
     pub time_ms: i64,
-    /// That of the metric `flamelake_discarded_profiles_total`.
+    /// The reason, as in the metric `flamelake_discarded_profiles_total`.
     pub reason: R,
     pub service_name: String,
     pub profiles: u64,
@@ -44,7 +44,7 @@ pub struct Refusal<R = String> {
 pub struct RefusalSummary {
     pub time_ms: i64,
     pub reason: String,
-    /// Empty if the server could not tell.
+    /// The service that sent the profiles. Empty if the server could not determine it.
     pub service_name: String,
     pub outcome: PushOutcome,
     pub profiles: u64,
@@ -52,7 +52,7 @@ pub struct RefusalSummary {
     pub remedy: String,
 }
 
-/// What became of the profiles.
+/// Whether pushed profiles were refused, dropped or stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum PushOutcome {
@@ -66,14 +66,14 @@ pub enum PushOutcome {
 
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 pub struct CostList {
-    /// Most bytes first. Those beyond 10,000 are added up as `other`.
+    /// The services, largest number of bytes first. Services beyond the first 10,000 are added up as `other`.
     pub services: Vec<Cost>,
-    /// How many distributors did not answer, so that their part is missing.
+    /// The number of distributors that did not respond. Their counts are missing from the list.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
 }
 
-/// The totals of one service.
+/// The ingestion totals of one service.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Cost {
     pub service_name: String,
@@ -87,18 +87,18 @@ pub struct Cost {
     pub decode_seconds: f64,
 }
 
-/// What tenants push at present.
+/// The numbers of services, series and label values that tenants are currently pushing.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct Cardinality {
     pub services: ActiveCount,
     pub series: ActiveCount,
-    /// Further series that differ only by labels of threads and details, such as `thread.id`.
+    /// The number of additional series that differ only in labels for threads and similar details, such as `thread.id`.
     pub thread_series: usize,
     /// Series that have only empty profiles.
     pub empty_series: usize,
-    /// The first 256 names of labels, most values first.
+    /// Up to 256 label names, those with the most values first.
     pub labels: Vec<LabelCount>,
-    /// How many distributors did not answer, so that their part is missing.
+    /// The number of distributors that did not respond. Their counts are missing from the result.
     #[serde(default, skip_serializing_if = "is_zero")]
     pub distributors_missing: usize,
 }
@@ -106,16 +106,16 @@ pub struct Cardinality {
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 pub struct ActiveCount {
     pub active: usize,
-    /// If it is 0, there is no limit, and counting stops at 2,000,000.
+    /// The configured limit. 0 means no limit, and counting then stops at 2,000,000.
     pub limit: usize,
 }
 
-/// The number of values of one label, with those that were refused or left out.
+/// The number of distinct values of one label, including values that were refused or left out.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct LabelCount {
     pub name: String,
     pub values: u64,
-    /// Numbers above 10,000 are estimates, typically within 2 %.
+    /// Whether `values` is an estimate. Numbers above 10,000 are estimates, typically within 2 %.
     pub is_estimate: bool,
 }
 
