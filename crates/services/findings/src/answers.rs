@@ -1,21 +1,22 @@
-//! Turns a tenant's document into the answers of the routes. Prices, switches and the retention apply as they are now.
+//! Builds the API responses from a tenant's stored findings. The current prices, limits and retention are applied at
+//! read time.
 
 use std::cmp::Reverse;
 
 use flamelake_analysis::finding::{
     Checked, Finding, FindingKind, FindingList, FindingState, Release, ReleaseList, Verdict,
 };
-use flamelake_analysis::watch::{JUDGED_AFTER_MS, LeakCoverage, Span};
+use flamelake_analysis::watch::{JUDGED_AFTER_MS, LeakCoverage, TimeSpan};
 use flamelake_api::roles::Urgency;
 use flamelake_model::{DAY_MS, ErrorCode, StatusError, TenantId};
 
-use crate::document::{Document, StoredFinding, finding_id};
+use crate::document::{FindingsDocument, StoredFinding, finding_id};
 use crate::reader::{is_watched, oldest_ms, select_service};
 use crate::service::Findings;
 
 const WEEK_MS: i64 = 7 * DAY_MS;
 
-/// Which findings a client asks for. `None` matches everything.
+/// Selects the findings that a client has requested. A field that is `None` matches everything.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FindingFilter<'a> {
     pub(crate) state: Option<FindingState>,
@@ -24,7 +25,8 @@ pub(crate) struct FindingFilter<'a> {
     pub(crate) limit: usize,
 }
 
-/// Waste that an open regression has brought is counted once. The regression takes over its remedy.
+/// Merges advice into the open regression that introduced the waste, so that the cost is not counted twice. The
+/// regression gets the remedy of the advice.
 fn fold_advice(findings: &mut Vec<StoredFinding>) {
     let is_open = |it: &Finding, kind: FindingKind| (it.kind, it.state) == (kind, FindingState::Open);
     for stored in findings.extract_if(.., |it| is_open(&it.finding, FindingKind::Advice)).collect::<Vec<_>>() {
@@ -42,7 +44,8 @@ fn fold_advice(findings: &mut Vec<StoredFinding>) {
     }
 }
 
-/// A leak ends in an outage, whatever it costs until then. Advice can wait. Within a kind, the cost decides.
+/// Sorts open findings first, then by kind, and then by cost. Leaks come first, because they end in an outage, and
+/// advice comes last.
 pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
     const BY_URGENCY: [FindingKind; 4] =
         [FindingKind::Leak, FindingKind::Regression, FindingKind::Outlier, FindingKind::Advice];
@@ -55,8 +58,8 @@ pub(crate) fn sort_by_urgency(findings: &mut [Finding]) {
 }
 
 impl Findings {
-    /// Loads what may be shown.
-    async fn load_shown(&self, tenant: &TenantId) -> Result<Document, StatusError> {
+    /// Loads a tenant's document with current prices, and without expired entries and services that are not watched.
+    async fn load_shown(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let mut document = self.store.load(tenant).await?;
@@ -89,7 +92,7 @@ impl Findings {
         Ok(FindingList { findings, total, checked, price_note: prices.assumption(), prices })
     }
 
-    fn describe_checks(&self, tenant: &TenantId, document: &Document) -> Checked {
+    fn describe_checks(&self, tenant: &TenantId, document: &FindingsDocument) -> Checked {
         let census = document.census.unwrap_or_default();
         let since_ms = self.now_ms() - WEEK_MS;
         // The first version that the watch sees of a service is not a release.
@@ -100,7 +103,7 @@ impl Findings {
         };
         let recent = || document.releases.iter().map(|stored| &stored.release).filter(|it| it.since_ms >= since_ms);
         let pending = || recent().filter(|release| release.verdict == Verdict::Pending);
-        // A release that has passed in one environment waits for the newest.
+        // A release that is pending in several environments is ready when its newest rollout is.
         let newest_start_ms =
             |release: &Release| release.environments.last().map_or(release.since_ms, |it| it.since_ms);
         let coverages = || document.leak_coverage.values().copied();
@@ -133,7 +136,8 @@ impl Findings {
     pub(crate) async fn list_releases(
         &self,
         tenant: &TenantId,
-        [service, version]: [Option<&str>; 2],
+        service: Option<&str>,
+        version: Option<&str>,
         limit: usize,
     ) -> Result<ReleaseList, StatusError> {
         let document = self.load_shown(tenant).await?;
@@ -158,7 +162,8 @@ impl Findings {
         Ok(ReleaseList { total: matching().count().max(releases.len()), releases })
     }
 
-    /// Says why a service has no such release, and whether waiting can help.
+    /// Returns a placeholder release that explains why the requested release is not listed, and whether waiting can
+    /// help.
     async fn explain_absence(
         &self,
         tenant: &TenantId,
@@ -178,7 +183,7 @@ impl Findings {
                 "The service is not watched, because of the limit findings.enabled or findings.ignored-services.";
             return Ok(Some(release(Verdict::NotJudged, reason)));
         }
-        let week = Span::new(reader.now_ms - WEEK_MS, reader.now_ms);
+        let week = TimeSpan::new(reader.now_ms - WEEK_MS, reader.now_ms);
         let labels = reader.limits.findings_version_labels.join(", ");
         let found = match reader.list_services(&select_service(service), week).await?.remove(service) {
             None => release(Verdict::Pending, "The service has no profiles in the last seven days."),
@@ -207,8 +212,8 @@ impl Findings {
         id: &str,
         is_dismissed: bool,
     ) -> Result<Finding, StatusError> {
-        let change = |document: &mut Document| {
-            let missing = || format!("there is no finding {:?}", id.chars().take(100).collect::<String>());
+        let change = |document: &mut FindingsDocument| {
+            let missing = || format!("there is no finding with the id {:?}", id.chars().take(100).collect::<String>());
             let stored = document.find_mut(id).ok_or_else(|| StatusError::new(ErrorCode::NotFound, missing()))?;
             stored.finding.state = match (is_dismissed, stored.finding.resolved_ms) {
                 (true, _) => FindingState::Dismissed,
@@ -218,7 +223,7 @@ impl Findings {
             Ok(stored.finding.clone())
         };
         let (document, mut finding) = self.store.change(tenant, change).await?;
-        self.publish(tenant, &document);
+        self.update_open_gauge(tenant, &document);
         finding.set_price(&self.prices(tenant));
         Ok(finding)
     }

@@ -1,4 +1,4 @@
-//! The configuration keys of findings. Those that differ between tenants are limits.
+//! The configuration keys of findings. Settings that can differ between tenants are defined as limits instead.
 
 use std::time::Duration;
 

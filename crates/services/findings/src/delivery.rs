@@ -5,60 +5,75 @@ use flamelake_analysis::finding::{Finding, FindingState};
 use flamelake_model::{StatusError, TenantId};
 use tracing::warn;
 
-use crate::document::{Document, StoredFinding};
+use crate::document::{FindingsDocument, StoredFinding};
 use crate::reader::is_watched;
 use crate::service::Findings;
-use crate::webhook::{Destination, Format, Undelivered};
+use crate::webhook::{DeliveryFailure, Destination, WebhookFormat};
 
 /// One message to a chat has at most this many findings. The others follow in the next round.
-const TOLD_MAX: usize = 20;
+const CHAT_FINDINGS_MAX: usize = 20;
 
 impl Findings {
     fn find_destination(&self, tenant: &TenantId) -> Option<Destination> {
         let found = self.webhook.choose(self.deps.limits.for_tenant(tenant).findings_webhook_url.expose());
-        found.inspect_err(|error| warn!(%tenant, %error, "the findings of a tenant are not posted")).ok()?
+        found
+            .inspect_err(
+                |error| warn!(%tenant, %error, "cannot post findings: the tenant's webhook setting is invalid"),
+            )
+            .ok()?
     }
 
-    /// Whether the next round has something to post.
-    pub(crate) fn has_post(&self, tenant: &TenantId, document: &Document) -> bool {
+    /// Whether the tenant has findings that must be posted to its webhook.
+    pub(crate) fn has_pending_notifications(&self, tenant: &TenantId, document: &FindingsDocument) -> bool {
         self.find_destination(tenant)
-            .is_some_and(|destination| !self.list_post(tenant, document, destination.format).is_empty())
+            .is_some_and(|destination| !self.list_notifications(tenant, document, destination.format).is_empty())
     }
 
-    fn list_post(&self, tenant: &TenantId, document: &Document, format: Format) -> Vec<Finding> {
+    fn list_notifications(
+        &self,
+        tenant: &TenantId,
+        document: &FindingsDocument,
+        format: WebhookFormat,
+    ) -> Vec<Finding> {
         let limits = self.deps.limits.for_tenant(tenant);
         let prices = self.prices(tenant);
         let now_ms = self.now_ms();
         let mut post = Vec::new();
         for stored @ StoredFinding { finding, alerted, .. } in &document.findings {
             let is_open = finding.state == FindingState::Open && is_watched(&limits, &finding.service);
-            if is_open && (stored.is_news(now_ms) || stored.is_told && format == Format::Alertmanager) {
+            if is_open
+                && (stored.needs_notification(now_ms) || stored.is_notified && format == WebhookFormat::Alertmanager)
+            {
                 post.push(finding.clone());
             }
             // Alertmanager identifies an alert by its labels. So the old alert is resolved when they change, as when a regression reaches
             // production.
             if let Some(labels) = alerted
                 .clone()
-                .filter(|labels| format == Format::Alertmanager && (!is_open || *labels != finding.labels))
+                .filter(|labels| format == WebhookFormat::Alertmanager && (!is_open || *labels != finding.labels))
             {
                 post.push(Finding { state: FindingState::Resolved, labels, ..finding.clone() });
             }
         }
-        post.truncate(if format == Format::Slack { TOLD_MAX } else { usize::MAX });
+        post.truncate(if format == WebhookFormat::Slack { CHAT_FINDINGS_MAX } else { usize::MAX });
         post.iter_mut().for_each(|finding| finding.set_price(&prices));
         post
     }
 
-    /// Posts what is due. Returns the new document.
-    pub(crate) async fn tell(&self, tenant: &TenantId, mut document: Document) -> Result<Document, StatusError> {
+    /// Posts the findings that are due to the tenant's webhook, and records the result. Returns the updated document.
+    pub(crate) async fn post_findings(
+        &self,
+        tenant: &TenantId,
+        mut document: FindingsDocument,
+    ) -> Result<FindingsDocument, StatusError> {
         let Some(destination) = self.find_destination(tenant) else { return Ok(document) };
         let format = destination.format;
-        let mut post = self.list_post(tenant, &document, destination.format);
+        let mut post = self.list_notifications(tenant, &document, destination.format);
         // Findings are marked as sent before they are posted. So a crash can lose a chat message, but never repeat one.
-        if format == Format::Slack && !post.is_empty() {
-            let claim = |document: &mut Document| {
-                let post = self.list_post(tenant, document, format);
-                mark(document, &post, |stored, _| stored.is_told = true);
+        if format == WebhookFormat::Slack && !post.is_empty() {
+            let claim = |document: &mut FindingsDocument| {
+                let post = self.list_notifications(tenant, document, format);
+                mark(document, &post, |stored, _| stored.is_notified = true);
                 Ok(post)
             };
             (document, post) = self.store.change(tenant, claim).await?;
@@ -69,19 +84,19 @@ impl Findings {
         let result = self.webhook.post(&destination, tenant, &post, self.now_ms()).await;
         let outcome = match result {
             Ok(()) => "sent",
-            Err(Undelivered::Unknown) => "unknown",
-            Err(Undelivered::Failed) => "failed",
+            Err(DeliveryFailure::Unknown) => "unknown",
+            Err(DeliveryFailure::Failed) => "failed",
         };
         self.metrics.notifications.with_label_values(&[outcome]).inc_by(post.len() as u64);
         let note: fn(&mut StoredFinding, &Finding) = match (format, result) {
-            (Format::Slack, Err(Undelivered::Failed)) => |stored, _| stored.is_told = false,
-            (Format::Alertmanager, Ok(())) => |stored, sent| {
-                (stored.is_told, stored.alerted) =
-                    (true, (sent.state == FindingState::Open).then(|| sent.labels.clone()));
+            (WebhookFormat::Slack, Err(DeliveryFailure::Failed)) => |stored, _| stored.is_notified = false,
+            (WebhookFormat::Alertmanager, Ok(())) => |stored, sent| {
+                stored.is_notified = true;
+                stored.alerted = (sent.state == FindingState::Open).then(|| sent.labels.clone());
             },
             _ => return Ok(document),
         };
-        let change = |document: &mut Document| {
+        let change = |document: &mut FindingsDocument| {
             mark(document, &post, note);
             Ok(())
         };
@@ -89,8 +104,9 @@ impl Findings {
     }
 }
 
-/// Changes each posted finding, given the first of its entries in the post.
-fn mark(document: &mut Document, post: &[Finding], change: fn(&mut StoredFinding, &Finding)) {
+/// Applies `change` to each stored finding that occurs in `post`. If a finding occurs several times, its first entry
+/// takes precedence.
+fn mark(document: &mut FindingsDocument, post: &[Finding], change: fn(&mut StoredFinding, &Finding)) {
     // In reverse, so that the first entry of a finding is applied last.
     for sent in post.iter().rev() {
         document.find_mut(&sent.id).into_iter().for_each(|stored| change(stored, sent));

@@ -1,4 +1,5 @@
-//! What is stored about a tenant, and how it changes (docs/formats/documents.md#findings).
+//! The stored document with a tenant's findings and releases, and the changes that can be applied to it
+//! (docs/formats/documents.md#findings).
 //!
 //! A finding's id depends only on what it is about. So two processes that find the same thing change the same entry, and the webhook is
 //! notified once.
@@ -7,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState, Release, Verdict};
-use flamelake_analysis::watch::{HISTORY_MS, JUDGED_AFTER_MS, LeakCoverage, Onset};
+use flamelake_analysis::watch::{HISTORY_MS, JUDGED_AFTER_MS, LeakCoverage, RegressionOnset};
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, HOUR_MS, TimeRange, label_name};
 use serde::{Deserialize, Serialize};
@@ -15,7 +16,8 @@ use xxhash_rust::xxh3::Xxh3;
 
 use crate::metrics::OpenCounts;
 
-/// Beyond these numbers, the oldest entries are dropped. Resolved findings are dropped before the others.
+/// The maximum numbers of entries in a document. Beyond them, the oldest entries are dropped, and resolved findings
+/// before the others.
 const FINDINGS_MAX: usize = 2000;
 const RELEASES_MAX: usize = 2000;
 const ERASED_MAX: usize = 256;
@@ -23,13 +25,13 @@ const ERASED_MAX: usize = 256;
 const UNSEEN_MS: i64 = 2 * DAY_MS;
 const OUTLIER_UNSEEN_MS: i64 = 3 * HOUR_MS;
 
-/// Everything that is stored about one tenant.
+/// The findings, releases and progress of the watch that are stored for one tenant.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Document {
-    /// The end of the time that the watch has covered. A refresh does not move it.
+pub(crate) struct FindingsDocument {
+    /// The time up to which the periodic checks have covered the profiles. A manual refresh does not advance it.
     pub(crate) watched_ms: Option<i64>,
-    pub(crate) census: Option<Census>,
+    pub(crate) census: Option<ServiceCounts>,
     /// Which leaks the last check of each service could have found, by [`service_key`].
     pub(crate) leak_coverage: BTreeMap<String, LeakCoverage>,
     pub(crate) findings: Vec<StoredFinding>,
@@ -38,10 +40,10 @@ pub(crate) struct Document {
     pub(crate) erased: Vec<String>,
 }
 
-/// How many services the last check of all services saw.
+/// The numbers of services that the last full check of a tenant has seen.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
-pub(crate) struct Census {
+pub(crate) struct ServiceCounts {
     pub(crate) until_ms: i64,
     pub(crate) services: usize,
     pub(crate) with_versions: usize,
@@ -53,20 +55,21 @@ pub(crate) struct Census {
 pub(crate) struct StoredFinding {
     /// The finding, without prices. Those are added when it is read, so that they follow the current settings.
     pub(crate) finding: Finding,
-    /// Whether it has been sent to the webhook.
-    pub(crate) is_told: bool,
+    /// Whether the finding has been sent to the webhook.
+    #[serde(rename = "is_told")]
+    pub(crate) is_notified: bool,
     /// The finding's labels while an Alertmanager has it as an open alert.
     pub(crate) alerted: Option<BTreeMap<String, String>>,
-    /// How a regression began.
-    pub(crate) onset: Onset,
+    /// For a regression, how it began.
+    pub(crate) onset: RegressionOnset,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct StoredRelease {
-    /// Without its finding.
+    /// The release without its `finding`, which is stored separately and added when the release is read.
     pub(crate) release: Release,
-    /// When it is worth judging again, unless the verdict is final.
+    /// When the release should be judged again, unless its verdict is final.
     pub(crate) next_ms: Option<i64>,
     /// Number of attempts whose queries failed.
     pub(crate) failures: u32,
@@ -74,10 +77,10 @@ pub(crate) struct StoredRelease {
 
 /// One result of a check.
 #[derive(Clone, Debug)]
-pub(crate) enum Change {
-    /// A check has seen this finding. If its state is resolved, it has already ended.
+pub(crate) enum DocumentChange {
+    /// A check has produced this finding. Its state is `Resolved` if the problem has already ended.
     Found(Box<StoredFinding>),
-    /// The finding with this id has been gone since that time.
+    /// The problem behind the finding with this id ended at the given time.
     Gone(String, i64),
     Judged(Box<StoredRelease>),
     /// The service with this [`service_key`] was checked for leaks.
@@ -95,21 +98,24 @@ pub(crate) fn finding_id(kind: FindingKind, service: &str, subject: &str) -> Str
     format!("{:016x}", hash.digest())
 }
 
-/// Returns a hash of a service's name. Unlike the name, it may outlast a delete or the retention.
+/// Returns a hash of a service's name. Unlike the name, the hash may stay stored after a delete or after the retention
+/// period.
 pub(crate) fn service_key(service: &str) -> String {
     finding_id(FindingKind::Leak, service, "")
 }
 
 impl StoredFinding {
-    /// The time by which retention removes it. A regression names the version before it, so it lasts only as long as its release.
+    /// Returns the time that is compared with the retention period. A regression names the previous version, so it
+    /// expires together with its release.
     fn age_ms(&self) -> i64 {
         if self.finding.kind == FindingKind::Regression { self.finding.since_ms } else { self.finding.seen_ms }
     }
 
-    /// Whether it should be sent to the webhook. Findings in imported history that is older than a day are not sent.
-    pub(crate) fn is_news(&self, now_ms: i64) -> bool {
+    /// Whether the finding must still be sent to the webhook. Findings in imported history that is older than a day are
+    /// not sent.
+    pub(crate) fn needs_notification(&self, now_ms: i64) -> bool {
         let Finding { kind, state, found_ms, seen_ms, .. } = self.finding;
-        !self.is_told
+        !self.is_notified
             && kind != FindingKind::Advice
             && state == FindingState::Open
             && found_ms.min(seen_ms) + DAY_MS > now_ms
@@ -118,7 +124,7 @@ impl StoredFinding {
     /// Replaces the finding with the result of a newer check, but keeps whether it was dismissed and whether it was sent.
     fn renew(&mut self, mut new: Self) {
         let old = &self.finding;
-        // Judging an earlier range again says nothing about the present.
+        // Ignore the result of re-checking an older range, because the stored finding is more recent.
         if new.finding.seen_ms < old.seen_ms {
             return;
         }
@@ -127,10 +133,11 @@ impl StoredFinding {
             && old.state == FindingState::Resolved
             && old.resolved_ms.is_some_and(|at_ms| at_ms + DAY_MS < new.finding.seen_ms);
         if !is_back {
-            new.is_told = self.is_told;
+            new.is_notified = self.is_notified;
             new.finding.found_ms = old.found_ms;
             if old.state != FindingState::Resolved && old.since_ms < new.finding.since_ms {
-                (new.finding.since_ms, new.finding.version) = (old.since_ms, old.version.clone());
+                new.finding.since_ms = old.since_ms;
+                new.finding.version = old.version.clone();
             }
         }
         if old.state == FindingState::Dismissed {
@@ -148,7 +155,7 @@ impl StoredFinding {
     }
 }
 
-impl Document {
+impl FindingsDocument {
     pub(crate) fn find(&self, id: &str) -> Option<&StoredFinding> {
         self.findings.iter().find(|stored| stored.finding.id == id)
     }
@@ -161,22 +168,22 @@ impl Document {
         self.releases.iter().find(|stored| stored.release.service == service && stored.release.version == version)
     }
 
-    pub(crate) fn apply(&mut self, change: Change) {
+    pub(crate) fn apply(&mut self, change: DocumentChange) {
         match change {
-            Change::Found(new) => match self.find_mut(&new.finding.id) {
+            DocumentChange::Found(new) => match self.find_mut(&new.finding.id) {
                 Some(old) => old.renew(*new),
                 None => self.findings.push(*new),
             },
-            Change::Gone(id, at_ms) => self.find_mut(&id).into_iter().for_each(|stored| stored.resolve(at_ms)),
-            Change::Judged(new) => self.apply_release(*new),
-            Change::LeaksChecked(key, coverage) => {
+            DocumentChange::Gone(id, at_ms) => self.find_mut(&id).into_iter().for_each(|stored| stored.resolve(at_ms)),
+            DocumentChange::Judged(new) => self.apply_release(*new),
+            DocumentChange::LeaksChecked(key, coverage) => {
                 self.leak_coverage.insert(key, coverage);
             }
         }
     }
 
-    /// Sets the census, and forgets the checks of the services that it does not count. `with_memory` has their keys.
-    pub(crate) fn set_census(&mut self, census: Census, with_memory: &BTreeSet<String>) {
+    /// Stores the counts of services, and drops the leak coverage of all services whose key is not in `with_memory`.
+    pub(crate) fn set_census(&mut self, census: ServiceCounts, with_memory: &BTreeSet<String>) {
         self.census = Some(census);
         self.leak_coverage.retain(|key, _| with_memory.contains(key));
     }
@@ -199,7 +206,7 @@ impl Document {
         self.releases.push(new);
     }
 
-    /// Resolves the findings that no check has confirmed for long.
+    /// Resolves the findings that no check has confirmed for a long time.
     pub(crate) fn resolve_unseen(&mut self, now_ms: i64) {
         for stored in &mut self.findings {
             let Finding { kind, seen_ms, found_ms, .. } = stored.finding;
@@ -235,7 +242,8 @@ impl Document {
         if self.erased.iter().any(|id| id == delete_id) {
             return;
         }
-        // An entry also depends on the baseline and the history before its start.
+        // An entry also depends on the baseline and the history before its start, so the range is extended into the
+        // past.
         let is_hit = |service: &str, from_ms: i64, until_ms: i64| {
             selector.admits(label_name::SERVICE_NAME, service)
                 && range.start().0 <= until_ms
@@ -247,7 +255,8 @@ impl Document {
             let judged_ms = release.evidence.as_ref().map_or(0, |evidence| evidence.candidate.until_ms);
             let id = finding_id(FindingKind::Regression, &release.service, &release.version);
             let latest_ms = release.environments.last().map_or(release.since_ms, |environment| environment.since_ms);
-            // The reason of a failed release names the function of its finding.
+            // Drop a failed release together with its finding, because its reason contains the function name from that
+            // finding.
             let has_lost_finding = release.verdict == Verdict::Fail
                 && selector.admits(label_name::SERVICE_NAME, &release.service)
                 && self.findings.iter().all(|stored| stored.finding.id != id);

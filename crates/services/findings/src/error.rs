@@ -1,4 +1,4 @@
-//! Why the watch cannot start. Failures of requests are a `StatusError`.
+//! Errors in the configuration of findings, which prevent the start. Failed requests use `StatusError` instead.
 
 /// Why the configuration of findings is invalid.
 #[derive(Debug, thiserror::Error)]
@@ -10,7 +10,7 @@ pub enum FindingsConfigError {
         key: &'static str,
     },
     /// A value cannot be sent in a header. The message does not repeat it, because it can be a secret.
-    #[error("{key} has a line break or another character that an HTTP header cannot hold: remove it")]
+    #[error("{key} contains a line break or another character that is not allowed in an HTTP header: remove it")]
     Header {
         /// The configuration key.
         key: &'static str,
@@ -22,6 +22,6 @@ pub enum FindingsConfigError {
         format: String,
     },
     /// The HTTP client could not be created.
-    #[error("make a client for findings.webhook-url")]
+    #[error("cannot create the HTTP client for findings.webhook-url")]
     Client(#[source] reqwest::Error),
 }

@@ -5,7 +5,7 @@ use axum::routing::{get, post};
 use axum::{Json, Router};
 use flamelake_analysis::finding::{Finding, FindingKind, FindingList, FindingState, ReleaseList};
 use flamelake_analysis::moment::{MOMENTS, moment_ms};
-use flamelake_analysis::watch::Span;
+use flamelake_analysis::watch::TimeSpan;
 use flamelake_model::{DAY_MS, StatusError, TenantId};
 use flamelake_rpc::{HttpError, Tenancy, Tenants};
 use flamelake_wire::parameters::{FindingParameters, from_pairs};
@@ -53,7 +53,7 @@ impl Request {
         let parse = |text: &str| text.trim().parse().ok().filter(|limit| *limit > 0);
         given(&self.params.limit)
             .map_or(Some(LIMIT_DEFAULT), parse)
-            .ok_or_else(|| StatusError::invalid_argument("limit is a number from 1"))
+            .ok_or_else(|| StatusError::invalid_argument("the parameter limit must be a whole number of at least 1"))
     }
 
     fn filter(&self) -> Result<FindingFilter<'_>, StatusError> {
@@ -64,13 +64,16 @@ impl Request {
             "all" => None,
             other => {
                 return Err(StatusError::invalid_argument(format!(
-                    "state is open, resolved, dismissed or all, not {other:?}"
+                    "the parameter state must be open, resolved, dismissed or all, not {other:?}"
                 )));
             }
         };
         let kind = |text: &str| {
-            let invalid =
-                || StatusError::invalid_argument(format!("kind is regression, leak, outlier or advice, not {text:?}"));
+            let invalid = || {
+                StatusError::invalid_argument(format!(
+                    "the parameter kind must be regression, leak, outlier or advice, not {text:?}"
+                ))
+            };
             FindingKind::ALL.into_iter().find(|kind| kind.name().eq_ignore_ascii_case(text)).ok_or_else(invalid)
         };
         Ok(FindingFilter {
@@ -82,8 +85,11 @@ impl Request {
     }
 
     fn id(&self) -> Result<&str, StatusError> {
-        given(&self.params.id)
-            .ok_or_else(|| StatusError::invalid_argument("id is missing: take it from GET /api/v1/findings"))
+        given(&self.params.id).ok_or_else(|| {
+            StatusError::invalid_argument(
+                "the parameter id is missing: use the id of a finding from GET /api/v1/findings",
+            )
+        })
     }
 }
 
@@ -105,7 +111,7 @@ async fn findings(
     let request = Request::new(tenancy, &headers, query)?;
     let mut lists = Vec::new();
     for tenant in &request.tenants {
-        findings.advise_newcomers(tenant, request.filter()?.service).await;
+        findings.advise_new_services(tenant, request.filter()?.service).await;
         lists.push(findings.list_findings(tenant, request.filter()?).await?);
     }
     Ok(Json(join_findings(request.tenants.as_slice(), lists, request.limit()?)))
@@ -120,9 +126,11 @@ async fn refresh(
     let now_ms = findings.now_ms();
     let filter = request.filter()?;
     let until_ms = parse_time("until", &request.params.until, now_ms, now_ms)?;
-    let span = Span::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
+    let span = TimeSpan::new(parse_time("from", &request.params.from, until_ms - DAY_MS, now_ms)?, until_ms);
     if span.length_ms() == 0 {
-        return Err(StatusError::invalid_argument("from must be in the past, and before until").into());
+        return Err(
+            StatusError::invalid_argument("the parameter from must be in the past, and earlier than until").into()
+        );
     }
     Box::pin(findings.refresh(request.tenant()?, filter.service, span)).await?;
     Ok(Json(findings.list_findings(request.tenant()?, filter).await?))
@@ -152,14 +160,16 @@ async fn releases(
     query: RawQuery,
 ) -> Result<Json<ReleaseList>, HttpError> {
     let request = Request::new(tenancy, &headers, query)?;
-    let which = [given(&request.params.service), given(&request.params.version)];
-    // A gate must not get the verdict of another tenant's release.
-    if which[1].is_some() {
+    let service = given(&request.params.service);
+    let version = given(&request.params.version);
+    // A CI gate must not get the verdict on another tenant's release, so a request for a version must name exactly one
+    // tenant.
+    if version.is_some() {
         request.tenants.exactly_one("the verdict on a version")?;
     }
     let mut lists = Vec::new();
     for tenant in &request.tenants {
-        lists.push(findings.list_releases(tenant, which, request.limit()?).await?);
+        lists.push(findings.list_releases(tenant, service, version, request.limit()?).await?);
     }
     Ok(Json(join_releases(request.tenants.as_slice(), lists, request.limit()?)))
 }

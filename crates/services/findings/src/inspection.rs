@@ -9,25 +9,25 @@ mod advice;
 use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{Finding, FindingKind, Scope};
-use flamelake_analysis::watch::{Part, Span, Subject};
+use flamelake_analysis::watch::{ProfileSelection, Subject, TimeSpan};
 use flamelake_model::label_meaning::Meaning;
 use flamelake_model::{HOUR_MS, Labels, StatusError};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::document::{Change, Document, StoredFinding, finding_id};
-use crate::reader::{Inventory, ProfiledFleet, Reader, select_service};
+use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
+use crate::reader::{ProfileReader, ProfiledFleet, ServiceInventory, select_service};
 
 /// How often the watch runs each rule.
 const OUTLIERS_EVERY_MS: i64 = HOUR_MS;
 const LEAKS_EVERY_MS: i64 = 3 * HOUR_MS;
 pub(crate) const ADVICE_EVERY_MS: i64 = 6 * HOUR_MS;
 
-/// Why a service is checked.
+/// The reason why a service is being checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Occasion {
-    /// The watch has never checked the tenant.
+pub(crate) enum InspectionTrigger {
+    /// The first periodic check of the tenant. Every rule runs.
     FirstRound,
-    /// The span is the time since the watch's last round. Only the rules that are due run.
+    /// A periodic check of the time since the previous one. Only the rules that are due run.
     Round,
     /// A client has asked to judge the span. Every rule runs, and nothing waits for further profiles.
     Refresh,
@@ -35,18 +35,18 @@ pub(crate) enum Occasion {
 
 /// The check of one service.
 pub(crate) struct Inspection<'a> {
-    pub(crate) reader: &'a Reader,
+    pub(crate) reader: &'a ProfileReader,
     /// The document as it was before the check.
-    pub(crate) known: &'a Document,
+    pub(crate) known: &'a FindingsDocument,
     pub(crate) service: &'a str,
-    pub(crate) inventory: &'a Inventory,
-    pub(crate) span: Span,
-    pub(crate) occasion: Occasion,
+    pub(crate) inventory: &'a ServiceInventory,
+    pub(crate) span: TimeSpan,
+    pub(crate) occasion: InspectionTrigger,
 }
 
 impl Inspection<'_> {
     /// Runs the rules that are due. A failure of one does not keep the others from running, and the first failure is returned.
-    pub(crate) async fn run(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    pub(crate) async fn run(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let mut results = vec![Box::pin(self.find_regressions(changes)).await];
         if self.is_due(OUTLIERS_EVERY_MS) {
             results.push(Box::pin(self.find_outliers(changes)).await);
@@ -60,26 +60,29 @@ impl Inspection<'_> {
         results.into_iter().collect()
     }
 
-    /// Each service has its own moment within a period, so the work is spread evenly, and a new owner needs no schedule.
+    /// Whether a rule with the period `every_ms` must run now. Each service has a fixed offset within the period,
+    /// derived from its name. That spreads the work evenly, and needs no stored schedule when another querier takes
+    /// over.
     fn is_due(&self, every_ms: i64) -> bool {
         let offset_ms = (xxh3_64(self.service.as_bytes()) % every_ms.unsigned_abs()) as i64;
         let period = |at_ms: i64| (at_ms + offset_ms).div_euclid(every_ms);
-        self.occasion != Occasion::Round || period(self.span.from_ms) != period(self.span.until_ms)
+        self.occasion != InspectionTrigger::Round || period(self.span.from_ms) != period(self.span.until_ms)
     }
 
     /// Reads the service's processes within the span, and for at least `length_ms` before its end.
     async fn read_subject(&self, subject: Subject, length_ms: i64) -> Result<Option<ProfiledFleet>, StatusError> {
-        let span = Span::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
+        let span = TimeSpan::new(self.span.from_ms.min(self.span.until_ms - length_ms), self.span.until_ms);
         self.reader.read_subject(&select_service(self.service), self.inventory, subject, span).await
     }
 
-    /// The service's findings of one kind whose cost has not gone away.
+    /// Returns the service's unresolved findings of one kind.
     fn unresolved(&self, kind: FindingKind) -> impl Iterator<Item = &StoredFinding> {
         let is_own = move |it: &Finding| it.kind == kind && it.service == self.service && it.resolved_ms.is_none();
         self.known.findings.iter().filter(move |stored| is_own(&stored.finding))
     }
 
-    /// Begins a finding about `subject`, which sets it apart from the service's other findings of its kind.
+    /// Creates a finding with its common fields set. `subject` distinguishes it from the service's other findings of
+    /// the same kind.
     fn new_finding(&self, kind: FindingKind, subject: &str, profiled: &ProfiledFleet) -> Finding {
         Finding {
             id: finding_id(kind, self.service, subject),
@@ -93,11 +96,12 @@ impl Inspection<'_> {
         }
     }
 
-    /// Stores the findings of one kind, and resolves the service's others, unless they were seen after `until_ms`.
-    fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, changes: &mut Vec<Change>) {
+    /// Stores `findings`, and resolves the service's other findings of the same kind, except those that were last seen
+    /// after `until_ms`.
+    fn replace(&self, kind: FindingKind, findings: Vec<Finding>, until_ms: i64, changes: &mut Vec<DocumentChange>) {
         let is_gone = |old: &&Finding| old.seen_ms <= until_ms && findings.iter().all(|new| new.id != old.id);
         let gone = self.unresolved(kind).map(|stored| &stored.finding).filter(is_gone);
-        changes.extend(gone.map(|old| Change::Gone(old.id.clone(), until_ms)));
+        changes.extend(gone.map(|old| DocumentChange::Gone(old.id.clone(), until_ms)));
         changes.extend(findings.into_iter().map(to_change));
     }
 }
@@ -108,12 +112,12 @@ fn route_by(labels: &Labels) -> BTreeMap<String, String> {
     names.filter_map(|name| Some((name.to_owned(), labels.get(name)?.to_owned()))).collect()
 }
 
-fn to_change(finding: Finding) -> Change {
-    Change::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
+fn to_change(finding: Finding) -> DocumentChange {
+    DocumentChange::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
 }
 
-/// Clients include both ends of a range.
-fn to_scope(name: &str, part: &Part) -> Scope {
-    let Part { selector, span, .. } = part;
+/// Converts a selection of profiles to the API type. The end moves back by 1 ms, because clients treat it as inclusive.
+fn to_scope(name: &str, part: &ProfileSelection) -> Scope {
+    let ProfileSelection { selector, span, .. } = part;
     Scope { name: name.to_owned(), selector: selector.to_string(), from_ms: span.from_ms, until_ms: span.until_ms - 1 }
 }

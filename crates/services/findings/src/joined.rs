@@ -1,4 +1,4 @@
-//! The lists of several tenants as one.
+//! Merges the findings and releases of several tenants into one list.
 
 use flamelake_analysis::finding::{Checked, Finding, FindingList, FindingState, Release, ReleaseList};
 use flamelake_model::{StatusError, TenantId};
@@ -26,12 +26,13 @@ impl Findings {
         let mut findings = Vec::new();
         let mut releases = Vec::new();
         for tenant in tenants {
-            self.advise_newcomers(tenant, Some(service)).await;
+            self.advise_new_services(tenant, Some(service)).await;
             findings.push(self.list_findings(tenant, filter).await?);
-            releases.push(self.list_releases(tenant, [Some(service), None], OVERVIEW_RELEASES).await?);
+            releases.push(self.list_releases(tenant, Some(service), None, OVERVIEW_RELEASES).await?);
         }
         let mut releases = join_releases(tenants, releases, OVERVIEW_RELEASES).releases;
-        // The other entries only explain why there is no release.
+        // Drop the entries that were not compared with a previous version, such as placeholders that explain why there
+        // is no release.
         releases.retain(|release| !release.previous_version.is_empty());
         Ok((join_findings(tenants, findings, OVERVIEW_FINDINGS).findings, releases))
     }
@@ -60,7 +61,8 @@ pub(crate) fn join_findings(tenants: &[TenantId], mut lists: Vec<FindingList>, l
             leaks_ready_ms: all.checked.leaks_ready_ms.max(checked.leaks_ready_ms),
             summary: String::new(),
         };
-        (all.checked.summary, all.total) = (all.checked.summarise(), all.total + total);
+        all.checked.summary = all.checked.summarise();
+        all.total += total;
         all.findings.extend(findings);
         if all.price_note != price_note {
             "Each cost assumes the prices of its tenant.".clone_into(&mut all.price_note);

@@ -1,5 +1,5 @@
-//! The watch: it looks for regressions, leaks, outliers and known waste in each tenant's profiles, stores what it finds, and tells
-//! people (docs/design/findings.md).
+//! The *watch*: a background service that checks each tenant's profiles for regressions, leaks, outliers and known
+//! waste. It stores the findings and posts them to a webhook (docs/design/findings.md).
 //!
 //! The rules are pure functions in `flamelake_analysis`. This crate does not depend on the querier: it reads profiles through
 //! [`ProfileReads`].

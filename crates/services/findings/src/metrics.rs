@@ -25,7 +25,8 @@ impl Metrics {
         self
     }
 
-    /// A count of 0 removes the series, so that tenants without findings cost none.
+    /// Sets the gauge of open findings for a tenant. A count of 0 removes the series, so that tenants without findings
+    /// add no series.
     pub(crate) fn set_open(&self, tenant: &TenantId, counts: OpenCounts) {
         let tenant = tenant.to_string();
         for (kind, count) in FindingKind::ALL.into_iter().zip(counts) {

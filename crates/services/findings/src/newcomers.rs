@@ -1,25 +1,28 @@
-//! Gives advice on new services when a person asks for findings. The watch would take up to six hours, and one profile is enough.
+//! Checks new services for known waste when a user requests findings. The periodic check could take up to six hours to
+//! get to them, although one profile is enough.
 
 use std::time::Duration;
 
-use flamelake_analysis::watch::Span;
+use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::Urgency;
 use flamelake_model::{HOUR_MS, StatusError, TenantId};
 use tracing::debug;
 
-use crate::inspection::{ADVICE_EVERY_MS, Inspection, Occasion};
+use crate::inspection::{ADVICE_EVERY_MS, Inspection, InspectionTrigger};
 use crate::reader::{is_watched, select_service};
 use crate::service::Findings;
 
-/// These bound what a list of findings costs. The watch checks the rest.
+/// Limits on the number of new services and on the time that one request spends on them. The periodic check covers the
+/// rest.
 const SERVICES_MAX: usize = 20;
 const TIME_MAX: Duration = Duration::from_secs(2);
 
 impl Findings {
-    /// Stored findings are listed even if this fails.
-    pub(crate) async fn advise_newcomers(&self, tenant: &TenantId, only: Option<&str>) {
+    /// Checks new services for known waste, within a time limit. Errors are only logged, so that the stored findings
+    /// can still be listed.
+    pub(crate) async fn advise_new_services(&self, tenant: &TenantId, only: Option<&str>) {
         tokio::select! {
-            result = Box::pin(self.advise(tenant, only)) => result.unwrap_or_else(|error| debug!(%tenant, %error, "new services got no advice")),
+            result = Box::pin(self.advise(tenant, only)) => result.unwrap_or_else(|error| debug!(%tenant, %error, "cannot check new services for known waste")),
             () = self.deps.clock.sleep(TIME_MAX) => {}
         }
     }
@@ -29,8 +32,8 @@ impl Findings {
         if !reader.limits.findings_enabled {
             return Ok(());
         }
-        let span = Span::new(reader.now_ms - HOUR_MS, reader.now_ms + 1);
-        let old = reader.list_names(Span::new(span.from_ms - ADVICE_EVERY_MS, span.from_ms)).await?;
+        let span = TimeSpan::new(reader.now_ms - HOUR_MS, reader.now_ms + 1);
+        let old = reader.list_names(TimeSpan::new(span.from_ms - ADVICE_EVERY_MS, span.from_ms)).await?;
         let mut new = reader.list_names(span).await?;
         new.retain(|name| {
             !old.contains(name) && only.is_none_or(|only| only == name) && is_watched(&reader.limits, name)
@@ -43,7 +46,7 @@ impl Findings {
         known.findings.iter().for_each(|stored| _ = new.remove(&stored.finding.service));
         for name in new.iter().take(SERVICES_MAX) {
             for (service, inventory) in &reader.list_services(&select_service(name), span).await? {
-                Inspection { reader, known, service, inventory, span, occasion: Occasion::Refresh }
+                Inspection { reader, known, service, inventory, span, occasion: InspectionTrigger::Refresh }
                     .give_advice(&mut changes)
                     .await?;
             }

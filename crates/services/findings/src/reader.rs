@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use flamelake_analysis::function_table::FunctionTable;
 use flamelake_analysis::kind::supersedes;
-use flamelake_analysis::reading::{Reading, Readings, Scope, Steps};
+use flamelake_analysis::reading::{Reading, ReadingScope, Readings, Steps};
 use flamelake_analysis::report::LineRow;
-use flamelake_analysis::watch::{CELL_MS, Fleet, Part, RequestSeries, Span, Stacks, Subject, name_environment};
+use flamelake_analysis::watch::{
+    CELL_MS, Fleet, ProfileSelection, RequestSeries, StackReader, Subject, TimeSpan, name_environment,
+};
 use flamelake_api::roles::{ProfileReads, Urgency};
 use flamelake_config::Limits;
 use flamelake_model::function_series::{FunctionMatch, FunctionSeriesQuery};
@@ -24,14 +26,14 @@ use tracing::warn;
 use crate::requests::Prometheus;
 use crate::webhook::Webhook;
 
-/// What a service has pushed within a span.
+/// The profile types, versions and environments that a service has within a time span.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Inventory {
+pub(crate) struct ServiceInventory {
     /// The IDs of the watched types.
     pub(crate) types: BTreeMap<Subject, BTreeSet<String>>,
     /// The first of the tenant's version labels that the service has.
     pub(crate) version_label: Option<String>,
-    /// Its values in profiles of time or allocations, each with the name of an environment in which it runs.
+    /// The pairs of version and environment name that occur in the service's profiles of time or allocations.
     pub(crate) rollouts: BTreeSet<(String, String)>,
 }
 
@@ -45,18 +47,18 @@ pub(crate) struct ProfiledFleet {
 
 /// Reads the profiles of one tenant.
 #[derive(Clone)]
-pub(crate) struct Reader {
+pub(crate) struct ProfileReader {
     pub(crate) querier: Arc<dyn ProfileReads>,
     pub(crate) tenant: TenantId,
     pub(crate) limits: Arc<Limits>,
     pub(crate) urgency: Urgency,
     pub(crate) now_ms: i64,
     pub(crate) prometheus: Option<Prometheus>,
-    /// Lends its HTTP client.
+    /// The webhook, whose HTTP client is also used for requests to Prometheus.
     pub(crate) webhook: Arc<Webhook>,
 }
 
-/// Whether the limits let the watch look at a service.
+/// Whether the tenant's limits enable findings for a service.
 pub(crate) fn is_watched(limits: &Limits, service: &str) -> bool {
     let ignores = |name: &String| name.strip_suffix('*').map_or(name == service, |start| service.starts_with(start));
     limits.findings_enabled && !limits.findings_ignored_services.iter().any(ignores)
@@ -72,18 +74,21 @@ pub(crate) fn select_service(service: &str) -> Selector {
 }
 
 /// Runs work that may take longer than a millisecond on a blocking thread.
-pub(crate) async fn compute<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, StatusError> {
+pub(crate) async fn run_blocking<T: Send + 'static>(
+    work: impl FnOnce() -> T + Send + 'static,
+) -> Result<T, StatusError> {
     let done = flamelake_runtime::spawn_blocking(work).await;
     done.map_err(|error| StatusError::internal(format!("a check for findings ended unexpectedly: {error}")))
 }
 
-impl Reader {
-    /// Returns no series if requests are not counted. After a failure, the profiles are judged alone.
-    pub(crate) async fn read_requests(&self, service: &str, span: Span) -> Vec<RequestSeries> {
+impl ProfileReader {
+    /// Queries the request rates of a service. Returns no series if no query is configured or the query fails, and the
+    /// profiles are then judged without them.
+    pub(crate) async fn read_requests(&self, service: &str, span: TimeSpan) -> Vec<RequestSeries> {
         let counted = match (self.limits.findings_requests_query.trim(), &self.prometheus) {
             ("", _) => Ok(Vec::new()),
             (query, Some(source)) => source.count_requests(&self.webhook, &self.tenant, query, service, span).await,
-            (_, None) => Err("no URL is set".to_owned()),
+            (_, None) => Err("findings.prometheus-url is not set".to_owned()),
         };
         counted.unwrap_or_else(|error| {
             warn!(tenant = %self.tenant, service, error, "cannot count requests: check findings.requests-query and findings.prometheus-url");
@@ -91,8 +96,9 @@ impl Reader {
         })
     }
 
-    /// Returns `None` if nothing of the span may be read.
-    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: Span) -> Option<Selection> {
+    /// Builds a selection whose range is limited by the retention and the maximum look-back. Returns `None` if nothing
+    /// of the span remains.
+    fn select(&self, profile_type: Option<&ProfileType>, selector: &Selector, span: TimeSpan) -> Option<Selection> {
         let ages = [self.limits.retention_period, self.limits.max_query_lookback];
         let from_ms = ages.map(|age| oldest_ms(self.now_ms, age)).into_iter().fold(span.from_ms, i64::max);
         let range = TimeRange::new(TimestampMs(from_ms), TimestampMs(span.until_ms - 1)).ok()?;
@@ -107,8 +113,8 @@ impl Reader {
     pub(crate) async fn list_services(
         &self,
         selector: &Selector,
-        span: Span,
-    ) -> Result<BTreeMap<String, Inventory>, StatusError> {
+        span: TimeSpan,
+    ) -> Result<BTreeMap<String, ServiceInventory>, StatusError> {
         let Some(selection) = self.select(None, selector, span) else { return Ok(BTreeMap::new()) };
         let version_labels = &self.limits.findings_version_labels;
         let own = [label_name::SERVICE_NAME, label_name::PROFILE_TYPE]
@@ -124,31 +130,32 @@ impl Reader {
             .for_each(|set| by_service.entry(set.value_or_empty(label_name::SERVICE_NAME)).or_default().push(set));
         Ok(by_service
             .into_iter()
-            .map(|(service, sets)| (service.to_owned(), Inventory::new(&sets, version_labels)))
+            .map(|(service, sets)| (service.to_owned(), ServiceInventory::new(&sets, version_labels)))
             .collect())
     }
 
     /// Lists only the names of the services, which needs no series to be read.
-    pub(crate) async fn list_names(&self, span: Span) -> Result<BTreeSet<String>, StatusError> {
+    pub(crate) async fn list_names(&self, span: TimeSpan) -> Result<BTreeSet<String>, StatusError> {
         let Some(selection) = self.select(None, &Selector::all(), span) else { return Ok(BTreeSet::new()) };
         let query = PartialQuery::Series { selection, label_names: vec![label_name::SERVICE_NAME.to_owned()] };
         let PartialResult::LabelSets(sets) = self.read(query).await? else { return Err(mismatch()) };
         Ok(sets.iter().map(|set| set.value_or_empty(label_name::SERVICE_NAME).to_owned()).collect())
     }
 
-    /// Reads the processes that have a subject. Of several types, it takes the one with the newest profiles, because agents get replaced.
+    /// Reads the processes that have profiles of `subject`. If several profile types measure it, the type with the
+    /// newest profiles is used, because a service can switch agents.
     pub(crate) async fn read_subject(
         &self,
         selector: &Selector,
-        inventory: &Inventory,
+        inventory: &ServiceInventory,
         subject: Subject,
-        span: Span,
+        span: TimeSpan,
     ) -> Result<Option<ProfiledFleet>, StatusError> {
         let mut best: Option<(&String, i64, ProfiledFleet)> = None;
         for id in inventory.types.get(&subject).into_iter().flatten() {
             let Ok(profile_type) = ProfileType::parse(id) else { continue };
             let fleet = self.read_fleet(&profile_type, selector, inventory.version_label.as_slice(), span).await?;
-            let Some(Span { until_ms, .. }) = fleet.span() else { continue };
+            let Some(TimeSpan { until_ms, .. }) = fleet.span() else { continue };
             let is_better = |(other, other_ms, _): &(&String, i64, ProfiledFleet)| match (until_ms - other_ms).abs() {
                 ..=CELL_MS => supersedes(id, other),
                 _ => until_ms > *other_ms,
@@ -165,7 +172,7 @@ impl Reader {
         profile_type: &ProfileType,
         selector: &Selector,
         version_labels: &[String],
-        span: Span,
+        span: TimeSpan,
     ) -> Result<Fleet, StatusError> {
         let selector = selector.clone();
         let version_labels = version_labels.to_vec();
@@ -176,19 +183,25 @@ impl Reader {
         let profile_type = profile_type.clone();
         let (coverage, sample_labels) =
             self.querier.read_pushes(&self.tenant, selection, CELL_MS, self.urgency).await?;
-        compute(move || {
+        run_blocking(move || {
             let factor = to_nanoseconds(&profile_type) as f64;
             let are_states = coverage.has_states || is_state(&profile_type.to_string());
-            let readings =
-                Readings::new(vec![coverage], Scope { profile_type, steps, group_by: Vec::new(), sample_labels });
-            let mut fleet = Fleet::of_readings(selector, &readings, are_states, &version_labels);
+            let readings = Readings::new(
+                vec![coverage],
+                ReadingScope { profile_type, steps, group_by: Vec::new(), sample_labels },
+            );
+            let mut fleet = Fleet::from_readings(selector, &readings, are_states, &version_labels);
             fleet.processes.iter_mut().flat_map(|process| &mut process.points).for_each(|point| point.value *= factor);
             fleet
         })
         .await
     }
 
-    pub(crate) async fn read_tree(&self, profile_type: &ProfileType, part: &Part) -> Result<Tree, StatusError> {
+    pub(crate) async fn read_tree(
+        &self,
+        profile_type: &ProfileType,
+        part: &ProfileSelection,
+    ) -> Result<Tree, StatusError> {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else {
             return Ok(Tree::new());
         };
@@ -204,7 +217,7 @@ impl Reader {
     pub(crate) async fn read_lines(
         &self,
         profile_type: &ProfileType,
-        part: &Part,
+        part: &ProfileSelection,
         function: &str,
         focus: &str,
     ) -> Result<Vec<LineRow>, StatusError> {
@@ -219,16 +232,17 @@ impl Reader {
         Ok(lines)
     }
 
-    /// Runs a rule that asks for stacks as it goes. After a failed query or a cancellation, it gets only empty trees, and is not waited for.
+    /// Runs a synchronous rule on its own thread, and serves its requests for stacks. After a failed query or a
+    /// cancellation, this function returns at once, and the rule gets empty trees until it ends.
     pub(crate) async fn with_stacks<T: Send + 'static>(
         &self,
         profile_type: &ProfileType,
-        rule: impl FnOnce(Stacks<'_>) -> T + Send + 'static,
+        rule: impl FnOnce(StackReader<'_>) -> T + Send + 'static,
     ) -> Result<T, StatusError> {
         let (ask, mut requests) = mpsc::channel(1);
         let (finish, result) = oneshot::channel();
         let factor = to_nanoseconds(profile_type);
-        let stacks = move |part: &Part| {
+        let stacks = move |part: &ProfileSelection| {
             let (reply, tree) = oneshot::channel();
             let tree = ask.blocking_send((part.clone(), reply)).ok().and_then(|()| tree.blocking_recv().ok());
             scale(tree.unwrap_or_else(Tree::new), factor)
@@ -246,11 +260,11 @@ impl Reader {
         result.await.map_err(|_| StatusError::internal("a check for findings ended unexpectedly"))
     }
 
-    /// Reads the sum of each function with its callees, by the number of the cell.
+    /// Reads the cost of each function including its callees, summed per cell and keyed by the index of the cell.
     pub(crate) async fn read_sums(
         &self,
         profile_type: &ProfileType,
-        part: &Part,
+        part: &ProfileSelection,
         functions: &[String],
     ) -> Result<BTreeMap<String, BTreeMap<i64, f64>>, StatusError> {
         let Some(selection) = self.select(Some(profile_type), &part.selector, part.span) else {
@@ -277,7 +291,7 @@ impl Reader {
     }
 }
 
-impl Inventory {
+impl ServiceInventory {
     /// Whether the service has profiles of memory in use or of goroutines.
     pub(crate) fn can_show_leaks(&self) -> bool {
         self.types.keys().any(|subject| !Subject::COSTS.contains(subject))
@@ -288,7 +302,7 @@ impl Inventory {
         let mut with_costs: Vec<&Labels> = Vec::new();
         for set in sets {
             let id = set.value_or_empty(label_name::PROFILE_TYPE);
-            let Some(subject) = Subject::of(id) else { continue };
+            let Some(subject) = Subject::from_profile_type(id) else { continue };
             inventory.types.entry(subject).or_default().insert(id.to_owned());
             with_costs.extend(Subject::COSTS.contains(&subject).then_some(*set));
         }
@@ -301,7 +315,8 @@ impl Inventory {
     }
 }
 
-/// The rules count time in nanoseconds, but some profilers of Node.js store microseconds.
+/// Returns the factor that converts a type's values to nanoseconds. The rules expect nanoseconds, but some Node.js
+/// profilers store microseconds.
 fn to_nanoseconds(profile_type: &ProfileType) -> i64 {
     if profile_type.sample_unit == "microseconds" { 1000 } else { 1 }
 }

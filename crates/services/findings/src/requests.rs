@@ -1,7 +1,7 @@
 //! Queries the operator's Prometheus for the requests of a service. An answer that may be incomplete is not used, because missing
 //! requests would look like slower code.
 
-use flamelake_analysis::watch::{CELL_MS, RequestSeries, Span};
+use flamelake_analysis::watch::{CELL_MS, RequestSeries, TimeSpan};
 use flamelake_model::label_meaning::Meaning;
 use flamelake_model::{Labels, TenantId};
 use flamelake_outgoing::read_at_most;
@@ -14,10 +14,10 @@ use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
 use crate::webhook::{Webhook, parse_url};
 
-/// That is about 150 series of a week, and a service needs one for each environment.
+/// Maximum size of a response. It fits about 150 series of one week, and a service needs one series per environment.
 const ANSWER_BYTES_MAX: usize = 4 << 20;
 
-/// Where requests are counted.
+/// The Prometheus server that is queried for request counts.
 #[derive(Clone)]
 pub(crate) struct Prometheus {
     url: Url,
@@ -32,7 +32,7 @@ impl std::fmt::Debug for Prometheus {
 }
 
 impl Prometheus {
-    /// Returns `None` if no URL is set.
+    /// Creates the client settings from the configuration. Returns `None` if no URL is set.
     pub(crate) fn new(config: &FindingsConfig) -> Result<Option<Self>, FindingsConfigError> {
         let parse = |key, text: &str| HeaderValue::from_str(text).map_err(|_| FindingsConfigError::Header { key });
         let token = config.prometheus_bearer_token.expose().trim();
@@ -54,14 +54,14 @@ impl Prometheus {
         headers
     }
 
-    /// Asks for the requests of a service in each cell of a span. The error is a sentence for the log.
+    /// Queries the request rate of a service in each cell of a span. The error is a message for the server logs.
     pub(crate) async fn count_requests(
         &self,
         webhook: &Webhook,
         tenant: &TenantId,
         query: &str,
         service: &str,
-        span: Span,
+        span: TimeSpan,
     ) -> Result<Vec<RequestSeries>, String> {
         let mut url = self.url.clone();
         url.set_path(&format!("{}/api/v1/query_range", url.path().trim_end_matches('/')));
@@ -73,7 +73,10 @@ impl Prometheus {
         let request = webhook.client().map_err(failed)?.get(url).headers(self.list_headers(tenant.as_str()));
         let mut response = request.send().await.map_err(failed)?;
         let body = read_at_most(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;
-        parse_answer(response.status(), &body.ok_or("the answer has more than 4 MiB: sum by environment")?)
+        parse_answer(
+            response.status(),
+            &body.ok_or("the Prometheus response exceeds 4 MiB: make findings.requests-query sum by environment")?,
+        )
     }
 }
 
@@ -81,17 +84,19 @@ fn parse_answer(status: StatusCode, body: &[u8]) -> Result<Vec<RequestSeries>, S
     let answer: Value = serde_json::from_slice(body).unwrap_or_default();
     let series = answer["data"]["result"].as_array().filter(|_| status.is_success() && answer["status"] == "success");
     match series.ok_or_else(|| format!("{status}: {}", answer["error"]))? {
-        // Thanos, Mimir and remote reads report a source that is down in this way, and VictoriaMetrics in the next.
+        // If one of their sources is down, Thanos, Mimir and remote reads add a warning, and VictoriaMetrics sets
+        // `isPartial`.
         _ if !answer["warnings"][0].is_null() => {
-            Err(format!("the answer may be incomplete: {}", answer["warnings"][0]))
+            Err(format!("the Prometheus response has a warning and may be incomplete: {}", answer["warnings"][0]))
         }
-        _ if answer["isPartial"] == true => Err("the answer is incomplete".to_owned()),
-        series if series.is_empty() => Err("the answer has no series".to_owned()),
+        _ if answer["isPartial"] == true => Err("the Prometheus response is marked as incomplete".to_owned()),
+        series if series.is_empty() => Err("the Prometheus query returned no series".to_owned()),
         series => Ok(series.iter().map(to_series).collect()),
     }
 }
 
-/// The name stays text within any quotes, because only letters, digits and `-` are not escaped.
+/// Replaces `$service` in a PromQL query. Every character except ASCII letters, digits and `-` is escaped, so the name
+/// cannot break out of its quotes.
 fn fill_in(query: &str, service: &str) -> String {
     let escape = |it: char| {
         if it.is_ascii_alphanumeric() || it == '-' { it.to_string() } else { format!("\\U{:08x}", u32::from(it)) }
@@ -102,7 +107,7 @@ fn fill_in(query: &str, service: &str) -> String {
 fn to_series(series: &Value) -> RequestSeries {
     let labels =
         Meaning::list_names(&Meaning::PLACES).filter_map(|name| Some((name, series["metric"][name].as_str()?)));
-    // A rate is that of the time before its point.
+    // A point's rate covers the time before its timestamp, so it belongs to the previous cell.
     let to_cell =
         |point: &Value| Some(((point[0].as_f64()? * 1000.0) as i64 / CELL_MS - 1, point[1].as_str()?.parse().ok()?));
     RequestSeries {

@@ -4,18 +4,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use flamelake_analysis::finding::Verdict;
-use flamelake_analysis::watch::Span;
+use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::Urgency;
 use flamelake_model::selector::Selector;
 use flamelake_model::{DAY_MS, ErrorCode, HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use tracing::warn;
 
-use crate::document::{Census, Change, Document, service_key};
-use crate::inspection::{Inspection, Occasion};
-use crate::reader::{Inventory, Reader, is_watched, oldest_ms, select_service};
+use crate::document::{DocumentChange, FindingsDocument, ServiceCounts, service_key};
+use crate::inspection::{Inspection, InspectionTrigger};
+use crate::reader::{ProfileReader, ServiceInventory, is_watched, oldest_ms, select_service};
 use crate::service::Findings;
 
-/// The watch stays this far behind the present, because the newest profiles are still on their way.
+/// The watch stays this far behind the current time, because the newest profiles have not arrived yet.
 pub(crate) const DELAY_MS: i64 = MINUTE_MS;
 /// A profile is stamped with the time at which it began, and can arrive much later: it may be long, or wait in an agent or a collector. So
 /// the watch also looks for new profiles this far before its last round. This is the default of `validation.reject-older-than`.
@@ -35,14 +35,15 @@ impl Drop for RefreshGuard<'_> {
 
 impl Findings {
     /// Checks what has happened since the last round. Returns the new document.
-    pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<Document, StatusError> {
+    pub(crate) async fn watch_tenant(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         let reader = self.reader(tenant, Urgency::Background);
         let known = self.store.load(tenant).await?;
         let until_ms = reader.now_ms - DELAY_MS;
-        let (from_ms, occasion) =
-            known.watched_ms.map_or((until_ms, Occasion::FirstRound), |watched_ms| (watched_ms, Occasion::Round));
-        let span = Span::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
-        let recent = Span::new(span.from_ms - LATE_MS, until_ms);
+        let (from_ms, occasion) = known
+            .watched_ms
+            .map_or((until_ms, InspectionTrigger::FirstRound), |watched_ms| (watched_ms, InspectionTrigger::Round));
+        let span = TimeSpan::new(from_ms.clamp(until_ms - DAY_MS, until_ms), until_ms);
+        let recent = TimeSpan::new(span.from_ms - LATE_MS, until_ms);
         let mut services = reader.list_services(&Selector::all(), recent).await?;
         let census = count_services(&reader, &services, until_ms);
         // A release that waits for its verdict is checked even if its service has no new profiles.
@@ -50,8 +51,9 @@ impl Findings {
             services.entry(stored.release.service.clone()).or_default();
         }
         let (changes, _) = self.inspect(&reader, &known, &services, span, occasion).await?;
-        let finish = |document: &mut Document| {
-            // Never move back behind a concurrent round, but do not keep a time from a clock that was ahead either.
+        let finish = |document: &mut FindingsDocument| {
+            // Do not undo the progress of a concurrent round. Also cap the time at the present, in case an earlier
+            // writer's clock was ahead.
             document.watched_ms = document.watched_ms.max(Some(until_ms)).min(Some(reader.now_ms));
             if let Some((census, with_memory)) = &census {
                 document.set_census(*census, with_memory);
@@ -59,38 +61,39 @@ impl Findings {
             document.resolve_unseen(until_ms);
         };
         let document = self.commit(tenant, &known, &changes, finish).await?;
-        self.tell(tenant, document).await
+        self.post_findings(tenant, document).await
     }
 
-    /// Judges a span now, for one service or for all. What could be judged is stored even if the result is an error.
+    /// Checks a time span immediately, for one service or for all. Partial results are stored even if an error is
+    /// returned.
     pub(crate) async fn refresh(
         &self,
         tenant: &TenantId,
         service: Option<&str>,
-        span: Span,
+        span: TimeSpan,
     ) -> Result<(), StatusError> {
         let reader = self.reader(tenant, Urgency::Interactive);
         if !reader.limits.findings_enabled {
             let why = "findings are switched off for this tenant: set the limit findings.enabled to true";
             return Err(StatusError::new(ErrorCode::FailedPrecondition, why));
         }
-        let span = span.within(Span::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
+        let span = span.within(TimeSpan::new(oldest_ms(reader.now_ms, reader.limits.retention_period), reader.now_ms));
         if span.until_ms.saturating_sub(span.from_ms) > REFRESH_DAYS_MAX * DAY_MS {
             return Err(StatusError::invalid_argument(format!(
-                "a refresh covers at most {REFRESH_DAYS_MAX} days: shorten the range"
+                "a refresh of findings can cover at most {REFRESH_DAYS_MAX} days: shorten the range"
             )));
         }
         if !self.refreshing.lock().insert(tenant.clone()) {
             return Err(StatusError::resource_exhausted(
-                "a refresh of this tenant is already running: wait for it to end",
+                "a refresh of this tenant's findings is already running: wait for it to finish",
             ));
         }
         let _guard = RefreshGuard(self, tenant);
         let known = self.store.load(tenant).await?;
         let services = reader.list_services(&service.map_or_else(Selector::all, select_service), span).await?;
         let census = count_services(&reader, &services, span.until_ms).filter(|_| service.is_none());
-        let (changes, failure) = self.inspect(&reader, &known, &services, span, Occasion::Refresh).await?;
-        let finish = |document: &mut Document| {
+        let (changes, failure) = self.inspect(&reader, &known, &services, span, InspectionTrigger::Refresh).await?;
+        let finish = |document: &mut FindingsDocument| {
             if let Some((census, with_memory)) = &census
                 && document.census.is_none_or(|old| old.until_ms <= census.until_ms)
             {
@@ -98,27 +101,29 @@ impl Findings {
             }
         };
         let document = self.commit(tenant, &known, &changes, finish).await?;
-        self.tell(tenant, document).await?;
+        self.post_findings(tenant, document).await?;
         failure.map_or(Ok(()), Err)
     }
 
     /// Checks each watched service. Returns the changes that are not stored yet, and the first failure of a service.
     async fn inspect(
         &self,
-        reader: &Reader,
-        known: &Document,
-        services: &BTreeMap<String, Inventory>,
-        span: Span,
-        occasion: Occasion,
-    ) -> Result<(Vec<Change>, Option<StatusError>), StatusError> {
+        reader: &ProfileReader,
+        known: &FindingsDocument,
+        services: &BTreeMap<String, ServiceInventory>,
+        span: TimeSpan,
+        occasion: InspectionTrigger,
+    ) -> Result<(Vec<DocumentChange>, Option<StatusError>), StatusError> {
         let tenant = &reader.tenant;
         let clock = &self.deps.clock;
         let mut changes = Vec::new();
         let mut failure = None;
         let mut stored_at = clock.monotonic();
         for (service, inventory) in services.iter().filter(|(service, _)| is_watched(&reader.limits, service)) {
-            if occasion != Occasion::Refresh && !(self.deps.owns)(tenant) {
-                return Err(StatusError::unavailable("another querier has taken over the tenant"));
+            if occasion != InspectionTrigger::Refresh && !(self.deps.owns)(tenant) {
+                return Err(StatusError::unavailable(
+                    "the check for findings was stopped, because another querier has taken over the tenant",
+                ));
             }
             let result = Inspection { reader, known, service, inventory, span, occasion }.run(&mut changes).await;
             self.metrics.checks.with_label_values(&[if result.is_ok() { "ok" } else { "failed" }]).inc();
@@ -140,12 +145,12 @@ impl Findings {
     pub(crate) async fn commit(
         &self,
         tenant: &TenantId,
-        known: &Document,
-        changes: &[Change],
-        finish: impl Fn(&mut Document),
-    ) -> Result<Document, StatusError> {
+        known: &FindingsDocument,
+        changes: &[DocumentChange],
+        finish: impl Fn(&mut FindingsDocument),
+    ) -> Result<FindingsDocument, StatusError> {
         let oldest_ms = oldest_ms(self.now_ms(), self.deps.limits.for_tenant(tenant).retention_period);
-        let change = |document: &mut Document| {
+        let change = |document: &mut FindingsDocument| {
             // A delete ran since `known` was read. Storing the changes could bring back names from the deleted profiles.
             if document.erased.last() != known.erased.last() {
                 return Err(StatusError::unavailable(
@@ -161,23 +166,23 @@ impl Findings {
         if has_expired {
             self.store.delete_states(tenant, 1).await?;
         }
-        self.publish(tenant, &document);
+        self.update_open_gauge(tenant, &document);
         Ok(document)
     }
 }
 
 /// Counts the watched services. Also returns the keys of those that can show leaks. Returns `None` if no watched service has profiles.
 fn count_services(
-    reader: &Reader,
-    services: &BTreeMap<String, Inventory>,
+    reader: &ProfileReader,
+    services: &BTreeMap<String, ServiceInventory>,
     until_ms: i64,
-) -> Option<(Census, BTreeSet<String>)> {
+) -> Option<(ServiceCounts, BTreeSet<String>)> {
     let watched =
         || services.iter().filter(|(name, inventory)| is_watched(&reader.limits, name) && !inventory.types.is_empty());
     let with_memory = BTreeSet::from_iter(
         watched().filter(|(_, inventory)| inventory.can_show_leaks()).map(|(name, _)| service_key(name)),
     );
-    let census = Census {
+    let census = ServiceCounts {
         until_ms,
         services: watched().count(),
         with_versions: watched().filter(|(_, inventory)| !inventory.rollouts.is_empty()).count(),

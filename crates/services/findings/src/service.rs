@@ -1,4 +1,4 @@
-//! The handle of the service, and what all its parts share.
+//! The handle of the findings service, and the dependencies that its modules share.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -15,15 +15,16 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 
 use crate::config::FindingsConfig;
-use crate::document::Document;
+use crate::document::FindingsDocument;
 use crate::error::FindingsConfigError;
 use crate::metrics::Metrics;
-use crate::reader::{Reader, is_watched};
+use crate::reader::{ProfileReader, is_watched};
 use crate::requests::Prometheus;
 use crate::store::FindingStore;
 use crate::webhook::Webhook;
 
-/// Says whether this process watches a tenant now. If two processes do, work is duplicated, but nothing is told twice.
+/// Returns whether this process is currently responsible for a tenant. If two processes both are, work is duplicated,
+/// but no notification is sent twice.
 pub type Ownership = Arc<dyn Fn(&TenantId) -> bool + Send + Sync>;
 
 /// The dependencies of [`Findings`].
@@ -58,7 +59,7 @@ pub struct Findings {
     pub(crate) metrics: Metrics,
     prometheus: Option<Prometheus>,
     pub(crate) webhook: Arc<Webhook>,
-    /// The tenants for which this process runs a refresh.
+    /// The tenants for which this process is currently running a refresh.
     pub(crate) refreshing: Arc<Mutex<BTreeSet<TenantId>>>,
 }
 
@@ -86,12 +87,12 @@ impl Findings {
         self.deps.clock.unix_nanos() / 1_000_000
     }
 
-    pub(crate) fn reader(&self, tenant: &TenantId, urgency: Urgency) -> Reader {
+    pub(crate) fn reader(&self, tenant: &TenantId, urgency: Urgency) -> ProfileReader {
         let querier = Arc::clone(&self.deps.querier);
         let limits = self.deps.limits.for_tenant(tenant);
         let prometheus = self.prometheus.clone();
         let webhook = Arc::clone(&self.webhook);
-        Reader { prometheus, webhook, querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
+        ProfileReader { prometheus, webhook, querier, tenant: tenant.clone(), limits, urgency, now_ms: self.now_ms() }
     }
 
     pub(crate) fn prices(&self, tenant: &TenantId) -> Prices {
@@ -99,8 +100,9 @@ impl Findings {
         Prices::new(limits.price_per_core_hour, limits.price_per_gib_hour, &limits.price_currency)
     }
 
-    /// Sets the gauge of open findings. Only the owner has it, so that a sum over all queriers counts each finding once.
-    pub(crate) fn publish(&self, tenant: &TenantId, document: &Document) {
+    /// Sets the gauge of open findings. Only the querier that owns the tenant exports it, so that a sum over all
+    /// queriers counts each finding once.
+    pub(crate) fn update_open_gauge(&self, tenant: &TenantId, document: &FindingsDocument) {
         let limits = self.deps.limits.for_tenant(tenant);
         let is_owner = (self.deps.owns)(tenant);
         self.metrics.set_open(tenant, document.count_open(|service| is_owner && is_watched(&limits, service)));

@@ -1,4 +1,5 @@
-//! Keeps each tenant's document in the bucket, as numbered states. Put-if-absent decides between writers, so any process may change it.
+//! Stores each tenant's findings in the bucket as numbered versions of one document. Conditional creates resolve
+//! conflicts between writers, so any process may change the document.
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -8,16 +9,17 @@ use flamelake_model::{ErrorCode, StatusError, TenantId, TimeRange};
 use flamelake_object_storage::{Bucket, NumberedDocument, StorageError};
 use flamelake_runtime::clock::SharedClock;
 
-use crate::document::Document;
+use crate::document::FindingsDocument;
 
-/// The folder of the states within a tenant's, and the prefix of one empty marker for each tenant that has stored names. The markers let
-/// retention find idle tenants without a request for each.
+/// The folder of the document's versions within a tenant's folder. It is also the top-level prefix of one empty marker
+/// object per tenant that has findings or releases. With the markers, retention finds idle tenants without one request
+/// per tenant.
 const FOLDER: &str = "findings";
 
 /// The findings and releases of all tenants.
 #[derive(Clone, Debug)]
 pub struct FindingStore {
-    documents: NumberedDocument<Document>,
+    documents: NumberedDocument<FindingsDocument>,
 }
 
 impl FindingStore {
@@ -26,22 +28,23 @@ impl FindingStore {
         Self { documents: NumberedDocument::new(bucket, clock, FOLDER, "findings") }
     }
 
-    pub(crate) async fn load(&self, tenant: &TenantId) -> Result<Document, StatusError> {
+    pub(crate) async fn load(&self, tenant: &TenantId) -> Result<FindingsDocument, StatusError> {
         Ok(self.documents.newest(tenant).await?.map(|(_, document)| document).unwrap_or_default())
     }
 
-    /// Applies a change to the newest state, again if another writer was faster. Returns the new state and the change's result.
+    /// Applies a change to the newest version of the document, and retries if another writer was faster. Returns the
+    /// new document and the result of the change.
     pub(crate) async fn change<T>(
         &self,
         tenant: &TenantId,
-        change: impl Fn(&mut Document) -> Result<T, StatusError>,
-    ) -> Result<(Document, T), StatusError> {
-        let next = move |before: Document| {
+        change: impl Fn(&mut FindingsDocument) -> Result<T, StatusError>,
+    ) -> Result<(FindingsDocument, T), StatusError> {
+        let next = move |before: FindingsDocument| {
             let mut after = before.clone();
             let result = change(&mut after);
             async move {
                 let result = result?;
-                // The marker comes first, so that retention finds every stored name.
+                // Write the marker before the document, so that retention finds every tenant that has stored entries.
                 if before.oldest_ms().is_none() && after.oldest_ms().is_some() {
                     self.bucket().put(&format!("{FOLDER}/{tenant}"), Bytes::new()).await.map_err(to_status)?;
                 }
@@ -51,11 +54,12 @@ impl FindingStore {
         self.documents.update(tenant, next).await
     }
 
-    /// Deletes all states but the newest `kept`. They would otherwise keep removed names until the next change.
+    /// Deletes all versions of the document except the newest `kept`. Old versions would otherwise retain deleted or
+    /// expired names until the next change.
     pub(crate) async fn delete_states(&self, tenant: &TenantId, kept: usize) -> Result<(), StatusError> {
         let listed = self.bucket().list(&format!("tenants/{tenant}/{FOLDER}/")).await.map_err(to_status)?;
         let mut keys: Vec<String> = listed.into_iter().map(|entry| entry.key).collect();
-        // The numbers in the names all have the same length.
+        // The version numbers in the keys are zero-padded, so sorting the keys sorts the versions.
         keys.sort_unstable();
         keys.truncate(keys.len().saturating_sub(kept));
         self.bucket().delete_all(&keys).await.map_err(to_status)
@@ -68,7 +72,7 @@ impl FindingStore {
     }
 
     /// The tenants that have ever had a finding or a release.
-    pub(crate) async fn list_marked(&self) -> Result<Vec<TenantId>, StatusError> {
+    pub(crate) async fn list_tenants_with_findings(&self) -> Result<Vec<TenantId>, StatusError> {
         let prefix = format!("{FOLDER}/");
         let listed = self.bucket().list(&prefix).await.map_err(to_status)?;
         Ok(listed.iter().filter_map(|entry| TenantId::parse(entry.key.strip_prefix(&prefix)?).ok()).collect())
@@ -89,14 +93,15 @@ impl DerivedData for FindingStore {
         range: TimeRange,
     ) -> Result<(), StatusError> {
         // The delete is recorded even if nothing is stored yet, because a check that is under way must discard what it has read.
-        let erase = |document: &mut Document| {
+        let erase = |document: &mut FindingsDocument| {
             document.erase(delete_id, selector, range);
             Ok(())
         };
         match self.change(tenant, erase).await {
-            // A document that cannot be read must not hold up a delete. The watch finds again what is still there.
+            // A damaged document must not block a delete, so discard it. Later checks recreate the findings that still
+            // apply.
             Err(error) if error.code == ErrorCode::DataLoss => {
-                tracing::warn!(%tenant, %error, "the findings cannot be read: a delete discards them, with what was dismissed");
+                tracing::warn!(%tenant, %error, "the stored findings are damaged, so the delete discards all of them, including which ones were dismissed");
                 self.delete_states(tenant, 0).await?;
                 self.change(tenant, erase).await?;
             }

@@ -9,7 +9,7 @@ use axum::Json;
 use axum::http::StatusCode;
 use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
-use flamelake_analysis::watch::Span;
+use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
     DerivedData as _, GroupTotal, ProfileReads, SilenceQuery, Urgency, WindowQuery, WindowTotals,
 };
@@ -25,8 +25,8 @@ use parking_lot::Mutex;
 use prometheus::Registry;
 use serde_json::Value;
 
-use crate::document::{Change, Document, StoredFinding, finding_id};
-use crate::watch::Agenda;
+use crate::document::{DocumentChange, FindingsDocument, StoredFinding, finding_id};
+use crate::watch::WatchState;
 use crate::{Findings, FindingsConfig, FindingsDeps};
 
 const NOW_MS: i64 = 1_800_000_000_000;
@@ -94,7 +94,7 @@ impl World {
             .unwrap()
     }
 
-    async fn store(&self, findings: &Findings, changes: &[Change]) -> Document {
+    async fn store(&self, findings: &Findings, changes: &[DocumentChange]) -> FindingsDocument {
         let known = findings.store.load(&self.tenant).await.unwrap();
         findings.commit(&self.tenant, &known, changes, |_| ()).await.unwrap()
     }
@@ -108,7 +108,7 @@ impl World {
     }
 }
 
-fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> Change {
+fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> DocumentChange {
     let finding = Finding {
         id: finding_id(kind, service, function),
         kind,
@@ -121,7 +121,7 @@ fn found(kind: FindingKind, service: &str, function: &str, seen_ms: i64) -> Chan
         found_ms: seen_ms,
         ..Finding::default()
     };
-    Change::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
+    DocumentChange::Found(Box::new(StoredFinding { finding, ..StoredFinding::default() }))
 }
 
 /// Starts a receiver that refuses its first request. Returns its URL and the bodies that it has accepted.
@@ -167,13 +167,14 @@ async fn every_alertmanager_gets_an_alert_until_it_ends() {
     let (replica, of_replica) = start_receiver().await;
     let findings = world.start(&format!("{url}/api/v2/alerts, {replica}/api/v2/alerts"), true);
     world.store(&findings, &[found(FindingKind::Outlier, "cart", "f", NOW_MS)]).await;
-    // The tenant is silent, but the watch goes on until the receiver has the end of the alert.
-    let mut agenda = Agenda::default();
+    // The tenant sends no profiles, but the watch keeps posting until the receiver has been notified that the alert
+    // ended.
+    let mut agenda = WatchState::default();
     let id = finding_id(FindingKind::Outlier, "cart", "f");
-    findings.visit_all(&mut agenda).await.unwrap();
+    findings.visit_owned_tenants(&mut agenda).await.unwrap();
     for round in 0..6 {
         findings.set_dismissed(&world.tenant, &id, round >= 3).await.unwrap();
-        findings.visit_all(&mut agenda).await.unwrap();
+        findings.visit_owned_tenants(&mut agenda).await.unwrap();
         world.clock.advance(Duration::from_secs(300));
     }
     let bodies = bodies.lock();
@@ -193,19 +194,19 @@ async fn a_finding_keeps_what_people_did_and_is_news_again_only_after_a_day() {
     let findings = world.start("", true);
     let id = finding_id(FindingKind::Leak, "cart", "f");
     let seen = |hours: i64| found(FindingKind::Leak, "cart", "f", NOW_MS + hours * HOUR_MS);
-    let state = |document: Document| {
+    let state = |document: FindingsDocument| {
         (document.findings[0].finding.state, (document.findings[0].finding.found_ms - NOW_MS) / HOUR_MS)
     };
-    world.store(&findings, &[seen(0), Change::Gone(id.clone(), NOW_MS)]).await;
+    world.store(&findings, &[seen(0), DocumentChange::Gone(id.clone(), NOW_MS)]).await;
     assert_eq!(state(world.store(&findings, &[seen(-5)]).await), (FindingState::Resolved, 0));
     assert_eq!(state(world.store(&findings, &[seen(5)]).await), (FindingState::Open, 0));
     assert_eq!(
-        state(world.store(&findings, &[Change::Gone(id.clone(), NOW_MS), seen(30)]).await),
+        state(world.store(&findings, &[DocumentChange::Gone(id.clone(), NOW_MS), seen(30)]).await),
         (FindingState::Open, 30)
     );
     findings.set_dismissed(&world.tenant, &id, true).await.unwrap();
     assert_eq!(
-        state(world.store(&findings, &[seen(31), Change::Gone(id.clone(), NOW_MS)]).await),
+        state(world.store(&findings, &[seen(31), DocumentChange::Gone(id.clone(), NOW_MS)]).await),
         (FindingState::Dismissed, 30)
     );
     assert_eq!(findings.set_dismissed(&world.tenant, &id, false).await.unwrap().state, FindingState::Resolved);
@@ -225,7 +226,7 @@ async fn a_delete_removes_names_and_voids_a_check_that_is_under_way() {
     findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
     assert!(findings.commit(&world.tenant, &before, &changes, |_| ()).await.is_err());
     assert!(!world.has_stored("secret").await && world.has_stored("other").await);
-    // The same delete does not remove what later profiles show.
+    // Applying the same delete again does not remove findings that were stored after it.
     world.store(&findings, &changes).await;
     findings.store.erase(&world.tenant, "all", &cart, always).await.unwrap();
     assert!(world.has_stored("secret").await);
@@ -240,20 +241,20 @@ async fn an_idle_tenant_gets_no_queries_but_its_findings_expire() {
     let world = World::new();
     let findings = world.start("", true);
     let stranger = world.start("", false);
-    let mut agenda = Agenda::default();
+    let mut agenda = WatchState::default();
     world.store(&findings, &[found(FindingKind::Leak, "cart", "secret", NOW_MS)]).await;
     for _ in 0..31 {
         assert!(world.has_stored("secret").await);
-        findings.visit_all(&mut agenda).await.unwrap();
+        findings.visit_owned_tenants(&mut agenda).await.unwrap();
         world.clock.advance(Duration::from_secs(24 * 3600));
     }
-    findings.visit_all(&mut agenda).await.unwrap();
+    findings.visit_owned_tenants(&mut agenda).await.unwrap();
     assert!(!world.has_stored("secret").await);
     world.querier.claims_profiles.store(true, Ordering::Relaxed);
-    stranger.visit_all(&mut Agenda::default()).await.unwrap();
+    stranger.visit_owned_tenants(&mut WatchState::default()).await.unwrap();
     assert_eq!(world.querier.queries.load(Ordering::Relaxed), 0);
     world.clock.advance(Duration::from_secs(900));
-    findings.visit_all(&mut agenda).await.unwrap();
+    findings.visit_owned_tenants(&mut agenda).await.unwrap();
     assert_eq!(world.querier.queries.load(Ordering::Relaxed), 1);
 }
 
@@ -275,6 +276,6 @@ async fn mistakes_are_named() {
     let world = World::new();
     let findings = world.start("", true);
     findings.refreshing.lock().insert(world.tenant.clone());
-    let error = findings.refresh(&world.tenant, None, Span::new(0, NOW_MS)).await.unwrap_err();
+    let error = findings.refresh(&world.tenant, None, TimeSpan::new(0, NOW_MS)).await.unwrap_err();
     assert!(error.message.contains("already running"), "{error}");
 }

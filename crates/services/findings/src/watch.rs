@@ -1,6 +1,7 @@
-//! Decides when each tenant gets a round. Tenants take turns, so a process runs one query of the watch at a time.
+//! Schedules the *rounds*, the periodic checks of each tenant. Tenants are checked one after the other, so a process
+//! runs only one background query at a time.
 //!
-//! A tenant without recent profiles gets no round. Finding that out needs no request to the bucket.
+//! A tenant without recent profiles is skipped. Detecting that needs no request to the bucket.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +12,7 @@ use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::document::Document;
+use crate::document::FindingsDocument;
 use crate::metrics::OpenCounts;
 use crate::reader::{is_watched, oldest_ms};
 use crate::round::{DELAY_MS, LATE_MS};
@@ -23,26 +24,27 @@ const SILENT_EVERY_MS: i64 = 15 * MINUTE_MS;
 const RELOAD_EVERY_MS: i64 = 24 * HOUR_MS;
 const RELOAD_OPEN_EVERY_MS: i64 = HOUR_MS;
 
-/// What the watch remembers between rounds. All of it can be lost.
+/// The in-memory state of the watch between rounds. It is only a cache, so losing it is harmless.
 #[derive(Debug, Default)]
-pub(crate) struct Agenda {
-    tenants: BTreeMap<TenantId, Notes>,
+pub(crate) struct WatchState {
+    tenants: BTreeMap<TenantId, TenantWatchState>,
     /// The tenants that may have stored findings or releases, to which the retention must be applied. `marked_ms` is when they were listed.
     marked: BTreeSet<TenantId>,
     marked_ms: Option<i64>,
 }
 
 #[derive(Debug, Default)]
-struct Notes {
-    /// The life of the tenant that these notes are about. They are dropped if the tenant is removed and its name is used again.
+struct TenantWatchState {
+    /// The number that distinguishes this tenant from removed tenants of the same name. The state is dropped when the
+    /// number changes.
     life: u64,
-    /// No round has covered the time after this.
+    /// The start of the time that no round has covered yet.
     unwatched_ms: i64,
-    /// When the tenant was last found silent.
+    /// When a check last found that the tenant has no new profiles.
     silent_ms: i64,
     /// When the document was last read. The remaining fields describe it.
     loaded_ms: Option<i64>,
-    /// Whether a release waits for its verdict, or a finding for the webhook.
+    /// Whether a release awaits its verdict, or a finding must be posted to the webhook.
     has_work: bool,
     has_open: bool,
     oldest_ms: Option<i64>,
@@ -53,15 +55,15 @@ impl Findings {
     #[boxed]
     pub async fn run(self, stop: CancellationToken) {
         let rounds = async {
-            let mut agenda = Agenda::default();
+            let mut agenda = WatchState::default();
             let mut pause = self.interval;
             loop {
                 self.deps.clock.sleep(pause).await;
                 let started = self.deps.clock.monotonic();
-                if let Err(error) = Box::pin(self.visit_all(&mut agenda)).await {
-                    info!(%error, "tenants cannot be listed for findings; it is tried again later");
+                if let Err(error) = Box::pin(self.visit_owned_tenants(&mut agenda)).await {
+                    info!(%error, "cannot list the tenants to check for findings; will retry");
                 }
-                // Even an overloaded watch rests between its rounds.
+                // Pause for at least a fifth of the interval, even if the round took longer than the interval.
                 pause = self
                     .interval
                     .saturating_sub(self.deps.clock.monotonic().saturating_sub(started))
@@ -72,12 +74,12 @@ impl Findings {
     }
 
     /// Visits each tenant that this process owns.
-    pub(crate) async fn visit_all(&self, agenda: &mut Agenda) -> Result<(), StatusError> {
+    pub(crate) async fn visit_owned_tenants(&self, agenda: &mut WatchState) -> Result<(), StatusError> {
         let limits = &self.deps.limits;
         let now_ms = self.now_ms();
         // The absolute difference also triggers a new listing if the clock has jumped back.
         if agenda.marked_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= HOUR_MS) {
-            agenda.marked = self.store.list_marked().await?.into_iter().collect();
+            agenda.marked = self.store.list_tenants_with_findings().await?.into_iter().collect();
             agenda.marked_ms = Some(now_ms);
         }
         let mut tenants =
@@ -85,26 +87,31 @@ impl Findings {
         tenants.extend(agenda.marked.iter().cloned());
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();
-        let is_gone =
-            |tenant: &TenantId, notes: &mut Notes| !owned.contains(tenant) || notes.life != lives.number(tenant);
+        let is_gone = |tenant: &TenantId, notes: &mut TenantWatchState| {
+            !owned.contains(tenant) || notes.life != lives.number(tenant)
+        };
         for (tenant, _) in agenda.tenants.extract_if(.., is_gone) {
             self.metrics.set_open(&tenant, OpenCounts::default());
         }
         for tenant in owned {
-            let new = || Notes { life: lives.number(&tenant), unwatched_ms: now_ms - DELAY_MS, ..Notes::default() };
+            let new = || TenantWatchState {
+                life: lives.number(&tenant),
+                unwatched_ms: now_ms - DELAY_MS,
+                ..TenantWatchState::default()
+            };
             let is_marked = agenda.marked.contains(&tenant);
             let notes = agenda.tenants.entry(tenant.clone()).or_insert_with(new);
             if let Err(error) = Box::pin(self.visit(&tenant, notes, is_marked)).await {
-                warn!(%tenant, %error, "a tenant could not be checked for findings; it is tried again in the next round");
+                warn!(%tenant, %error, "cannot check a tenant for findings; will retry in the next round");
             }
         }
         Ok(())
     }
 
-    async fn visit(&self, tenant: &TenantId, notes: &mut Notes, is_marked: bool) -> Result<(), StatusError> {
+    async fn visit(&self, tenant: &TenantId, notes: &mut TenantWatchState, is_marked: bool) -> Result<(), StatusError> {
         let limits = self.deps.limits.for_tenant(tenant);
         let now_ms = self.now_ms();
-        if limits.findings_enabled && (notes.has_work || self.has_news(tenant, notes).await) {
+        if limits.findings_enabled && (notes.has_work || self.has_new_profiles(tenant, notes).await) {
             let document = self.watch_tenant(tenant).await?;
             notes.unwatched_ms = now_ms - DELAY_MS;
             self.note(tenant, notes, &document);
@@ -113,7 +120,8 @@ impl Findings {
         let every_ms = if notes.has_open { RELOAD_OPEN_EVERY_MS } else { RELOAD_EVERY_MS };
         let is_stale = is_marked && notes.loaded_ms.is_none_or(|at_ms| (now_ms - at_ms).abs() >= every_ms);
         if is_stale || notes.oldest_ms.is_some_and(|at_ms| at_ms < oldest_ms(now_ms, limits.retention_period)) {
-            // A commit without changes applies the retention, and writes nothing if all is in order.
+            // A commit without changes applies the retention. It writes nothing if no entry has expired or been
+            // resolved.
             let known = self.store.load(tenant).await?;
             let document = self.commit(tenant, &known, &[], |document| document.resolve_unseen(now_ms)).await?;
             self.note(tenant, notes, &document);
@@ -122,7 +130,7 @@ impl Findings {
     }
 
     /// Whether the tenant may have profiles that no round has covered.
-    async fn has_news(&self, tenant: &TenantId, notes: &mut Notes) -> bool {
+    async fn has_new_profiles(&self, tenant: &TenantId, notes: &mut TenantWatchState) -> bool {
         let now_ms = self.now_ms();
         if notes.silent_ms - notes.unwatched_ms >= HOUR_MS && (now_ms - notes.silent_ms).abs() < SILENT_EVERY_MS {
             return false;
@@ -134,12 +142,12 @@ impl Findings {
         !is_silent
     }
 
-    fn note(&self, tenant: &TenantId, notes: &mut Notes, document: &Document) {
+    fn note(&self, tenant: &TenantId, notes: &mut TenantWatchState, document: &FindingsDocument) {
         let limits = self.deps.limits.for_tenant(tenant);
         let mut releases = document.releases.iter().map(|stored| &stored.release);
         let has_pending =
             releases.any(|release| release.verdict == Verdict::Pending && is_watched(&limits, &release.service));
-        notes.has_work = has_pending || self.has_post(tenant, document);
+        notes.has_work = has_pending || self.has_pending_notifications(tenant, document);
         notes.has_open = document.count_open(|_| true) != OpenCounts::default();
         notes.loaded_ms = Some(self.now_ms());
         notes.oldest_ms = document.oldest_ms();

@@ -16,56 +16,59 @@ use tracing::warn;
 use crate::config::FindingsConfig;
 use crate::error::FindingsConfigError;
 
-/// Longer than the time to connect, because only a failure to connect shows that a receiver has not got the findings.
+/// The timeout of a request. It is longer than the connect timeout, because only a failure to connect proves that the
+/// receiver did not get the findings.
 const TIMEOUT: Duration = Duration::from_secs(15);
-/// A longer line is cut, because generic types make names of many kilobytes.
+/// Maximum length of a line in a message. Function names with generic types can be many kilobytes long.
 const LINE_CHARS_MAX: usize = 500;
-/// An open alert ends by itself after this many rounds, but at least an hour, so that it outlasts a change of the tenant's owner.
+/// An open alert expires after this many rounds, but not within an hour, so that it stays open while another querier
+/// takes over the tenant.
 const ALERT_ROUNDS: u32 = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Format {
+pub(crate) enum WebhookFormat {
     Slack,
     Alertmanager,
 }
 
 /// Why findings may not have arrived.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Undelivered {
-    /// The receiver may have accepted them.
+pub(crate) enum DeliveryFailure {
+    /// The outcome is unknown, as after a timeout. The receiver may have accepted the findings.
     Unknown,
-    /// The receiver has not accepted them, so they can be posted again.
+    /// The receiver has not accepted the findings, so they can be posted again.
     Failed,
 }
 
-/// The replicas of a receiver.
+/// The URLs of a webhook receiver's replicas, and the format that they expect.
 #[derive(Clone)]
 pub(crate) struct Destination {
     urls: Vec<Url>,
-    pub(crate) format: Format,
+    pub(crate) format: WebhookFormat,
 }
 
 impl Destination {
-    /// Returns `None` for an empty text. A comma separates only before another URL.
+    /// Parses a list of URLs, or returns `None` if it is empty. URLs are separated by whitespace, or by a comma that is
+    /// followed by a space or another URL.
     fn parse(key: &'static str, urls: &str, format: &str) -> Result<Option<Self>, FindingsConfigError> {
         let urls = urls.replace(",http", " http").replace(", ", " ");
         let urls: Vec<Url> =
             urls.split_whitespace().filter_map(|url| parse_url(key, url).transpose()).collect::<Result<_, _>>()?;
         let format = match &*format.trim().to_ascii_lowercase() {
-            "alertmanager" => Format::Alertmanager,
+            "alertmanager" => WebhookFormat::Alertmanager,
             "" if urls.iter().any(|url| url.path().trim_end_matches('/').ends_with("/api/v2/alerts")) => {
-                Format::Alertmanager
+                WebhookFormat::Alertmanager
             }
-            "" | "slack" => Format::Slack,
+            "" | "slack" => WebhookFormat::Slack,
             _ => return Err(FindingsConfigError::Format { format: format.to_owned() }),
         };
         Ok((!urls.is_empty()).then_some(Self { urls, format }))
     }
 }
 
-/// The client of all webhooks.
+/// Posts findings to the webhooks of all tenants.
 pub(crate) struct Webhook {
-    /// It is made at the first post, because that reads the system's certificates.
+    /// The HTTP client. It is created on first use, because creating it reads the system's CA certificates.
     http: OnceLock<reqwest::Client>,
     common: Option<Destination>,
     link: Option<Url>,
@@ -92,7 +95,8 @@ impl Webhook {
         Ok(webhook)
     }
 
-    /// Returns a tenant's own destination, or else the common one.
+    /// Returns the destination for a tenant: its own webhook URL `own` if that is set, and otherwise the globally
+    /// configured one.
     pub(crate) fn choose(&self, own: &str) -> Result<Option<Destination>, FindingsConfigError> {
         Ok(Destination::parse("findings.tenant-webhook-url", own, "")?.or_else(|| self.common.clone()))
     }
@@ -113,12 +117,14 @@ impl Webhook {
         tenant: &TenantId,
         findings: &[Finding],
         now_ms: i64,
-    ) -> Result<(), Undelivered> {
+    ) -> Result<(), DeliveryFailure> {
         let body = match to.format {
-            Format::Slack => self.to_message(tenant, findings),
-            Format::Alertmanager => findings.iter().map(|finding| self.to_alert(tenant, finding, now_ms)).collect(),
+            WebhookFormat::Slack => self.to_message(tenant, findings),
+            WebhookFormat::Alertmanager => {
+                findings.iter().map(|finding| self.to_alert(tenant, finding, now_ms)).collect()
+            }
         };
-        let mut best = Err(Undelivered::Failed);
+        let mut best = Err(DeliveryFailure::Failed);
         for url in &to.urls {
             let (failure, why) = match async { self.client()?.post(url.clone()).json(&body).send().await }.await {
                 Ok(response) if response.status().is_success() => {
@@ -126,12 +132,12 @@ impl Webhook {
                     continue;
                 }
                 Ok(response) => {
-                    (Undelivered::Failed, format!("the receiver answered with status {}", response.status()))
+                    (DeliveryFailure::Failed, format!("the receiver answered with status {}", response.status()))
                 }
                 Err(error) if error.is_connect() || error.is_builder() => {
-                    (Undelivered::Failed, with_causes(&error.without_url()))
+                    (DeliveryFailure::Failed, with_causes(&error.without_url()))
                 }
-                Err(error) => (Undelivered::Unknown, with_causes(&error.without_url())),
+                Err(error) => (DeliveryFailure::Unknown, with_causes(&error.without_url())),
             };
             warn!(%tenant, host = url.host_str(), why, "the webhook did not accept findings");
             best = best.min(Err(failure));
@@ -140,7 +146,7 @@ impl Webhook {
     }
 
     fn to_message(&self, tenant: &TenantId, findings: &[Finding]) -> Value {
-        // In Slack, these three characters make mentions and links.
+        // Escape these three characters, because Slack uses them for mentions and links.
         let escape = |line: String| line.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
         let line = |finding: &Finding| {
             let link = self.link_to(tenant, finding).map(|link| format!(" <{}|Evidence>", escape(link.into())));

@@ -2,15 +2,15 @@
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
 use flamelake_analysis::waste::{CORES_MIN, Waste, find_waste};
-use flamelake_analysis::watch::{Part, Subject};
+use flamelake_analysis::watch::{ProfileSelection, Subject};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_scope};
-use crate::document::Change;
-use crate::reader::{ProfiledFleet, compute};
+use crate::document::DocumentChange;
+use crate::reader::{ProfiledFleet, run_blocking};
 
 impl Inspection<'_> {
-    pub(crate) async fn give_advice(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    pub(crate) async fn give_advice(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(Subject::Cpu, HOUR_MS).await? else { return Ok(()) };
         let Some(span) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.part(span.last(HOUR_MS));
@@ -26,14 +26,14 @@ impl Inspection<'_> {
                 Some(profiled) => Some(self.reader.read_tree(&profiled.profile_type, &hour).await?),
                 None => None,
             };
-            wastes = compute(move || find_waste(&cpu, cores, allocations.as_ref())).await?;
+            wastes = run_blocking(move || find_waste(&cpu, cores, allocations.as_ref())).await?;
         }
         let findings = wastes.into_iter().map(|waste| self.describe_waste(&profiled, &hour, waste)).collect();
         self.replace(FindingKind::Advice, findings, span.until_ms, changes);
         Ok(())
     }
 
-    fn describe_waste(&self, profiled: &ProfiledFleet, hour: &Part, waste: Waste) -> Finding {
+    fn describe_waste(&self, profiled: &ProfiledFleet, hour: &ProfileSelection, waste: Waste) -> Finding {
         Finding {
             version: profiled.fleet.versions().pop().map(|version| version.name).unwrap_or_default(),
             summary: waste.summary(),

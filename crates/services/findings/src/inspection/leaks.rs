@@ -2,19 +2,20 @@
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind};
 use flamelake_analysis::watch::{
-    LEAK_WINDOW_MS, Leak, LeakCoverage, LeakPlan, LeakVerdict, Part, Site, Subject, find_sites,
+    LEAK_WINDOW_MS, Leak, LeakCoverage, LeakPlan, LeakSite, LeakVerdict, ProfileSelection, Subject, find_sites,
 };
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, to_change, to_scope};
-use crate::document::{Change, service_key};
-use crate::reader::{ProfiledFleet, compute};
+use crate::document::{DocumentChange, service_key};
+use crate::reader::{ProfiledFleet, run_blocking};
 
 /// A service gets at most this many new findings per profile type and check.
 const LEAKS_MAX: usize = 3;
 
 impl Inspection<'_> {
-    /// Whether the list of findings cannot yet say what was checked, or has promised a check by now.
+    /// Whether the service needs a leak check outside the regular schedule: it has never had one, or the time announced
+    /// for its first check has come.
     pub(super) fn awaits_leak_check(&self) -> bool {
         match self.known.leak_coverage.get(&service_key(self.service)) {
             None => self.inventory.can_show_leaks(),
@@ -23,7 +24,7 @@ impl Inspection<'_> {
         }
     }
 
-    pub(super) async fn find_leaks(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    pub(super) async fn find_leaks(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let has_memory = self.inventory.types.contains_key(&Subject::Memory);
         let mut coverages = Vec::new();
         for subject in [if has_memory { Subject::Memory } else { Subject::SampledMemory }, Subject::Goroutines] {
@@ -35,39 +36,49 @@ impl Inspection<'_> {
             self.find_blocked(&profiled, changes).await?;
             coverages.push(LeakCoverage::All);
         }
-        // A service counts as checked only as far as all its profile types were.
+        // Record the lowest coverage among the service's profile types.
         if let Some(least) = coverages.into_iter().min() {
-            changes.push(Change::LeaksChecked(service_key(self.service), least));
+            changes.push(DocumentChange::LeaksChecked(service_key(self.service), least));
         }
         Ok(())
     }
 
-    async fn read_sites(&self, profiled: &ProfiledFleet, part: &Part, pushes: u64) -> Result<Vec<Site>, StatusError> {
+    async fn read_sites(
+        &self,
+        profiled: &ProfiledFleet,
+        part: &ProfileSelection,
+        pushes: u64,
+    ) -> Result<Vec<LeakSite>, StatusError> {
         let tree = self.reader.read_tree(&profiled.profile_type, part).await?;
-        compute(move || find_sites(&tree, pushes)).await
+        run_blocking(move || find_sites(&tree, pushes)).await
     }
 
-    /// The unresolved leaks that these processes can confirm or resolve.
+    /// Returns the unresolved leak findings that these profiles can confirm or resolve.
     fn known_leaks(&self, profiled: &ProfiledFleet, until_ms: i64) -> Vec<&Finding> {
         let known = self.unresolved(FindingKind::Leak).map(|stored| &stored.finding);
-        known.filter(|it| Subject::of(&it.profile_type) == Some(profiled.subject) && it.seen_ms <= until_ms).collect()
+        known
+            .filter(|it| {
+                Subject::from_profile_type(&it.profile_type) == Some(profiled.subject) && it.seen_ms <= until_ms
+            })
+            .collect()
     }
 
-    /// Returns which leaks the profiles could have shown.
+    /// Checks for functions whose memory or goroutines keep growing. Returns which leaks could have been detected with
+    /// the profiles.
     async fn find_rising(
         &self,
         profiled: &ProfiledFleet,
-        changes: &mut Vec<Change>,
+        changes: &mut Vec<DocumentChange>,
     ) -> Result<LeakCoverage, StatusError> {
         let fleet = profiled.fleet.clone();
         let subject = profiled.subject;
-        let plan = match compute(move || LeakPlan::new(&fleet, subject)).await? {
+        let plan = match run_blocking(move || LeakPlan::new(&fleet, subject)).await? {
             Ok(plan) => plan,
             Err(coverage) => return Ok(coverage),
         };
         let mut probes = Vec::new();
         for snapshots in &plan.probes {
-            let mut sites: [Vec<Site>; 3] = Default::default();
+            let mut sites: [Vec<LeakSite>; 3] = Default::default();
             for (own, (part, pushes)) in sites.iter_mut().zip(snapshots) {
                 *own = self.read_sites(profiled, part, *pushes).await?;
             }
@@ -92,7 +103,9 @@ impl Inspection<'_> {
                 (LeakVerdict::Unclear, Some(old)) => {
                     changes.push(to_change(Finding { seen_ms: plan.window.until_ms, ..(*old).clone() }))
                 }
-                (LeakVerdict::Steady, Some(old)) => changes.push(Change::Gone(old.id.clone(), plan.window.until_ms)),
+                (LeakVerdict::Steady, Some(old)) => {
+                    changes.push(DocumentChange::Gone(old.id.clone(), plan.window.until_ms))
+                }
                 _ => {}
             }
         }
@@ -126,8 +139,13 @@ impl Inspection<'_> {
         }
     }
 
-    /// Go's runtime has proved that the goroutines of this profile can never run again, so no trend is needed.
-    async fn find_blocked(&self, profiled: &ProfiledFleet, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    /// Reports the goroutines in Go's goroutine leak profile. The runtime has proved that they can never run again, so
+    /// no trend is needed.
+    async fn find_blocked(
+        &self,
+        profiled: &ProfiledFleet,
+        changes: &mut Vec<DocumentChange>,
+    ) -> Result<(), StatusError> {
         let Some(window) = profiled.fleet.span() else { return Ok(()) };
         let hour = profiled.fleet.part(window.last(HOUR_MS));
         let mut sites = self.read_sites(profiled, &hour, profiled.fleet.count_pushes(hour.span)).await?;
@@ -136,7 +154,7 @@ impl Inspection<'_> {
             .known_leaks(profiled, window.until_ms)
             .into_iter()
             .filter(|old| sites.iter().all(|it| it.function != old.function));
-        changes.extend(gone.map(|old| Change::Gone(old.id.clone(), window.until_ms)));
+        changes.extend(gone.map(|old| DocumentChange::Gone(old.id.clone(), window.until_ms)));
         let processes = profiled.fleet.usage(hour.span).processes;
         let versions = profiled.fleet.versions();
         for site in sites {

@@ -5,14 +5,15 @@ use flamelake_analysis::watch::{CELL_MS, Outlier, Subject, find_outliers};
 use flamelake_model::{HOUR_MS, StatusError};
 
 use super::{Inspection, route_by, to_scope};
-use crate::document::Change;
+use crate::document::DocumentChange;
 use crate::reader::ProfiledFleet;
 
-/// The time between two checks, an hour of being an outlier, and the warm-up of a process all fit into this.
+/// How far back the check for outliers reads. It covers the time between two checks, the hour for which an outlier must
+/// last, and the warm-up of a process.
 const LOOK_BACK_MS: i64 = 5 * HOUR_MS / 2;
 
 impl Inspection<'_> {
-    pub(super) async fn find_outliers(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    pub(super) async fn find_outliers(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let Some(profiled) = self.read_subject(Subject::Cpu, LOOK_BACK_MS).await? else { return Ok(()) };
         let fleet = profiled.fleet.clone();
         let until_ms = profiled.fleet.span().map_or(self.span.until_ms, |span| span.until_ms);

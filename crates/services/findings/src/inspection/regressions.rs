@@ -1,54 +1,61 @@
 //! Runs the search for regressions, and turns its results into findings.
 
 use flamelake_analysis::finding::{Evidence, Finding, FindingKind, FindingState, Scope};
-use flamelake_analysis::watch::{Cause, HISTORY_MS, Obstacle, Part, Regression, RolloutOutcome, Search, Span, Subject};
+use flamelake_analysis::watch::{
+    HISTORY_MS, NoVerdictReason, ProfileSelection, Regression, RegressionCause, RegressionSearch, RolloutOutcome,
+    Subject, TimeSpan,
+};
 use flamelake_model::{DAY_MS, HOUR_MS, StatusError};
 
-use super::releases::{Due, Judged};
-use super::{Inspection, Occasion, route_by, to_scope};
-use crate::document::{Change, StoredFinding};
+use super::releases::{DueRollouts, RolloutResult};
+use super::{Inspection, InspectionTrigger, route_by, to_scope};
+use crate::document::{DocumentChange, StoredFinding};
 use crate::reader::{ProfiledFleet, select_service};
 
 /// Changes without a release are looked for this often. Open regressions are measured every hour.
 const SEARCH_EVERY_MS: i64 = 3 * HOUR_MS;
-/// The history before a change, and the time in which a predecessor may have ended.
+/// How far back the search reads. It covers the history before a change, and the time in which the previous version may
+/// have stopped.
 const LOOK_BACK_MS: i64 = HISTORY_MS + 2 * HOUR_MS;
 /// Once a day, the search reaches this far back, to find drifts.
 const DRIFT_LOOK_BACK_MS: i64 = 7 * DAY_MS;
 
 impl Inspection<'_> {
-    pub(super) async fn find_regressions(&self, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    pub(super) async fn find_regressions(&self, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let mut due = self.list_due();
         let result = self.search_all(&mut due, changes).await;
-        if result.is_ok() || self.occasion != Occasion::Refresh {
+        if result.is_ok() || self.occasion != InspectionTrigger::Refresh {
             changes.extend(self.give_verdicts(&due, result.as_ref().err()));
         }
         result
     }
 
-    async fn search_all(&self, due: &mut Due, changes: &mut Vec<Change>) -> Result<(), StatusError> {
+    async fn search_all(&self, due: &mut DueRollouts, changes: &mut Vec<DocumentChange>) -> Result<(), StatusError> {
         let is_periodic = self.is_due(SEARCH_EVERY_MS);
         let is_followed = |subject: Subject| {
             let mut open = self.unresolved(FindingKind::Regression);
-            self.is_due(HOUR_MS) && open.any(|stored| Subject::of(&stored.finding.profile_type) == Some(subject))
+            self.is_due(HOUR_MS)
+                && open.any(|stored| Subject::from_profile_type(&stored.finding.profile_type) == Some(subject))
         };
         let selector = select_service(self.service);
         let until_ms = self.span.until_ms;
-        let is_daily = self.occasion == Occasion::Round && self.is_due(DAY_MS);
-        let window = Span::new(
+        let is_daily = self.occasion == InspectionTrigger::Round && self.is_due(DAY_MS);
+        let window = TimeSpan::new(
             self.find_oldest_pending_ms() - if is_daily { DRIFT_LOOK_BACK_MS } else { LOOK_BACK_MS },
             until_ms,
         );
-        // A version that waits for its verdict may have stopped, and its whole service too.
+        // A version that awaits its verdict may have stopped, and so may its whole service. It is then missing from the
+        // recent inventory, so list the whole window.
         let inventory = match due.keys().all(|rollout| self.inventory.rollouts.contains(rollout)) {
             true => self.inventory.clone(),
             false => self.reader.list_services(&selector, window).await?.remove(self.service).unwrap_or_default(),
         };
         let time = if inventory.types.contains_key(&Subject::Cpu) { Subject::Cpu } else { Subject::Wall };
         for subject in [time, Subject::Allocations] {
-            // Time comes first, and a verdict without it would be premature.
-            let is_settled = |it: &Judged| {
-                matches!(it.rollout.outcome, RolloutOutcome::Fail(_) | RolloutOutcome::Open(Obstacle::TooYoung))
+            // CPU or wall time is checked first. If that check has failed or must wait, allocations need not be
+            // checked.
+            let is_settled = |it: &RolloutResult| {
+                matches!(it.rollout.outcome, RolloutOutcome::Fail(_) | RolloutOutcome::Open(NoVerdictReason::TooYoung))
             };
             let open: Vec<_> =
                 due.iter().filter(|(_, judged)| !judged.iter().any(is_settled)).map(|it| it.0.clone()).collect();
@@ -60,17 +67,17 @@ impl Inspection<'_> {
                 continue;
             };
             let is_known = |it: &Finding| {
-                (it.kind, &*it.service, Subject::of(&it.profile_type))
+                (it.kind, &*it.service, Subject::from_profile_type(&it.profile_type))
                     == (FindingKind::Regression, self.service, Some(subject))
                     && (it.resolved_ms.is_none() || it.seen_ms > window.from_ms)
             };
             let known: Vec<&StoredFinding> = self.known.findings.iter().filter(|it| is_known(&it.finding)).collect();
             let from_ms = if is_searched { self.span.from_ms - SEARCH_EVERY_MS - HOUR_MS } else { until_ms };
-            let mut search = Search {
+            let mut search = RegressionSearch {
                 subject,
-                span: Span::new(from_ms, until_ms),
+                span: TimeSpan::new(from_ms, until_ms),
                 due: open,
-                may_wait: self.occasion != Occasion::Refresh,
+                may_wait: self.occasion != InspectionTrigger::Refresh,
                 requests: if subject == Subject::Cpu {
                     self.reader.read_requests(self.service, window).await
                 } else {
@@ -84,7 +91,7 @@ impl Inspection<'_> {
                 search.run(&fleet, stacks);
                 search
             });
-            let Search { mut regressions, rollouts, .. } = search.await?;
+            let RegressionSearch { mut regressions, rollouts, .. } = search.await?;
             for new in &mut regressions[known.len()..] {
                 Box::pin(self.find_place(&profiled, new)).await;
             }
@@ -98,15 +105,17 @@ impl Inspection<'_> {
                 };
                 let key = (rollout.version.clone(), rollout.environment.clone());
                 let profile_type = profiled.profile_type.to_string();
-                due.entry(key).or_default().push(Judged { subject, profile_type, rollout, summary });
+                due.entry(key).or_default().push(RolloutResult { subject, profile_type, rollout, summary });
             }
-            changes
-                .extend(found.into_iter().filter(|new| !known.contains(&new)).map(|new| Change::Found(Box::new(new))));
+            changes.extend(
+                found.into_iter().filter(|new| !known.contains(&new)).map(|new| DocumentChange::Found(Box::new(new))),
+            );
         }
         Ok(())
     }
 
-    /// Adds the file and line of a regression's function. The finding stands without them, so a failed query is ignored.
+    /// Adds the file and line of a regression's function. The finding is valid without them, so a failed query is
+    /// ignored.
     async fn find_place(&self, profiled: &ProfiledFleet, regression: &mut Regression) {
         let Regression { function, sides: [_, candidate], onset, .. } = regression;
         let focus = onset.explanation.write_line_filter();
@@ -117,7 +126,7 @@ impl Inspection<'_> {
         }
     }
 
-    /// Makes the finding of a new regression, or renews the size and the state of a known one.
+    /// Creates the finding for a new regression, or updates the size and the state of a known one.
     fn describe(
         &self,
         profiled: &ProfiledFleet,
@@ -127,15 +136,17 @@ impl Inspection<'_> {
         let mut stored = known.cloned().unwrap_or_else(|| self.begin_finding(profiled, regression));
         let finding = &mut stored.finding;
         let ProfiledFleet { subject, fleet, .. } = profiled;
-        // Judging an earlier range again says nothing about the present.
+        // Keep the stored finding if nothing was measured, or if it is more recent than the checked range.
         if regression.courses.is_empty() || finding.seen_ms > self.span.until_ms {
             return stored;
         }
         if let Some(seen_ms) = regression.courses.iter().filter_map(|course| course.seen_ms).max() {
-            let total = fleet.mean_in(Span::new(regression.since_ms, seen_ms).last(DAY_MS));
+            let total = fleet.mean_in(TimeSpan::new(regression.since_ms, seen_ms).last(DAY_MS));
             let (growth, summary) = regression.describe(*subject, total);
             let (amount, unit) = subject.to_rate(growth.excess());
-            (finding.summary, finding.amount, finding.unit) = (summary, amount, unit.to_owned());
+            finding.summary = summary;
+            finding.amount = amount;
+            finding.unit = unit.to_owned();
             finding.cores = if *subject == Subject::Cpu { amount } else { 0.0 };
             finding.seen_ms = seen_ms.clamp(finding.seen_ms, self.span.until_ms);
         }
@@ -151,7 +162,9 @@ impl Inspection<'_> {
         let Regression { function, others, versions: [previous, version], sides, since_ms, onset, basis, .. } =
             regression.clone();
         let (subject, title, names) = match onset.cause {
-            Cause::Release => (version.clone(), format!("{} {version}", self.service), [&*previous, &version]),
+            RegressionCause::Release => {
+                (version.clone(), format!("{} {version}", self.service), [&*previous, &version])
+            }
             _ => (format!("{function} {}", since_ms / SEARCH_EVERY_MS), self.service.to_owned(), ["before", "after"]),
         };
         let baseline = Some(to_scope(names[0], &sides[0]));
@@ -163,13 +176,16 @@ impl Inspection<'_> {
     }
 }
 
-/// Returns what the search needs to follow a stored finding.
+/// Converts a stored finding back to a regression, with the fields that the search needs to track it.
 fn to_regression(StoredFinding { finding, onset, .. }: &StoredFinding) -> Regression {
     let Scope { name, from_ms, until_ms, .. } = finding.evidence.baseline.clone().unwrap_or_default();
     Regression {
         function: finding.function.clone(),
         versions: [name, finding.version.clone()],
-        sides: [Part { span: Span::new(from_ms, until_ms), ..Part::default() }, Part::default()],
+        sides: [
+            ProfileSelection { span: TimeSpan::new(from_ms, until_ms), ..ProfileSelection::default() },
+            ProfileSelection::default(),
+        ],
         since_ms: finding.since_ms,
         onset: onset.clone(),
         ..Regression::default()

@@ -1,29 +1,30 @@
-//! Knows which releases are due, and turns their outcomes in each environment into verdicts.
+//! Determines which releases are due for a check, and combines their outcomes in each environment into verdicts.
 
 use std::collections::BTreeMap;
 
 use flamelake_analysis::finding::{EnvironmentVerdict, Evidence, Release, Verdict};
-use flamelake_analysis::watch::{JUDGED_AFTER_MS, Obstacle, Rollout, RolloutOutcome, Subject};
+use flamelake_analysis::watch::{JUDGED_AFTER_MS, NoVerdictReason, Rollout, RolloutOutcome, Subject};
 use flamelake_model::{MINUTE_MS, StatusError};
 
-use super::{Inspection, Occasion, to_scope};
-use crate::document::{Change, StoredRelease};
+use super::{Inspection, InspectionTrigger, to_scope};
+use crate::document::{DocumentChange, StoredRelease};
 
-/// A release whose queries fail is tried this often, with this pause.
+/// If the queries for a release fail, it is tried up to `ATTEMPTS_MAX` times, with a pause of `RETRY_MS` between
+/// attempts.
 const ATTEMPTS_MAX: u32 = 4;
 const RETRY_MS: i64 = 15 * MINUTE_MS;
 /// A release has the first of these verdicts that any environment has.
 const PRECEDENCE: [Verdict; 4] = [Verdict::Fail, Verdict::Pending, Verdict::Pass, Verdict::NotJudged];
 
-/// For each version and environment that is due, its outcome in each subject.
-pub(super) type Due = BTreeMap<(String, String), Vec<Judged>>;
+/// Maps each version and environment that is due for a check to its outcomes, one per measurement.
+pub(super) type DueRollouts = BTreeMap<(String, String), Vec<RolloutResult>>;
 
-/// The outcome of a rollout in one subject.
-pub(super) struct Judged {
+/// The outcome of a rollout for one measurement, such as CPU time.
+pub(super) struct RolloutResult {
     pub(super) subject: Subject,
     pub(super) profile_type: String,
     pub(super) rollout: Rollout,
-    /// That of its finding, if it has failed.
+    /// The summary of the finding if the rollout has failed, and otherwise empty.
     pub(super) summary: String,
 }
 
@@ -32,15 +33,16 @@ impl Inspection<'_> {
         self.known.releases.iter().filter(|stored| stored.release.service == self.service)
     }
 
-    pub(super) fn list_due(&self) -> Due {
-        let is_refresh = self.occasion == Occasion::Refresh;
+    pub(super) fn list_due(&self) -> DueRollouts {
+        let is_refresh = self.occasion == InspectionTrigger::Refresh;
         let is_due =
             |stored: &StoredRelease| stored.next_ms.is_some_and(|next_ms| is_refresh || next_ms <= self.span.until_ms);
         let is_open = |(version, name): &&(String, String)| {
             let Some(stored @ StoredRelease { release, .. }) = self.known.find_release(self.service, version) else {
                 return true;
             };
-            // The history of a release that began before a refreshed range is not read.
+            // A refresh re-judges only releases that began within its range, because it does not read the history of
+            // earlier ones.
             let is_again = |verdict: Verdict, since_ms: i64| {
                 is_due(stored) && !verdict.is_final() || is_refresh && since_ms >= self.span.from_ms
             };
@@ -61,14 +63,15 @@ impl Inspection<'_> {
         due.into_iter().map(|rollout| (rollout, Vec::new())).collect()
     }
 
-    /// When the oldest rollout without a verdict began, or else the checked span.
+    /// Returns when the oldest rollout without a verdict began, or the start of the checked span if that is earlier.
     pub(super) fn find_oldest_pending_ms(&self) -> i64 {
         let environments = self.list_known().flat_map(|stored| &stored.release.environments);
         environments.filter(|it| it.verdict == Verdict::Pending).map(|it| it.since_ms).fold(self.span.from_ms, i64::min)
     }
 
-    /// After a `failure` of the queries, rollouts without an outcome are postponed.
-    pub(super) fn give_verdicts(&self, due: &Due, failure: Option<&StatusError>) -> Vec<Change> {
+    /// Turns the outcomes of the due rollouts into changes of their releases. If the queries ended with a `failure`,
+    /// rollouts without an outcome are postponed.
+    pub(super) fn give_verdicts(&self, due: &DueRollouts, failure: Option<&StatusError>) -> Vec<DocumentChange> {
         let mut releases: BTreeMap<&str, StoredRelease> = BTreeMap::new();
         for ((version, name), judged) in due {
             let stored = releases.entry(version).or_insert_with(|| self.begin_release(version, failure.is_some()));
@@ -81,11 +84,12 @@ impl Inspection<'_> {
                 ..to_verdict(judged)
             };
             let now_ms = self.span.until_ms;
-            let is_aborted = judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(Obstacle::TooShort));
-            // Looks become rarer with age, so that there are few of them.
+            let is_aborted =
+                judged.iter().any(|it| it.rollout.outcome == RolloutOutcome::Open(NoVerdictReason::TooShort));
+            // The pause between checks grows with the age of the release, which limits their number.
             let mut next_ms = (now_ms + (now_ms - new.since_ms) / 2).min(new.since_ms + JUDGED_AFTER_MS);
             if let Some(error) = failure.filter(|_| new.verdict != Verdict::Fail) {
-                // The message of the error may name blocks and members, so it is only logged.
+                // The message of the error may name blocks and cluster members, so it is only logged.
                 new.reason =
                     format!("Its profiles could not be read ({}). The server logs have the cause.", error.code.name());
                 new.verdict = if stored.failures < ATTEMPTS_MAX { Verdict::Pending } else { Verdict::NotJudged };
@@ -99,18 +103,20 @@ impl Inspection<'_> {
             if release.environments.iter().all(|it| it.verdict != Verdict::Fail) {
                 set_evidence(release, judged);
             }
-            // A verdict outlives the profiles that it was based on.
+            // Keep an earlier final verdict if the new one is undecided, because the profiles behind it may have
+            // expired.
             release
                 .environments
                 .push(old.filter(|old| old.verdict.is_final() && !new.verdict.is_final()).unwrap_or(new));
             sum_up(release);
         }
-        releases.into_values().map(|stored| Change::Judged(Box::new(stored))).collect()
+        releases.into_values().map(|stored| DocumentChange::Judged(Box::new(stored))).collect()
     }
 
     fn begin_release(&self, version: &str, has_failed: bool) -> StoredRelease {
         let mut stored = self.known.find_release(self.service, version).cloned().unwrap_or_default();
-        (stored.release.service, stored.release.version) = (self.service.to_owned(), version.to_owned());
+        stored.release.service = self.service.to_owned();
+        stored.release.version = version.to_owned();
         stored.release.version_label = self.inventory.version_label.clone().unwrap_or(stored.release.version_label);
         stored.next_ms = stored.next_ms.filter(|next_ms| *next_ms > self.span.until_ms);
         stored.failures = if has_failed { stored.failures + 1 } else { 0 };
@@ -118,12 +124,12 @@ impl Inspection<'_> {
     }
 }
 
-/// Combines the subjects of one environment.
-fn to_verdict(judged: &[Judged]) -> EnvironmentVerdict {
+/// Combines the outcomes of all measurements in one environment into a verdict.
+fn to_verdict(judged: &[RolloutResult]) -> EnvironmentVerdict {
     let verdict = |verdict, reason| EnvironmentVerdict { verdict, reason, ..EnvironmentVerdict::default() };
     let mut passed = Vec::new();
     let mut open = None;
-    for Judged { subject, rollout, summary, .. } in judged {
+    for RolloutResult { subject, rollout, summary, .. } in judged {
         let name = match subject {
             Subject::Cpu => "CPU time",
             Subject::Wall => "wall time",
@@ -148,7 +154,7 @@ fn to_verdict(judged: &[Judged]) -> EnvironmentVerdict {
             );
             EnvironmentVerdict { detectable: Some(*detectable), ..verdict(Verdict::Pass, reason) }
         }
-        (None, Some((_, obstacle @ Obstacle::TooYoung))) => verdict(Verdict::Pending, obstacle.to_string()),
+        (None, Some((_, obstacle @ NoVerdictReason::TooYoung))) => verdict(Verdict::Pending, obstacle.to_string()),
         (None, Some((_, obstacle))) => verdict(Verdict::NotJudged, obstacle.to_string()),
         (None, None) => {
             let reason =
@@ -158,24 +164,26 @@ fn to_verdict(judged: &[Judged]) -> EnvironmentVerdict {
     }
 }
 
-/// The evidence is that of the subject that failed, or else of the first.
-fn set_evidence(release: &mut Release, judged: &[Judged]) {
+/// Sets the evidence of a release from the measurement that failed, or else from the first one that was compared.
+fn set_evidence(release: &mut Release, judged: &[RolloutResult]) {
     let mut compared: Vec<_> = judged.iter().filter_map(|it| Some((it, it.rollout.compared.as_ref()?))).collect();
     compared.sort_by_key(|(it, _)| !matches!(it.rollout.outcome, RolloutOutcome::Fail(_)));
     let Some((_, (previous, sides))) = compared.first() else { return };
     let baseline = Some(to_scope(previous, &sides[0]));
     let candidate = to_scope(&release.version, &sides[1]);
-    (release.previous_version, release.evidence) =
-        (previous.clone(), Some(Evidence { baseline, candidate, ..Evidence::default() }));
+    release.previous_version = previous.clone();
+    release.evidence = Some(Evidence { baseline, candidate, ..Evidence::default() });
     release.profile_types = compared.iter().map(|(it, _)| it.profile_type.clone()).collect();
 }
 
-/// Gives a release the verdict of its environments. Among equals, the latest speaks.
+/// Derives a release's verdict from those of its environments. If several have the deciding verdict, the reason comes
+/// from the newest.
 fn sum_up(release: &mut Release) {
     release.environments.sort_by_key(|it| it.since_ms);
     let find = |verdict| release.environments.iter().rfind(|it| it.verdict == verdict);
     let Some(EnvironmentVerdict { name, verdict, reason, .. }) = PRECEDENCE.into_iter().find_map(find) else { return };
     release.reason =
         if name.is_empty() || *verdict == Verdict::Fail { reason.clone() } else { format!("In {name}: {reason}") };
-    (release.verdict, release.since_ms) = (*verdict, release.environments[0].since_ms);
+    release.verdict = *verdict;
+    release.since_ms = release.environments[0].since_ms;
 }
