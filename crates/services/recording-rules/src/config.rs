@@ -1,4 +1,5 @@
-//! The configuration keys of recording rules. The first has the same name as in Grafana Pyroscope.
+//! The configuration keys of recording rules. `tenant-settings.recording-rules.enabled` has the same name as in Grafana
+//! Pyroscope.
 
 use std::time::Duration;
 

@@ -12,7 +12,7 @@ use flamelake_runtime::clock::SharedClock;
 use futures::{StreamExt as _, stream};
 
 use crate::rule::Rule;
-use crate::window::{Outcome, Series, Span, Window};
+use crate::window::{RuleOutcome, Series, Window, WindowSpan};
 
 /// The number of a tenant's rules that are evaluated concurrently.
 const RULES_AT_ONCE: usize = 4;
@@ -28,7 +28,7 @@ pub(crate) struct Evaluator {
     pub(crate) tenant_label: String,
     pub(crate) series_max: usize,
     /// The timeout for one rule in one window.
-    pub(crate) within: Duration,
+    pub(crate) timeout: Duration,
 }
 
 impl fmt::Debug for Evaluator {
@@ -37,8 +37,8 @@ impl fmt::Debug for Evaluator {
     }
 }
 
-/// The number of attempts at the current window, and the rules that were given up in the previous one. Those rules are not retried if they
-/// fail again.
+/// The number of attempts at the current window, and the rules that were skipped in the previous window after repeated
+/// failures. If those rules fail again, they are skipped without retries.
 #[derive(Debug, Default)]
 pub(crate) struct RetryState {
     attempts: u32,
@@ -46,16 +46,16 @@ pub(crate) struct RetryState {
 }
 
 impl Evaluator {
-    /// Evaluates the rules for one window. After an error, the window is undecided and must be retried.
-    pub(crate) async fn window(
+    /// Evaluates the rules for one window. After an error, the window has no result and must be retried.
+    pub(crate) async fn evaluate_window(
         &self,
         tenant: &TenantId,
         rules: Vec<Rule>,
-        span: Span,
+        span: WindowSpan,
         retries: &mut RetryState,
     ) -> Result<Window, StatusError> {
         let accept_gaps = retries.attempts + 1 >= ATTEMPTS_MAX;
-        let evaluated: Vec<(Rule, Result<Outcome, StatusError>)> = stream::iter(rules)
+        let evaluated: Vec<(Rule, Result<RuleOutcome, StatusError>)> = stream::iter(rules)
             .map(|rule| async move {
                 let outcome = self.rule(tenant, &rule, span, accept_gaps).await;
                 (rule, outcome)
@@ -71,7 +71,7 @@ impl Evaluator {
             match outcome {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(error) if works && (retries.attempts >= ATTEMPTS_MAX || retries.given_up.contains(&rule.id)) => {
-                    tracing::warn!(%tenant, rule = rule.id, %error, "a recording rule is given up for one window: others of the tenant work");
+                    tracing::warn!(%tenant, rule = rule.id, %error, "skipping a failing recording rule for this window, so that the tenant's other rules can continue");
                     outcomes.push(failed(&rule, error.to_string()));
                     given_up.insert(rule.id);
                 }
@@ -79,7 +79,7 @@ impl Evaluator {
             }
         }
         *retries = RetryState { attempts: 0, given_up };
-        let Span { start_ms, end_ms } = span;
+        let WindowSpan { start_ms, end_ms } = span;
         let rules = fail_duplicates(outcomes);
         Ok(Window { start_ms, end_ms, rules, ended: Vec::new() })
     }
@@ -90,14 +90,15 @@ impl Evaluator {
         &self,
         tenant: &TenantId,
         rule: &Rule,
-        span: Span,
+        span: WindowSpan,
         accept_gaps: bool,
-    ) -> Result<Outcome, StatusError> {
+    ) -> Result<RuleOutcome, StatusError> {
         let groups = tokio::select! {
             biased;
             groups = self.groups(tenant, rule, span, accept_gaps) => groups,
-            () = self.clock.sleep(self.within) => {
-                let why = format!("it took longer than {:?}: add matchers, or group by less", self.within);
+            () = self.clock.sleep(self.timeout) => {
+                let timeout = self.timeout;
+                let why = format!("the rule timed out after {timeout:?}: add matchers, or group by fewer labels");
                 Err(StatusError::new(ErrorCode::DeadlineExceeded, why))
             }
         };
@@ -108,7 +109,7 @@ impl Evaluator {
         };
         if groups.len() > self.series_max {
             let why = format!(
-                "it has {} series and {} are allowed (recording-rules.max-series-per-rule): group by less",
+                "the rule produces {} series, but the limit is {} (recording-rules.max-series-per-rule): group by fewer labels",
                 groups.len(),
                 self.series_max
             );
@@ -118,14 +119,14 @@ impl Evaluator {
         let series = groups
             .into_iter()
             .map(|GroupTotal { group, total }| Series { labels: rule.spec.labels(&group, own), value: total });
-        Ok(Outcome { series: series.collect(), ..outcome(rule) })
+        Ok(RuleOutcome { series: series.collect(), ..outcome(rule) })
     }
 
     async fn groups(
         &self,
         tenant: &TenantId,
         rule: &Rule,
-        span: Span,
+        span: WindowSpan,
         accept_gaps: bool,
     ) -> Result<Vec<GroupTotal>, StatusError> {
         let RuleQuery { profile_type, selector, value } =
@@ -144,31 +145,34 @@ impl Evaluator {
         if !excluded.is_empty() {
             let left_out = excluded.join("; ");
             if !accept_gaps {
-                return Err(StatusError::unavailable(format!("the answer would leave out {left_out}")));
+                return Err(StatusError::unavailable(format!(
+                    "the recording rule's result is incomplete, because this data cannot be read: {left_out}"
+                )));
             }
-            // The retries were for members that are briefly unreachable. Damaged data does not come back, so use what is available.
-            tracing::warn!(%tenant, rule = rule.id, left_out, "a recording rule does without some data");
+            // Earlier attempts have already waited for unreachable cluster members. Damaged data will not come back, so
+            // use the partial result.
+            tracing::warn!(%tenant, rule = rule.id, left_out, "a recording rule uses an incomplete result, because some data still cannot be read after retries");
         }
         Ok(value)
     }
 }
 
-fn outcome(rule: &Rule) -> Outcome {
+fn outcome(rule: &Rule) -> RuleOutcome {
     let Rule { id, generation, .. } = rule;
-    Outcome { id: id.clone(), generation: *generation, series: Vec::new(), failed: None, waiting: Vec::new() }
+    RuleOutcome { id: id.clone(), generation: *generation, series: Vec::new(), failed: None, waiting: Vec::new() }
 }
 
-fn failed(rule: &Rule, why: String) -> Outcome {
-    Outcome { failed: Some(why), ..outcome(rule) }
+fn failed(rule: &Rule, why: String) -> RuleOutcome {
+    RuleOutcome { failed: Some(why), ..outcome(rule) }
 }
 
 /// Fails any rule that writes the same series as an earlier rule, because that series would get two values.
-fn fail_duplicates(mut outcomes: Vec<Outcome>) -> Vec<Outcome> {
+fn fail_duplicates(mut outcomes: Vec<RuleOutcome>) -> Vec<RuleOutcome> {
     let mut seen: BTreeMap<BTreeMap<String, String>, String> = BTreeMap::new();
     for outcome in &mut outcomes {
         let first = outcome.series.iter().find_map(|series| seen.get(&series.labels).map(|id| (id.clone(), series)));
         if let Some((first, series)) = first {
-            outcome.failed = Some(format!("recording rule {first} writes the series {:?}, too", series.labels));
+            outcome.failed = Some(format!("recording rule {first} already writes the series {:?}", series.labels));
             outcome.series = Vec::new();
             continue;
         }

@@ -93,13 +93,15 @@ pub enum RulesConfigError {
         url: String,
     },
     /// A header name or value is invalid.
-    #[error("{key}: not a valid HTTP header")]
+    #[error("the value of {key} is not valid in an HTTP header")]
     Header {
         /// The configuration key that sets the header.
         key: &'static str,
     },
     /// Both a user name and a bearer token are set.
-    #[error("recording-rules.remote-write-username and recording-rules.remote-write-bearer-token exclude each other")]
+    #[error(
+        "recording-rules.remote-write-username and recording-rules.remote-write-bearer-token cannot both be set: remove one"
+    )]
     ConflictingCredentials,
     /// The interval is out of range or not a whole number of seconds.
     #[error("recording-rules.interval must be from 1s to 1d, in whole seconds")]
@@ -111,7 +113,7 @@ pub enum RulesConfigError {
         label: String,
     },
     /// The HTTP client could not be created.
-    #[error("make a client for remote write")]
+    #[error("cannot create the HTTP client for recording-rules.remote-write-url")]
     Client(#[source] reqwest::Error),
 }
 
@@ -159,7 +161,7 @@ impl RecordingRules {
         })
     }
 
-    /// The methods on the public port.
+    /// Returns the RPC methods to serve on the public port.
     pub fn rpc(&self) -> RpcRouter {
         const GET: &str = "/settings.v1.RecordingRulesService/GetRecordingRule";
         const LIST: &str = "/settings.v1.RecordingRulesService/ListRecordingRules";
@@ -199,12 +201,12 @@ impl RecordingRules {
     async fn get(&self, tenant: &TenantId, id: &str) -> Result<v1::GetRecordingRuleResponse, StatusError> {
         let rules = self.all(tenant).await?;
         let rule = rules.get(id).ok_or_else(|| missing(id))?;
-        Ok(v1::GetRecordingRuleResponse { rule: Some(rule.message()) })
+        Ok(v1::GetRecordingRuleResponse { rule: Some(rule.to_message()) })
     }
 
     async fn list(&self, tenant: &TenantId) -> Result<v1::ListRecordingRulesResponse, StatusError> {
         let rules = self.all(tenant).await?;
-        Ok(v1::ListRecordingRulesResponse { rules: rules.values().map(Rule::message).collect() })
+        Ok(v1::ListRecordingRulesResponse { rules: rules.values().map(Rule::to_message).collect() })
     }
 
     async fn upsert(
@@ -215,7 +217,7 @@ impl RecordingRules {
         let rule = Rule::parse(request)?;
         let kept =
             if rule.id.is_empty() { self.create(tenant, rule).await? } else { self.replace(tenant, rule).await? };
-        Ok(v1::UpsertRecordingRuleResponse { rule: Some(kept.message()) })
+        Ok(v1::UpsertRecordingRuleResponse { rule: Some(kept.to_message()) })
     }
 
     async fn create(&self, tenant: &TenantId, rule: Rule) -> Result<Rule, StatusError> {
@@ -227,7 +229,7 @@ impl RecordingRules {
             .change(tenant, |rules| {
                 if rules_max > 0 && rules.len() >= rules_max {
                     return Err(StatusError::resource_exhausted(format!(
-                        "a tenant may have {rules_max} recording rules (recording-rules.max-rules-per-tenant): delete one first"
+                        "a tenant may have at most {rules_max} recording rules (recording-rules.max-rules-per-tenant): delete one first"
                     )));
                 }
                 rules.insert(id.clone(), rule.clone());
@@ -246,7 +248,7 @@ impl RecordingRules {
                 let kept = rules.get_mut(&rule.id).ok_or_else(|| missing(&rule.id))?;
                 if kept.generation != rule.generation {
                     let why = format!(
-                        "recording rule {:?} has generation {}, the change is of {}: read it again",
+                        "recording rule {:?} is at generation {}, but the update is for generation {}: fetch the rule again and retry",
                         rule.id, kept.generation, rule.generation
                     );
                     return Err(StatusError::new(ErrorCode::AlreadyExists, why));

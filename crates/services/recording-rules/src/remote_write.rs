@@ -46,7 +46,7 @@ const STALE_MARKER: u64 = 0x7ff0_0000_0000_0002;
 
 /// An encoded request with samples of one rule, or with stale markers.
 #[derive(Debug)]
-pub(crate) struct Request<'a> {
+pub(crate) struct EncodedRequest<'a> {
     /// The id of the rule; `None` for stale markers.
     pub(crate) rule: Option<&'a str>,
     pub(crate) samples: usize,
@@ -54,7 +54,7 @@ pub(crate) struct Request<'a> {
 }
 
 /// Encodes all samples and stale markers of a window as requests.
-pub(crate) fn requests(window: &Window) -> impl Iterator<Item = Request<'_>> {
+pub(crate) fn encode_requests(window: &Window) -> impl Iterator<Item = EncodedRequest<'_>> {
     let of_rules = window.rules.iter().map(|outcome| {
         let series = outcome.series.iter().map(|series| (&series.labels, series.value as f64));
         (Some(outcome.id.as_str()), series.collect::<Vec<_>>())
@@ -62,7 +62,7 @@ pub(crate) fn requests(window: &Window) -> impl Iterator<Item = Request<'_>> {
     let ended = window.ended.iter().map(|labels| (labels, f64::from_bits(STALE_MARKER))).collect();
     let end_ms = window.end_ms;
     of_rules.chain([(None, ended)]).flat_map(move |(rule, samples)| {
-        let piece = |some: &[_]| Request { rule, samples: some.len(), body: request(some, end_ms) };
+        let piece = |some: &[_]| EncodedRequest { rule, samples: some.len(), body: request(some, end_ms) };
         samples.chunks(SAMPLES_MAX).map(piece).collect::<Vec<_>>()
     })
 }
@@ -75,7 +75,7 @@ fn request(samples: &[(&Labels, f64)], at_ms: i64) -> Bytes {
     });
     let message = WriteRequest { timeseries: timeseries.collect() }.encode_to_vec();
     let compressed = snap::raw::Encoder::new().compress_vec(&message);
-    compressed.expect("some thousand samples are less than Snappy's 4 GiB").into()
+    compressed.expect("a request of a few thousand samples is below Snappy's limit of 4 GiB").into()
 }
 
 /// The HTTP client for a remote write endpoint.
@@ -154,7 +154,7 @@ impl Receiver for RemoteWrite {
         let request = self.http.post(self.url.clone()).headers(headers).body(body);
         let response = request.send().await.map_err(|error| {
             // Remove the URL from the error, because it may contain a password.
-            let why = format!("the receiver cannot be reached: {}", with_causes(&error.without_url()));
+            let why = format!("cannot reach the remote write endpoint: {}", with_causes(&error.without_url()));
             WriteError::Retryable { why, after: None }
         })?;
         let status = response.status();
@@ -162,7 +162,7 @@ impl Receiver for RemoteWrite {
             return Ok(());
         }
         let after = retry_after(response.headers(), self.timeout);
-        let why = format!("the receiver answered {status}: {}", read_error_body(response).await);
+        let why = format!("the remote write endpoint responded with {status}: {}", read_error_body(response).await);
         if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS {
             Err(WriteError::Retryable { why, after })
         } else {
@@ -192,7 +192,7 @@ mod tests {
     use flamelake_config::Secret;
 
     use super::*;
-    use crate::window::{Outcome, Series};
+    use crate::window::{RuleOutcome, Series};
 
     fn series(pairs: &[(&str, &str)], value: i64) -> Series {
         let labels = pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
@@ -201,7 +201,7 @@ mod tests {
 
     /// A window that ends at second 1, with the series of one rule and the series that have ended.
     fn window(series: Vec<Series>, ended: Vec<Labels>) -> Window {
-        let outcome = Outcome { id: "r".to_owned(), generation: 1, series, failed: None, waiting: Vec::new() };
+        let outcome = RuleOutcome { id: "r".to_owned(), generation: 1, series, failed: None, waiting: Vec::new() };
         Window { start_ms: 0, end_ms: 1000, rules: vec![outcome], ended }
     }
 
@@ -210,9 +210,9 @@ mod tests {
         let one = series(&[("__name__", "m"), ("a", "b")], 3);
         let ended = vec![one.labels.clone()];
         let window = window(vec![one], ended);
-        let [value, end] = &requests(&window).collect::<Vec<_>>()[..] else { panic!("two requests") };
+        let [value, end] = &encode_requests(&window).collect::<Vec<_>>()[..] else { panic!("two requests") };
         assert_eq!([(value.rule, value.samples), (end.rule, end.samples)], [(Some("r"), 1), (None, 1)]);
-        let plain = |request: &Request<'_>| snap::raw::Decoder::new().decompress_vec(&request.body).unwrap();
+        let plain = |request: &EncodedRequest<'_>| snap::raw::Decoder::new().decompress_vec(&request.body).unwrap();
         let expected = [
             &[0x0a, 37][..],
             &[0x0a, 13, 0x0a, 8],
@@ -236,8 +236,8 @@ mod tests {
     #[test]
     fn requests_are_bounded() {
         let many = window(vec![series(&[("__name__", "m")], 1); SAMPLES_MAX + 1], Vec::new());
-        assert_eq!(requests(&many).map(|request| request.samples).collect::<Vec<_>>(), [SAMPLES_MAX, 1]);
-        assert_eq!(requests(&window(Vec::new(), Vec::new())).count(), 0);
+        assert_eq!(encode_requests(&many).map(|request| request.samples).collect::<Vec<_>>(), [SAMPLES_MAX, 1]);
+        assert_eq!(encode_requests(&window(Vec::new(), Vec::new())).count(), 0);
     }
 
     #[test]
@@ -245,7 +245,7 @@ mod tests {
         let config = RecordingRulesConfig {
             url: "http://p/api/v1/write".to_owned(),
             headers: Secret::new("X-A: 1\n\n X-B:2:3 \n"),
-            bearer_token: Secret::new("geheim"),
+            bearer_token: Secret::new("top-secret"),
             ..RecordingRulesConfig::default()
         };
         let headers = super::headers(&config).unwrap();
@@ -254,10 +254,10 @@ mod tests {
             (
                 &HeaderValue::from_static("1"),
                 &HeaderValue::from_static("2:3"),
-                &HeaderValue::from_static("Bearer geheim")
+                &HeaderValue::from_static("Bearer top-secret")
             )
         );
-        assert!(!format!("{headers:?}").contains("geheim"));
+        assert!(!format!("{headers:?}").contains("top-secret"));
         let basic = RecordingRulesConfig {
             bearer_token: Secret::default(),
             username: "u".to_owned(),

@@ -41,7 +41,7 @@ impl Rule {
     }
 
     /// Converts the rule to its API message.
-    pub(crate) fn message(&self) -> v1::RecordingRule {
+    pub(crate) fn to_message(&self) -> v1::RecordingRule {
         let pair = |(name, value): (&String, &String)| LabelPair { name: name.clone(), value: value.clone() };
         let spec = &self.spec;
         v1::RecordingRule {
@@ -77,7 +77,7 @@ fn external_labels(given: Vec<LabelPair>) -> Result<BTreeMap<String, String>, St
 fn function(filter: Option<v1::StacktraceFilter>) -> Result<Option<String>, StatusError> {
     let Some(function) = filter.and_then(|filter| filter.function_name) else { return Ok(None) };
     if function.metric_type != v1::MetricType::Total as i32 {
-        return Err(invalid(format!("metric_type {} is not known: use TOTAL", function.metric_type)));
+        return Err(invalid(format!("metric_type {} is not supported: use TOTAL", function.metric_type)));
     }
     Ok(Some(function.function_name))
 }
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_asks_what_it_was_given() {
+    fn a_rule_queries_what_the_request_specified() {
         let rule = Rule::parse(request()).unwrap();
         let asked = rule.spec.query().unwrap();
         assert_eq!(asked.profile_type.to_string(), "process_cpu:cpu:nanoseconds:cpu:nanoseconds");
@@ -111,14 +111,14 @@ mod tests {
         let labels = rule.spec.labels(&[Some("p".to_owned()), None], Some(("tenant", "t")));
         let pairs: Vec<String> = labels.iter().map(|(name, value)| format!("{name}={value}")).collect();
         assert_eq!(pairs, ["__name__=profiles_recorded_cpu", "k8s_pod=p", "team=a", "tenant=t"]);
-        let message = rule.message();
+        let message = rule.to_message();
         assert_eq!(message.matchers, request().matchers);
         assert_eq!(message.profile_type, "process_cpu:cpu:nanoseconds:cpu:nanoseconds");
         assert_eq!(message.stacktrace_filter, None);
     }
 
     #[test]
-    fn what_no_rule_can_be_is_refused() {
+    fn invalid_rules_are_refused() {
         let label = |name: &str, value: &str| LabelPair { name: name.to_owned(), value: value.to_owned() };
         let filter = |name: &str, metric_type| v1::StacktraceFilter {
             function_name: Some(v1::StacktraceFilterFunctionName { function_name: name.to_owned(), metric_type }),

@@ -22,10 +22,10 @@ use self::silence::Silence;
 use crate::config::RecordingRulesConfig;
 use crate::evaluate::{Evaluator, RetryState};
 use crate::metrics::Metrics;
-use crate::remote_write::{Receiver, Request, WriteError, requests};
+use crate::remote_write::{EncodedRequest, Receiver, WriteError, encode_requests};
 use crate::rule::Rule;
-use crate::store::{KnownRules, RuleStore, RulesById};
-use crate::window::{NextStep, OpenSeries, Outcome, Schedule, Window};
+use crate::store::{CachedRules, RuleStore, RulesById};
+use crate::window::{NextStep, OpenSeries, RuleOutcome, Schedule, Window};
 use crate::{RecordingRulesDeps, RuleOwnership};
 
 /// The number of windows that are evaluated concurrently, across all tenants.
@@ -62,11 +62,12 @@ pub(crate) struct Ruler {
     unsent: Mutex<HashMap<TenantId, i64>>,
 }
 
-/// The newest window that is known to have been delivered.
+/// The newest window that is known to have been sent to the remote write endpoint.
 #[derive(Clone, Debug, Default)]
 struct DeliveredWindow {
     place: StateId,
-    /// `None` if the tenant has no window yet. Empty windows move it beyond the end of the stored window, which the other fields describe.
+    /// The end of the newest completed window, or `None` if the tenant has no window yet. Empty windows are not stored,
+    /// so this time can be later than the stored window that the other fields describe.
     end_ms: Option<i64>,
     start_ms: i64,
     /// The ids of the rules that have an outcome in the window.
@@ -77,13 +78,13 @@ struct DeliveredWindow {
 }
 
 impl DeliveredWindow {
-    fn of(place: StateId, window: &Window) -> Self {
+    fn from_window(place: StateId, window: &Window) -> Self {
         let rules = window.rules.iter().map(|outcome| outcome.id.clone()).collect();
         let open_series = Arc::new(window.open_series());
         Self { place, end_ms: Some(window.end_ms), start_ms: window.start_ms, rules, open_series, may_be_behind: false }
     }
 
-    /// Whether exactly these rules from the configuration are in the stored window.
+    /// Whether the stored window contains exactly those rules from the configuration that are in `ids`.
     fn has_static_rules<'a>(&self, ids: impl Iterator<Item = &'a str>) -> bool {
         let stored = self.rules.iter().map(String::as_str).filter(|id| is_static_id(id));
         ids.filter(|id| is_static_id(id)).collect::<BTreeSet<_>>().into_iter().eq(stored)
@@ -98,8 +99,8 @@ struct Progress {
     failures: u32,
     /// When this process first saw each rule from the configuration, in Unix milliseconds.
     first_seen: HashMap<String, i64>,
-    known_rules: Option<KnownRules>,
-    /// Set while the newest window was empty.
+    known_rules: Option<CachedRules>,
+    /// Set if the newest window was empty, so that further empty windows can be skipped cheaply.
     silence: Option<Silence>,
 }
 
@@ -126,7 +127,7 @@ impl Ruler {
             clock: SharedClock::clone(&clock),
             tenant_label: config.tenant_label,
             series_max: config.series_max,
-            within: (config.interval / 2).max(EVALUATE_WITHIN_MIN),
+            timeout: (config.interval / 2).max(EVALUATE_WITHIN_MIN),
         };
         Self {
             store,
@@ -151,7 +152,7 @@ impl Ruler {
         loop {
             while let Some(ended) = tasks.try_join_next() {
                 if let Err(error) = ended {
-                    warn!(%error, "the rules of a tenant begin again: their task ended by panic");
+                    warn!(%error, "the task that evaluates a tenant's recording rules panicked; restarting it");
                 }
             }
             running.retain(|_, task| !task.is_finished());
@@ -162,7 +163,7 @@ impl Ruler {
                         running.entry(tenant.clone()).or_insert_with(task);
                     }
                 }
-                Err(error) => info!(%error, "tenants with recording rules cannot be listed; it is tried again later"),
+                Err(error) => info!(%error, "cannot list the tenants that have recording rules; will retry"),
             }
             self.update_lag();
             self.clock.sleep(self.interval.min(PAUSE_MAX)).await;
@@ -202,7 +203,7 @@ impl Ruler {
                     self.metrics.retries.inc();
                     progress.failures += 1;
                     let pause = pause_after(&error, progress.failures);
-                    warn!(%tenant, %error, failures = progress.failures, ?pause, "a window of recording rules is tried again");
+                    warn!(%tenant, %error, failures = progress.failures, ?pause, "cannot evaluate or send a window of recording rules; will retry");
                     pause
                 }
             };
@@ -229,7 +230,7 @@ impl Ruler {
         });
         let Some(created_at_ms) = rules.values().map(|rule| rule.created_at_ms).min().or(to_end) else {
             self.unsent.lock().remove(tenant);
-            // Without rules, the windows so far are empty.
+            // A tenant without rules has only empty windows up to now.
             let end_ms = self.schedule.newest_due_ms(self.now_ms()).max(delivered.end_ms.unwrap_or(i64::MIN));
             progress.silence = Some(Silence::since(end_ms, &[]));
             return Ok(self.interval);
@@ -245,17 +246,18 @@ impl Ruler {
         if skipped_ms > 0 && !delivered.may_be_behind {
             let windows = skipped_ms / self.schedule.interval_ms;
             self.metrics.skipped_windows.inc_by(u64::try_from(windows).unwrap_or_default());
-            warn!(%tenant, windows, "windows of recording rules are too old to be made up for (recording-rules.catch-up)");
+            warn!(%tenant, windows, "skipping windows of recording rules that are older than recording-rules.catch-up");
         }
         let due: Vec<Rule> = rules.into_values().filter(|rule| rule.created_at_ms < span.end_ms).collect();
         let window = {
             let _turn = self.turns.acquire().await;
             self.evaluator
-                .window(tenant, due, span, &mut progress.retries)
+                .evaluate_window(tenant, due, span, &mut progress.retries)
                 .await?
                 .end_missing_series(&delivered.open_series)
         };
-        // A rule from the configuration counts from the first stored window that names it, so that window is stored even if it is empty.
+        // After a restart, a rule from the configuration catches up from the newest stored window that names it. So if
+        // these rules have changed, the window is stored even if it is empty.
         let silence = window.is_empty().then(|| Silence::since(window.end_ms, &window.rules));
         if silence.is_some() && delivered.has_static_rules(window.rules.iter().map(|outcome| outcome.id.as_str())) {
             self.count(&window);
@@ -268,12 +270,12 @@ impl Ruler {
         progress.delivered = None;
         // Only one process can store the next window, and it is stored before it is sent. So every delivery of it has the same values.
         let Some(place) = self.store.windows.put_after(&delivered.place, tenant, &window).await? else {
-            info!(%tenant, "another process was first with a window of recording rules");
+            info!(%tenant, "another process has already stored this window of recording rules; using its result");
             return Ok(Duration::ZERO);
         };
         self.count(&window);
         self.send(tenant, &window).await?;
-        progress.delivered = Some(DeliveredWindow::of(place, &window));
+        progress.delivered = Some(DeliveredWindow::from_window(place, &window));
         progress.silence = silence;
         Ok(Duration::ZERO)
     }
@@ -315,18 +317,18 @@ impl Ruler {
             self.send(tenant, &window).await?;
         } else if is_retry {
             self.metrics.skipped_windows.inc();
-            warn!(%tenant, "a window of recording rules could not be sent while it was young enough (recording-rules.catch-up)");
+            warn!(%tenant, "dropping a window of recording rules that could not be sent within recording-rules.catch-up");
         }
-        let delivered = DeliveredWindow::of(place, &window);
+        let delivered = DeliveredWindow::from_window(place, &window);
         Ok(DeliveredWindow { may_be_behind: delivered.open_series.is_empty(), ..delivered })
     }
 
     async fn send(&self, tenant: &TenantId, window: &Window) -> Result<(), StepError> {
-        for Request { rule, samples, body } in requests(window) {
+        for EncodedRequest { rule, samples, body } in encode_requests(window) {
             let outcome = match self.receiver.write(tenant, body).await {
                 Ok(()) => "sent",
                 Err(WriteError::Permanent { why }) => {
-                    warn!(%tenant, rule, samples, why, "samples of a recording rule are dropped");
+                    warn!(%tenant, rule, samples, why, "dropping samples of a recording rule, because the remote write endpoint rejected them");
                     "refused"
                 }
                 Err(WriteError::Retryable { why, after }) => return Err(StepError::Refused { why, after }),
@@ -337,10 +339,10 @@ impl Ruler {
     }
 
     fn count(&self, window: &Window) {
-        for Outcome { id, series, failed, .. } in &window.rules {
+        for RuleOutcome { id, series, failed, .. } in &window.rules {
             let outcome = match (failed, series.is_empty()) {
                 (Some(why), _) => {
-                    info!(rule = id, why, "a recording rule has no value for a window");
+                    info!(rule = id, why, "a recording rule failed, so it has no value for this window");
                     "failed"
                 }
                 (None, true) => "empty",

@@ -25,10 +25,10 @@ struct RulesDocument {
 
 /// A tenant's stored rules as they were last read.
 #[derive(Debug)]
-pub(crate) struct KnownRules {
+pub(crate) struct CachedRules {
     place: StateId,
     rules: RulesById,
-    /// When they were read, on the monotonic clock.
+    /// When the rules were read, on the monotonic clock.
     read_at: Duration,
 }
 
@@ -55,7 +55,7 @@ impl RuleStore {
     pub(crate) async fn reload(
         &self,
         tenant: &TenantId,
-        known: &mut Option<KnownRules>,
+        known: &mut Option<CachedRules>,
         now: Duration,
     ) -> Result<RulesById, StatusError> {
         if let Some(known) = known.as_ref()
@@ -65,7 +65,7 @@ impl RuleStore {
             return Ok(known.rules.clone());
         }
         let (place, RulesDocument { rules }) = self.rules.newest(tenant).await?.unwrap_or_default();
-        *known = Some(KnownRules { place, rules: rules.clone(), read_at: now });
+        *known = Some(CachedRules { place, rules: rules.clone(), read_at: now });
         Ok(rules)
     }
 

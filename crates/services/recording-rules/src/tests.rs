@@ -247,7 +247,7 @@ async fn each_window_is_sent_once_after_its_delay() {
 }
 
 #[tokio::test]
-async fn a_receiver_that_is_away_gets_every_window_and_one_that_refuses_the_next() {
+async fn unavailable_receivers_are_retried_and_rejected_windows_are_dropped() {
     let world = World::new(RecordingRulesConfig::default());
     let rules = world.rules();
     let start = world.now_ms();
@@ -267,7 +267,7 @@ async fn a_receiver_that_is_away_gets_every_window_and_one_that_refuses_the_next
 }
 
 #[tokio::test]
-async fn a_stored_window_is_sent_as_it_is_by_whoever_comes_next() {
+async fn the_next_process_resends_a_stored_window_unchanged() {
     let world = World::new(RecordingRulesConfig::default());
     let start = world.now_ms();
     let first = world.rules();
@@ -333,7 +333,7 @@ async fn a_rule_that_does_not_work_holds_up_no_other() {
 }
 
 #[tokio::test]
-async fn what_cannot_be_answered_whole_is_tried_again_for_a_while() {
+async fn an_incomplete_result_is_retried_and_then_accepted() {
     let world = World::new(RecordingRulesConfig::default());
     let rules = world.rules();
     let start = world.now_ms();

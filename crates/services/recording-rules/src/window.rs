@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 /// The time range `(start_ms, end_ms]`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct Span {
+pub(crate) struct WindowSpan {
     pub(crate) start_ms: i64,
     pub(crate) end_ms: i64,
 }
@@ -23,7 +23,7 @@ pub(crate) type OpenSeries = BTreeMap<Labels, String>;
 pub(crate) struct Window {
     pub(crate) start_ms: i64,
     pub(crate) end_ms: i64,
-    pub(crate) rules: Vec<Outcome>,
+    pub(crate) rules: Vec<RuleOutcome>,
     /// The series that had a value before and end with this window.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) ended: Vec<Labels>,
@@ -51,7 +51,7 @@ impl Window {
 
     /// The series for which the next window must have a value or a stale marker.
     pub(crate) fn open_series(&self) -> OpenSeries {
-        let of = |outcome: &Outcome| {
+        let of = |outcome: &RuleOutcome| {
             let labels = outcome.series.iter().map(|series| &series.labels).chain(&outcome.waiting);
             labels.map(|labels| (labels.clone(), outcome.id.clone())).collect::<Vec<_>>()
         };
@@ -61,7 +61,7 @@ impl Window {
 
 /// The result of one rule in one window.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Outcome {
+pub(crate) struct RuleOutcome {
     pub(crate) id: String,
     pub(crate) generation: i64,
     pub(crate) series: Vec<Series>,
@@ -92,7 +92,7 @@ pub(crate) struct Schedule {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NextStep {
     /// Evaluate this window. The `skipped_ms` before it are too old to catch up on.
-    Due { span: Span, skipped_ms: i64 },
+    Due { span: WindowSpan, skipped_ms: i64 },
     /// Wait until the Unix time `ms`, when the window that ends at `end_ms` is due.
     At { ms: i64, end_ms: i64 },
 }
@@ -103,7 +103,8 @@ impl Schedule {
         Self { interval_ms: ms(interval).max(1), delay_ms: ms(delay), catch_up_ms: ms(catch_up) }
     }
 
-    /// The window after the one that ended at `last_end_ms`. `created_at_ms` is the creation time of the oldest rule.
+    /// Returns the next step after the window that ended at `last_end_ms`. `created_at_ms` is the creation time of the
+    /// oldest rule.
     pub(crate) fn next(&self, last_end_ms: Option<i64>, created_at_ms: i64, now_ms: i64) -> NextStep {
         let first = self.floor(created_at_ms);
         let wanted = last_end_ms.unwrap_or(first).max(first);
@@ -114,7 +115,7 @@ impl Schedule {
         if end_ms > horizon {
             return NextStep::At { ms: end_ms.saturating_add(self.delay_ms), end_ms };
         }
-        NextStep::Due { span: Span { start_ms, end_ms }, skipped_ms: start_ms - wanted }
+        NextStep::Due { span: WindowSpan { start_ms, end_ms }, skipped_ms: start_ms - wanted }
     }
 
     /// Whether a window that ended at `end_ms` is still within the catch-up period.
@@ -143,7 +144,7 @@ mod tests {
     }
 
     fn due(start: i64, end: i64, skipped: i64) -> NextStep {
-        let span = Span { start_ms: start * MINUTE, end_ms: end * MINUTE };
+        let span = WindowSpan { start_ms: start * MINUTE, end_ms: end * MINUTE };
         NextStep::Due { span, skipped_ms: skipped * MINUTE }
     }
 
@@ -162,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn what_lies_too_far_back_is_skipped() {
+    fn windows_older_than_the_catch_up_period_are_skipped() {
         let next = |last: i64, now: i64| schedule().next(Some(last * MINUTE), 0, now * MINUTE + 30_000);
         assert_eq!(next(100, 110), due(100, 101, 0));
         assert_eq!(next(100, 115), due(105, 106, 5));

@@ -10,36 +10,39 @@ use flamelake_model::TenantId;
 use flamelake_model::recording_rule::is_static_id;
 
 use super::{Progress, Ruler};
-use crate::window::Outcome;
+use crate::window::RuleOutcome;
 
-/// Windows are confirmed after this long, or after half of `recording-rules.catch-up` if that is shorter.
+/// Windows that are presumed empty are confirmed against the catalog after this time, or after half of
+/// `recording-rules.catch-up` if that is shorter.
 const PRESUMED_MS_MAX: i64 = 15 * 60_000;
 
-/// How far a tenant's windows are empty, in Unix milliseconds.
+/// The times up to which a tenant's windows are confirmed and presumed to be empty, in Unix milliseconds.
 #[derive(Debug)]
 pub(super) struct Silence {
     confirmed_ms: i64,
     presumed_ms: i64,
     /// The number of rules in the last evaluated window.
     rules: u64,
-    /// The ids of those that come from the configuration.
+    /// The ids of the rules in that window that come from the configuration.
     static_ids: Vec<String>,
 }
 
 impl Silence {
-    /// Begins after an empty window with these outcomes.
-    pub(super) fn since(end_ms: i64, outcomes: &[Outcome]) -> Self {
+    /// Starts tracking after an empty window that ended at `end_ms` and had these outcomes.
+    pub(super) fn since(end_ms: i64, outcomes: &[RuleOutcome]) -> Self {
         let static_ids = outcomes.iter().map(|outcome| outcome.id.clone()).filter(|id| is_static_id(id)).collect();
         Self { confirmed_ms: end_ms, presumed_ms: end_ms, rules: outcomes.len() as u64, static_ids }
     }
 }
 
 impl Ruler {
-    /// Skips the due windows if the tenant is still silent, and returns the pause until the next one. Otherwise it ends the silence.
+    /// If the tenant still has no profiles, skips the due windows and returns the pause until the next one. Otherwise
+    /// returns `None`, and normal evaluation resumes.
     pub(super) async fn skip_silence(&self, tenant: &TenantId, progress: &mut Progress) -> Option<Duration> {
         let mut silence = progress.silence.take()?;
         let delivered = progress.delivered.as_mut()?;
-        // A new rule from the configuration must be seen and stored now, because it counts from then.
+        // Resume normal evaluation if the configuration has a new rule, because that rule applies from the moment it is
+        // first seen and stored.
         let limits = self.limits.for_tenant(tenant);
         if !limits.recording_rules.iter().all(|(id, _)| silence.static_ids.iter().any(|known| known == id)) {
             return None;
@@ -47,7 +50,8 @@ impl Ruler {
         let interval_ms = self.schedule.interval_ms;
         let end_ms = self.schedule.newest_due_ms(self.now_ms());
         if end_ms > silence.presumed_ms {
-            // The next check must still find these windows within the catch-up period.
+            // Confirm early enough that these windows can still be evaluated within the catch-up period if they turn
+            // out to have profiles.
             let age_ms = end_ms - silence.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
             let query = SilenceQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
@@ -59,7 +63,8 @@ impl Ruler {
             silence.presumed_ms = end_ms;
             if is_confirmed {
                 silence.confirmed_ms = end_ms;
-                (delivered.end_ms, delivered.may_be_behind) = (Some(end_ms), false);
+                delivered.end_ms = Some(end_ms);
+                delivered.may_be_behind = false;
             }
         }
         self.unsent.lock().remove(tenant);
@@ -73,7 +78,7 @@ impl Ruler {
         tokio::select! {
             biased;
             is_silent = self.evaluator.querier.is_silent(query) => is_silent,
-            () = self.clock.sleep(self.evaluator.within) => false,
+            () = self.clock.sleep(self.evaluator.timeout) => false,
         }
     }
 }

@@ -6,7 +6,7 @@ async fn stored_windows(world: &World) -> usize {
     world.bucket.list("tenants/a/recording-windows/").await.unwrap().len()
 }
 
-/// Returns a world whose tenant has no profiles, and whose querier can tell.
+/// Returns a test setup in which the tenant has no profiles, and the querier reports that.
 fn silent_world() -> World {
     let world = World::new(RecordingRulesConfig::default());
     world.profiles.is_empty.store(true, Ordering::Relaxed);
@@ -79,10 +79,11 @@ async fn a_rule_of_the_configuration_is_stored_once_and_so_catches_up_after_down
     assert_eq!(times(&world.receiver.of("m")), ends(start, 6)[1..]);
 }
 
-/// The answers of the fake querier to checks for silence, and counts of what it was asked.
+/// The fake querier's responses to checks for an idle tenant, and counts of the calls that it received.
 #[derive(Debug, Default)]
 pub(super) struct FakeSilence {
-    /// The answer from an outdated catalog. A confirmed answer also requires that there are no profiles.
+    /// The response based on a cached catalog, which may be outdated. A confirmed check also requires that the tenant
+    /// has no profiles.
     is_silent: AtomicBool,
     confirmations: AtomicI64,
     pub(super) queries: AtomicI64,

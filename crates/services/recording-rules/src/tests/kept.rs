@@ -44,7 +44,7 @@ async fn rules_are_kept_by_tenant_and_changed_by_generation() {
 }
 
 #[tokio::test]
-async fn what_is_stored_is_read_for_ever() {
+async fn the_first_stored_format_stays_readable() {
     let world = World::new(RecordingRulesConfig::default());
     let rules = world.rules();
     let a = tenant("a");
