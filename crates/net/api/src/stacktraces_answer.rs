@@ -3,7 +3,7 @@
 //! The generated encoder computes the length of each number once per enclosing message, and then writes it byte by byte. That would take
 //! about a tenth of the time of a query.
 
-use flamelake_pprof::VarintWriter;
+use flamelake_model::varint::VarintWriter;
 use prost::bytes::{Buf, BufMut};
 use prost::encoding::{DecodeContext, WireType, encode_key, encode_varint, int64, string};
 use prost::{DecodeError, Message};

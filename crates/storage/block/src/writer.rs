@@ -4,7 +4,6 @@
 //! a time bucket, which a query reads instead of the individual profiles.
 
 mod column;
-mod exact;
 mod numbers;
 mod pages;
 mod pending;

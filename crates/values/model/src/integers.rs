@@ -1,11 +1,55 @@
-//! Integer arithmetic that several encodings need.
+//! Common divisors. Encodings store values divided by theirs, which makes them smaller without loss.
 
-/// Returns the greatest common divisor. That of 0 and a number is the number.
-#[inline]
+/// A divisor that is prepared for exact division by a shift and a multiplication. A real division costs ten times as much.
+///
+/// An odd number has an inverse modulo 2⁶⁴, and multiplying a multiple by it gives the exact quotient (Warren, *Hacker's Delight*, 10-16
+/// and 10-17).
+#[derive(Clone, Copy, Debug)]
+pub struct ExactDivisor {
+    divisor: i64,
+    shift: u32,
+    inverse: i64,
+}
+
+impl ExactDivisor {
+    /// Prepares a divisor, which must be positive.
+    pub fn new(divisor: i64) -> Self {
+        let shift = divisor.trailing_zeros();
+        let odd = divisor >> shift;
+        // Newton's method: an odd number is its own inverse in the lowest three bits, and each step doubles the number of correct bits.
+        let mut inverse = odd;
+        for _ in 0..5 {
+            inverse = inverse.wrapping_mul(2_i64.wrapping_sub(odd.wrapping_mul(inverse)));
+        }
+        Self { divisor, shift, inverse }
+    }
+
+    /// Returns the divisor as a plain number.
+    #[inline]
+    pub fn get(self) -> i64 {
+        self.divisor
+    }
+
+    /// Returns the quotient. The result is meaningless unless `multiple` is a multiple of the divisor.
+    #[inline]
+    pub fn divide(self, multiple: i64) -> i64 {
+        (multiple >> self.shift).wrapping_mul(self.inverse)
+    }
+
+    /// Whether `value` is a multiple of the divisor.
+    #[inline]
+    pub fn divides(self, value: i64) -> bool {
+        let low = value & ((1_i64 << self.shift) - 1);
+        low == 0 && self.divide(value).checked_mul(self.divisor) == Some(value)
+    }
+}
+
+/// Returns the greatest common divisor, by Euclid's algorithm. If one number is 0, the result is the other number.
 fn gcd(mut one: u64, mut other: u64) -> u64 {
-    // The values of a CPU profile are often equal, and comparing is much cheaper than dividing.
-    while other != 0 && other != one {
-        (one, other) = (other, one % other);
+    while other != 0 {
+        let remainder = one % other;
+        one = other;
+        other = remainder;
     }
     one
 }
@@ -14,23 +58,19 @@ fn gcd(mut one: u64, mut other: u64) -> u64 {
 #[inline]
 pub fn common_divisor(values: impl IntoIterator<Item = i64>) -> i64 {
     let mut divisor = 0;
+    let mut prepared: Option<ExactDivisor> = None;
     for value in values {
+        // The divisor is usually final after a few values. All later values then pass this test, which needs no division.
+        if prepared.is_some_and(|prepared| prepared.divides(value)) {
+            continue;
+        }
         divisor = gcd(divisor, value.unsigned_abs());
         if divisor == 1 {
             break;
         }
+        prepared = i64::try_from(divisor).ok().filter(|divisor| *divisor > 0).map(ExactDivisor::new);
     }
     i64::try_from(divisor).unwrap_or(1).max(1)
-}
-
-/// Appends an unsigned LEB128 number.
-#[inline]
-pub fn put_varint(bytes: &mut Vec<u8>, mut value: u64) {
-    while value >= 0x80 {
-        bytes.push(value as u8 | 0x80);
-        value >>= 7;
-    }
-    bytes.push(value as u8);
 }
 
 #[cfg(test)]
@@ -43,6 +83,21 @@ mod tests {
             [(&[], 1), (&[0, 0], 1), (&[0, -12, 18], 6), (&[7, 7], 7), (&[i64::MIN], 1), (&[i64::MIN, 6], 2)];
         for (values, divisor) in cases {
             assert_eq!(common_divisor(values.iter().copied()), divisor, "{values:?}");
+        }
+    }
+
+    #[test]
+    fn it_divides_as_division_does() {
+        let numbers = [1, 2, 3, 6, 7, 10, 255, 256, 10_000_000, 1 << 61, 1 << 62, i64::MAX / 2, i64::MAX];
+        for divisor in numbers {
+            let exact = ExactDivisor::new(divisor);
+            for factor in [0, 1, -1, 2, 3, -7, 1_000, i64::MAX, i64::MIN] {
+                let Some(multiple) = factor.checked_mul(divisor) else { continue };
+                assert_eq!(exact.divide(multiple), factor, "{multiple} / {divisor}");
+                for value in [multiple, multiple.wrapping_add(1), multiple.wrapping_sub(1), multiple ^ (1 << 62)] {
+                    assert_eq!(exact.divides(value), value % divisor == 0, "{value} % {divisor}");
+                }
+            }
         }
     }
 }

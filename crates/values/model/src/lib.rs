@@ -5,6 +5,7 @@
 mod excerpt;
 mod decimal;
 mod integers;
+pub mod varint;
 mod error_code;
 mod tenant;
 mod life;
@@ -49,7 +50,7 @@ pub mod merge;
 pub use answer::Answer;
 pub use decimal::decimal_times;
 pub use error_code::{Coded, ErrorCode, StatusError};
-pub use integers::{common_divisor, put_varint};
+pub use integers::{ExactDivisor, common_divisor};
 pub use labels::{Label, LabelTexts, Labels, LabelsBuilder, label_name};
 pub use life::{Lives, TenantLife};
 pub use profile_id::ProfileId;

@@ -9,7 +9,7 @@ mod numbering;
 mod drawn;
 mod bars;
 mod view;
-mod varint;
+mod reader;
 mod bytes;
 mod codec;
 
@@ -25,7 +25,7 @@ use crate::{Coded, ErrorCode};
 pub use self::bars::OTHER;
 pub(crate) use self::bars::{Bar, Drawable, Label};
 pub(crate) use self::drawn::DrawnNodes;
-pub(crate) use self::varint::Reader;
+pub(crate) use self::reader::Reader;
 pub use self::view::{TreeView, ViewNode};
 
 /// Index of the virtual root.

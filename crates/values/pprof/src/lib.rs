@@ -12,7 +12,6 @@ pub mod reader;
 pub mod scan;
 mod list_interner;
 mod short_varints;
-mod varint_writer;
 mod validate;
 mod language;
 mod id_map;
@@ -54,5 +53,4 @@ pub use tables::{FunctionRow, MappingRow, ProfileHeader, SymbolFlags, Tables, Ta
 pub use truncate::ExpectedCut;
 pub use unnamed::unnamed_frame;
 pub use validate::ProfileLimits;
-pub use varint_writer::VarintWriter;
 pub use write::finish_encoded;

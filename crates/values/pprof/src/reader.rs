@@ -1,6 +1,10 @@
 //! Reads protobuf wire primitives from a slice. It is as strict as common decoders: no field 0, no overlong varints, no unbalanced groups.
 //!
 //! Functions that are not inlined take the reader by value. A reference would force every reader into memory instead of registers.
+//!
+//! Scanning a profile is mostly reading varints, so short ones have fast paths here. A property test compares these with [`read_varint`].
+
+use flamelake_model::varint::{VarintError, read_varint};
 
 /// A description of invalid input.
 pub type Fault = &'static str;
@@ -243,18 +247,11 @@ impl<'a> Reader<'a> {
 /// Decodes a varint of any length, and returns it with the remaining bytes.
 #[inline(never)]
 fn any_varint(bytes: &[u8]) -> Result<(u64, &[u8]), Fault> {
-    let mut value = 0;
-    for (at, byte) in bytes.iter().take(10).enumerate() {
-        value |= u64::from(byte & 0x7f) << (7 * at);
-        if *byte < 0x80 {
-            return if at == 9 && *byte > 1 {
-                Err("a varint overflows 64 bits")
-            } else {
-                Ok((value, &bytes[at + 1..]))
-            };
-        }
-    }
-    Err(if bytes.len() < 10 { CUT_SHORT } else { "a varint is longer than 10 bytes" })
+    read_varint(bytes).map_err(|error| match error {
+        VarintError::Truncated => CUT_SHORT,
+        VarintError::Overflow => "a varint overflows 64 bits",
+        VarintError::TooLong => "a varint is longer than 10 bytes",
+    })
 }
 
 /// Concatenates the lower seven bits of each byte.

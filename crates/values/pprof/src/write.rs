@@ -3,13 +3,13 @@
 
 use std::ops::Range;
 
-use flamelake_model::put_varint;
+
+use flamelake_model::varint::{VarintWriter, put_varint};
 
 use crate::coverage::Coverage;
 use crate::id_map::ABSENT;
 use crate::merge::{PprofBuilder, PprofMeta};
 use crate::reader::{Fault, Reader};
-use crate::varint_writer::VarintWriter;
 
 impl PprofBuilder {
     /// Returns the uncompressed message, which is empty if there are no samples. Without `meta`, it is a partial result for

@@ -3,10 +3,9 @@
 use arrow_array::builder::FixedSizeBinaryBuilder;
 use arrow_array::{Int64Array, StringArray, UInt32Array, UInt64Array};
 use flamelake_model::rows::{ProfileRow, SeriesRows};
-use flamelake_model::{Labels, common_divisor, label_name};
+use flamelake_model::{ExactDivisor, Labels, common_divisor, label_name};
 
 use super::column::{Column, Run, labels_builder, part_column, push_run, values};
-use super::exact::ExactDivisor;
 use super::preorder::DROPPED;
 use super::pushes::SeriesProfiles;
 use super::rollups::RollupWriter;
@@ -312,20 +311,7 @@ fn labels_column(series: &[Labels]) -> Column {
 
 /// Returns the greatest common divisor of all values, at least 1. Values are stored divided by it, which makes them smaller without loss.
 fn scale(values: &[i64]) -> ExactDivisor {
-    let mut scale = ExactDivisor::new(1);
-    let mut values = values.iter().filter(|value| **value != 0);
-    if let Some(first) = values.next() {
-        scale = ExactDivisor::new(i64::try_from(first.unsigned_abs()).unwrap_or(1));
-    }
-    for value in values {
-        if scale.get() == 1 {
-            break;
-        }
-        if !scale.divides(*value) {
-            scale = ExactDivisor::new(common_divisor([*value, scale.get()]));
-        }
-    }
-    scale
+    ExactDivisor::new(common_divisor(values.iter().copied()))
 }
 
 #[cfg(test)]

@@ -46,6 +46,7 @@ impl NodeSet {
     }
 
     /// Lists the members in ascending order.
+    #[inline]
     pub(super) fn iter(&self) -> impl Iterator<Item = u32> + '_ {
         (0_u32..).zip(self.words.iter()).flat_map(|(at, word)| {
             let rests = std::iter::successors(Some(word.bits), |bits| Some(bits & bits.wrapping_sub(1)));

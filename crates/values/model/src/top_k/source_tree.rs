@@ -61,26 +61,39 @@ impl SourceTree {
     /// Puts self values on the nodes of a call trie. They can come in any order, and several for one node.
     pub fn on(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
         let leaves = NodeSet::of(values.iter().map(|(node, _)| *node), trie.node_count());
-        let mut sums = vec![0_i64; leaves.len() + 1];
+        let mut self_values = vec![0_i64; leaves.len()];
         for (node, value) in values {
-            let sum = &mut sums[leaves.count_before(node) as usize + 1];
+            let sum = &mut self_values[leaves.count_before(node) as usize];
             *sum = sum.wrapping_add(value);
         }
-        let mut before = 0_i64;
-        let mut is_ordered = true;
-        for sum in &mut sums {
-            before = before.wrapping_add(*sum);
-            is_ordered &= (before | *sum) >= 0;
-            *sum = before;
-        }
+        Self::with_leaves(trie, leaves, &self_values)
+    }
+
+    /// Like [`on`](Self::on), but faster, for nodes that are listed once each and in ascending order. `self_values` has one value per node.
+    pub fn from_sorted_values(trie: Arc<CallTrie>, nodes: &[u32], self_values: &[i64]) -> Self {
+        let leaves = NodeSet::of(nodes.iter().copied(), trie.node_count());
+        assert_eq!(leaves.len(), self_values.len(), "each node must have exactly one value");
+        Self::with_leaves(trie, leaves, self_values)
+    }
+
+    fn with_leaves(trie: Arc<CallTrie>, leaves: NodeSet, self_values: &[i64]) -> Self {
+        let mut sum = 0_i64;
+        // This number becomes negative as soon as any value or running sum is negative.
+        let mut signs = 0_i64;
+        let running_sums = self_values.iter().map(|value| {
+            sum = sum.wrapping_add(*value);
+            signs |= sum | value;
+            sum
+        });
+        let sums = std::iter::once(0).chain(running_sums).collect();
         Self {
             trie,
             is_shared: true,
             leaves,
-            sums: sums.into(),
+            sums,
             rests: Vec::new(),
             bound: 0,
-            is_ordered,
+            is_ordered: signs >= 0,
             functions: Arc::default(),
             keeper: None,
         }
@@ -182,7 +195,19 @@ impl SourceTree {
 
     /// Lists the nodes that have a self value, in ascending order. In a local top-k, the values include what was left out.
     pub fn values(&self) -> impl Iterator<Item = (u32, i64)> + '_ {
-        self.leaves.iter().zip(self.sums.windows(2)).map(|(node, sums)| (node, sums[1].wrapping_sub(sums[0])))
+        self.nodes_with_values().zip(self.self_values())
+    }
+
+    /// Lists only the nodes of [`values`](Self::values).
+    #[inline]
+    pub fn nodes_with_values(&self) -> impl Iterator<Item = u32> + '_ {
+        self.leaves.iter()
+    }
+
+    /// Lists only the self values of [`values`](Self::values).
+    #[inline]
+    pub fn self_values(&self) -> impl Iterator<Item = i64> + '_ {
+        self.sums.windows(2).map(|sums| sums[1].wrapping_sub(sums[0]))
     }
 
     /// The wrapping sum of all values.

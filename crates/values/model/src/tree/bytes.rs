@@ -3,7 +3,7 @@
 
 use super::varint::Reader;
 use super::{OTHER, ROOT, Tree, TreeDecodeError, TreeView};
-use crate::put_varint;
+use crate::varint::put_varint;
 
 impl TreeView<'_> {
     /// Encodes the view for the public API. An empty tree yields no bytes.

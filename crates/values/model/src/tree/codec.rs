@@ -11,7 +11,7 @@
 
 use super::varint::Reader;
 use super::{ROOT, Tree, TreeDecodeError};
-use crate::put_varint;
+use crate::varint::{put_varint, unzigzag, zigzag};
 
 /// The format version, written as the first byte.
 const VERSION: u8 = 1;
@@ -109,12 +109,4 @@ impl Tree {
             path.push(first[at]);
         }
     }
-}
-
-fn zigzag(value: i64) -> u64 {
-    ((value << 1) ^ (value >> 63)) as u64
-}
-
-fn unzigzag(value: u64) -> i64 {
-    (value >> 1) as i64 ^ -((value & 1) as i64)
 }

@@ -6,9 +6,10 @@
 //! A count precedes its items. The reader accepts it only if the remaining bytes could hold that many items, so a forged count cannot cause
 //! a large allocation.
 
+use flamelake_model::varint::unzigzag;
 use flamelake_model::{Coded, ErrorCode, ProfileId};
 
-use super::deltas::{self, unzigzag};
+use super::deltas;
 use super::{Frame, Function, Group, Line, Location, Mapping, StringTable, ValueType};
 use crate::reader::Reader;
 

@@ -3,11 +3,11 @@
 //! Nearly all deltas take one or two bytes, in no predictable pattern. A branch per delta would often be mispredicted, so they are
 //! processed in batches.
 
+use flamelake_model::varint::{VarintWriter, unzigzag};
 use fearless_simd::prelude::*;
 use fearless_simd::{Level, dispatch, u16x8};
 
 use crate::reader::{Fault, Reader};
-use crate::varint_writer::VarintWriter;
 
 /// Number of items that are written in one batch.
 const RUN: usize = 64;
@@ -86,11 +86,6 @@ pub(super) fn read(reader: &mut Reader<'_>, count: usize, len: usize) -> Result<
         }
     }
     Ok(items)
-}
-
-#[inline(always)]
-pub(super) fn unzigzag(value: u64) -> i64 {
-    (value >> 1) as i64 ^ -((value & 1) as i64)
 }
 
 #[cfg(test)]

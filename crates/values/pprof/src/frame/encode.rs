@@ -1,10 +1,10 @@
 //! Encodes a frame. `codec` describes the layout and decodes it.
 
+use flamelake_model::varint::VarintWriter;
 use fearless_simd::Level;
 
 use super::codec::VERSION;
 use super::{Frame, Function, Mapping, ValueType, deltas};
-use crate::varint_writer::VarintWriter;
 
 impl Frame {
     /// Appends the encoded frame to `out`.

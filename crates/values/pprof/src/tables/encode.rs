@@ -1,6 +1,7 @@
 //! Encodes tables as a pprof message, for callers that need bytes.
 
-use flamelake_model::put_varint;
+
+use flamelake_model::varint::put_varint;
 
 use super::Tables;
 use crate::scan::{RawLocation, RawSample, RawValueType};

@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::CallTrie;
 use super::columns::{NodeNames, SHORT_NAMES_MAX};
-use crate::put_varint;
+use crate::varint::put_varint;
 use crate::tree::{Reader, TreeDecodeError};
 
 /// A 128-bit hash of an encoded call trie. In all processes, call tries with the same id have the same paths under the same numbers.

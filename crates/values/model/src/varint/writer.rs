@@ -2,15 +2,10 @@
 //!
 //! The position in the buffer stays in a register, whereas pushing to a `Vec` would store and reload its length for each byte.
 
+use super::{BYTES_MAX, encode, zigzag};
+
 /// The buffer is flushed when it holds more than this many bytes.
 const FULL_BYTES: usize = 1024;
-/// Maximum length of a varint.
-const BYTES_MAX: usize = 10;
-
-/// Maps numbers of small magnitude to small unsigned numbers, whatever their sign.
-fn zigzag(value: i64) -> u64 {
-    ((value << 1) ^ (value >> 63)) as u64
-}
 
 /// A buffered writer of varints. [`Self::append`] creates and flushes it.
 #[derive(Debug)]
@@ -31,21 +26,19 @@ impl VarintWriter<'_> {
 
     /// Writes a number as a varint.
     #[inline(always)]
-    pub fn put(&mut self, mut value: u64) {
+    pub fn put(&mut self, value: u64) {
         if self.len > FULL_BYTES {
             self.flush();
         }
-        while value >= 0x80 {
-            self.buffer[self.len] = value as u8 | 0x80;
+        encode(value, |byte| {
+            self.buffer[self.len] = byte;
             self.len += 1;
-            value >>= 7;
-        }
-        self.buffer[self.len] = value as u8;
-        self.len += 1;
+        });
     }
 
+    /// Writes a signed number in [zigzag] form.
     #[inline(always)]
-    pub(crate) fn put_signed(&mut self, value: i64) {
+    pub fn put_signed(&mut self, value: i64) {
         self.put(zigzag(value));
     }
 
@@ -64,8 +57,9 @@ impl VarintWriter<'_> {
         self.len += last as usize + 1;
     }
 
+    /// Like [`put_irregular`](Self::put_irregular), for a signed number.
     #[inline(always)]
-    pub(crate) fn put_signed_irregular(&mut self, value: i64) {
+    pub fn put_signed_irregular(&mut self, value: i64) {
         self.put_irregular(zigzag(value));
     }
 

@@ -1,6 +1,7 @@
-//! A bounds-checked reader of LEB128 varints, shared by the encodings of trees.
+//! A bounds-checked reader of numbers and strings, shared by the encodings of trees.
 
 use super::TreeDecodeError;
+use crate::varint::{VarintError, read_varint};
 
 /// A cursor that reports invalid input with its offset.
 #[derive(Clone, Copy, Debug)]
@@ -31,18 +32,12 @@ impl<'a> Reader<'a> {
 
     /// Reads a varint of at most ten bytes. A value above 64 bits is an error.
     pub(crate) fn varint(&mut self) -> Result<u64, TreeDecodeError> {
-        let mut value = 0_u64;
-        for shift in (0..70).step_by(7) {
-            let byte = self.byte()?;
-            if shift == 63 && byte > 1 {
-                break;
-            }
-            value |= u64::from(byte & 0x7f) << shift;
-            if byte < 0x80 {
-                return Ok(value);
-            }
-        }
-        Err(self.error("a number is longer than 64 bits"))
+        let (value, rest) = read_varint(&self.bytes[self.at..]).map_err(|error| match error {
+            VarintError::Truncated => TreeDecodeError { at: self.bytes.len(), what: "it ends too early" },
+            VarintError::Overflow | VarintError::TooLong => self.error("a number is longer than 64 bits"),
+        })?;
+        self.at = self.bytes.len() - rest.len();
+        Ok(value)
     }
 
     /// Reads a count of items of at least `bytes_each` bytes. The items must fit into the remaining input, which bounds allocations.
