@@ -21,6 +21,8 @@ SERVER = pathlib.Path(os.environ.get("FLAMELAKE_BIN", BUILT / "flamelake"))
 LOADGEN = pathlib.Path(os.environ.get("FLAMELAKE_LOADGEN", BUILT / "flamelake-loadgen"))
 TENANT = "load"
 HEADERS = {"X-Scope-OrgID": TENANT}
+# The flush of a thousand services can take minutes on a busy machine.
+TIMEOUT_SECONDS = 600
 # The load has its own timestamps, and arrives much faster than in real time.
 NO_LIMITS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0", "--validation.reject-newer-than=0", "--querier.max-query-lookback=0",
              "--querier.max-query-length=0", "--retention-period=0", "--distributor.ingestion-rate-limit-mb=1000", "--distributor.ingestion-burst-size-mb=2000"]
@@ -135,7 +137,7 @@ def encode(*fields: tuple[int, int | bytes]) -> bytes:
 def post(server: Server, path: str, body: bytes, kind: str) -> None:
     """A server that is short of memory answers 503. Like an agent, this then sends again, for up to a minute."""
     for _ in range(120):
-        status, text = exercised.ask(server.url + path, "POST", body, {**HEADERS, "Content-Type": f"application/{kind}"})
+        status, text = exercised.ask(server.url + path, "POST", body, {**HEADERS, "Content-Type": f"application/{kind}"}, TIMEOUT_SECONDS)
         if status != 503:
             break
         time.sleep(0.5)

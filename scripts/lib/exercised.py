@@ -31,11 +31,11 @@ def binary() -> str:
     return found
 
 
-def ask(url: str, method: str = "GET", body: bytes | None = None, headers: dict[str, str] | None = None) -> tuple[int, str]:
+def ask(url: str, method: str = "GET", body: bytes | None = None, headers: dict[str, str] | None = None, timeout_seconds: float = 30) -> tuple[int, str]:
     """(status, text); refusals are answers too."""
     request = urllib.request.Request(url, data=body, method=method, headers=headers or {})
     try:
-        with urllib.request.urlopen(request, timeout=30) as response:
+        with urllib.request.urlopen(request, timeout=timeout_seconds) as response:
             return response.status, response.read().decode()
     except urllib.error.HTTPError as error:
         return error.code, error.read().decode()
