@@ -132,7 +132,7 @@ async fn what_cannot_be_answered_says_so() -> anyhow::Result<()> {
     std::fs::write(folder.join(format!("{left}.run")), r#"{"format":1,"beat_at_ms":1695359600000}"#)?;
     server.launch().await?;
     let error = result(&server.tenant("a"), left).await.unwrap_err().to_string();
-    ensure!(error.contains("is gone: ask again"), "{error}");
+    ensure!(error.contains("is no longer responding: submit the query again"), "{error}");
     Ok(())
 }
 

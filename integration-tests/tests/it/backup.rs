@@ -216,7 +216,7 @@ async fn a_mistake_or_damage_does_not_overwrite_a_backup() -> anyhow::Result<()>
     push(&server, "t", "shop", 1).await?;
     run("backup", &storage, &backup).await?;
     expect_refusal("backup", &storage, &storage, "data of a server").await?;
-    expect_refusal("backup", &storage, &Vec::new(), "say where the backup is").await?;
+    expect_refusal("backup", &storage, &Vec::new(), "specify the location of the backup").await?;
     expect_refusal("backup typo", &storage, &backup, "no tenant typo").await?;
     expect_refusal("restore", &backup, &storage, "is a backup").await?;
     expect_refusal("backup", &folder(&other.data()), &backup, "none of the backup's tenants").await?;

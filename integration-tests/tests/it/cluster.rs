@@ -141,19 +141,19 @@ async fn an_ingester_on_a_lost_disk_is_forgotten_by_who_accepts_the_loss() -> an
     let refused = loop {
         let (done, output) = forget(&url, &["ingester-1"])?;
         ensure!(!done && begun.elapsed().as_secs() < 30, "without a word: {output}");
-        if !output.contains("lives") {
+        if !output.contains("is still alive") {
             break output;
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
     };
     for part in
-        ["`flamelake ring --forget ingester-1 --accept-loss`", "no block holds is lost", "members.md#a-volume-is-lost"]
+        ["`flamelake ring --forget ingester-1 --accept-loss`", "not yet in blocks are lost", "members.md#a-volume-is-lost"]
     {
         ensure!(refused.contains(part), "{refused}");
     }
     ensure!(expect_sum(&query, pushed).await.is_err(), "its rows are not missed");
     let (done, output) = forget(&url, &["ingester-1", "--accept-loss"])?;
-    ensure!(done && output.contains("is lost"), "{output}");
+    ensure!(done && output.contains("are lost"), "{output}");
     // Profiles that were only in the log on that disk are lost. Those in blocks remain.
     pushed -= on_disk_only as i64;
     while let Err(error) = expect_sum(&query, pushed).await {

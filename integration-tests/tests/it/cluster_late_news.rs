@@ -18,7 +18,7 @@ async fn a_push_waits_for_news_of_the_only_ingester() -> anyhow::Result<()> {
     let client = cluster.client("front");
 
     let refused = format!("{:?}", push_cpu(&client, "s", "main 1", now_ns()).await);
-    ensure!(refused.contains("no ingester takes pushes"), "{refused}");
+    ensure!(refused.contains("no ingester is accepting pushes"), "{refused}");
 
     etcd[0].set(Link::Silent);
     cluster.add("back", "ingester,querier,store-gateway").await?;

@@ -185,7 +185,7 @@ async fn late_upload(language: &str, own: &str) -> anyhow::Result<()> {
     ensure!(query_frames(&server, language).await?.values().all(Vec::is_empty), "names from nowhere");
     let printed = upload(&server, &file)?;
     ensure!(printed.ends_with("uploaded\n"), "{printed}");
-    ensure!(upload(&server, &file)?.contains("there already"));
+    ensure!(upload(&server, &file)?.contains("has already been uploaded"));
     for flushed in [false, true] {
         if flushed {
             server.flush().await?;
@@ -525,7 +525,7 @@ async fn a_binary_under_another_name_is_refused() -> anyhow::Result<()> {
     let finished = serde_json::json!({"gnuBuildId": "ab12"});
     let (status, printed) = client.json(&format!("{service}/UploadFinished"), &finished).await?;
     ensure!(
-        status == 400 && printed["message"].as_str().is_some_and(|text| text.contains("bears the build id")),
+        status == 400 && printed["message"].as_str().is_some_and(|text| text.contains("has the build id")),
         "{printed}"
     );
     Ok(())

@@ -181,7 +181,7 @@ async fn tables_are_exact_whatever_the_limit_on_nodes() -> anyhow::Result<()> {
     for (wrong, message) in [
         ("include=colours", "include has an unknown variant `colours`, expected one of `series`"),
         ("include=callers", "give function= once"),
-        ("depth=-1", "depth is a whole number"),
+        ("depth=-1", "depth must be a whole number"),
         ("limit=100001", "from 1 to 100000"),
         ("include=series&step=0.001", "at most 11000"),
         ("spanId=xyz", "16 hex characters"),

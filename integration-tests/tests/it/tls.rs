@@ -106,7 +106,7 @@ async fn a_broken_certificate_changes_nothing_and_shows() -> anyhow::Result<()> 
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
     ensure!(
-        server.log().contains("a file is broken; the last good one holds") && !server.log().contains("PRIVATE KEY")
+        server.log().contains("cannot reload an invalid file; its last valid version stays in use") && !server.log().contains("PRIVATE KEY")
     );
 
     // A plain HTTP request immediately gets an error that says to use TLS.

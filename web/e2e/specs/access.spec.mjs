@@ -38,7 +38,7 @@ test('works where the server wants tenants and tokens', async ({ open, server })
     await page.getByRole('button', { name: 'Tenant and token' }).click();
     await page.getByLabel('Token', { exact: true }).fill('flk_wrong');
     await page.keyboard.press('Enter');
-    await page.getByText('the token is not known here').first().waitFor();
+    await page.getByText('the token is not known to this server').first().waitFor();
     await page.getByRole('button', { name: 'Tenant and token' }).click();
     await page.getByLabel('Token', { exact: true }).fill(token);
     await page.keyboard.press('Enter');

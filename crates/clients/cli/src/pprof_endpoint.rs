@@ -189,7 +189,7 @@ fn parse_address(address: &str) -> anyhow::Result<Url> {
         _ => format!("http://{address}"),
     };
     let invalid =
-        || format!("{:?} is not an address such as http://localhost:6060", flamelake_config::without_passwords(&whole));
+        || format!("{:?} is not an address such as http://localhost:6060", flamelake_config::mask_url_credentials(&whole));
     let url = Url::parse(&whole).with_context(invalid)?;
     ensure!(matches!(url.scheme(), "http" | "https"), invalid());
     Ok(url)

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, ensure};
 use clap::{Args, Parser};
 use flamelake_client::{Client, ClientOptions};
-use flamelake_config::{Secret, read_text, without_blank_lines};
+use flamelake_config::{Secret, read_text, trim_blank_lines};
 use url::Url;
 use url::form_urlencoded::Serializer;
 
@@ -46,7 +46,7 @@ pub(crate) fn secret(text: &str) -> Result<Secret, std::convert::Infallible> {
 pub(crate) fn secret_or_file(given: Option<Secret>, file: Option<&Path>, flag: &str) -> anyhow::Result<Option<Secret>> {
     let (None, Some(file)) = (&given, file) else { return Ok(given) };
     let text = read_text(file).with_context(|| format!("{flag} {}", file.display()))?;
-    let text = without_blank_lines(&text);
+    let text = trim_blank_lines(&text);
     ensure!(!text.is_empty(), "{flag} {}: the file is empty", file.display());
     Ok(Some(Secret::new(text)))
 }

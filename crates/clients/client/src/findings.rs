@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingList, ReleaseList};
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 use flamelake_runtime::boxed;
 use flamelake_wire::parameters::{FindingParameters, to_form};
 use reqwest::Method;
@@ -77,7 +77,7 @@ impl Client {
         let response =
             self.send(method, &format!("api/v1/{route}?{}", to_form(&parameters)), &[], Bytes::new()).await?;
         if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
-            let server = without_passwords(self.base());
+            let server = mask_url_credentials(self.base());
             let message = format!(
                 "{server} does not serve findings: upgrade it, or check that it is the public port of a querier"
             );

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use flamelake_analysis::overview::{Destination, EmptyReason, Overview, TraceReport};
 use flamelake_analysis::shell::quote_for_shell;
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 use flamelake_model::selector::{Matcher, Selector};
 use flamelake_runtime::boxed;
 use reqwest::Method;
@@ -45,7 +45,7 @@ impl Client {
         let query = Serializer::new(String::new()).extend_pairs(parameters).extend_pairs(times).finish();
         let response = self.send(Method::GET, &format!("api/v1/{route}?{query}"), &[], Bytes::new()).await?;
         if !is_json(&response) && lacks_route(response.status().as_u16(), content_type(&response)) {
-            let server = without_passwords(self.base());
+            let server = mask_url_credentials(self.base());
             let message = format!(
                 "{server} does not serve {route}: upgrade it, or check that it is the public port of a querier"
             );

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use flamelake_api::push::v1::{PushRequest, PushResponse, RawProfileSeries, RawSample};
 use flamelake_api::types::v1::LabelPair;
-use flamelake_config::{Secret, without_passwords};
+use flamelake_config::{Secret, mask_url_credentials};
 use flamelake_runtime::boxed;
 use uuid::Uuid;
 
@@ -40,7 +40,7 @@ impl PushClient {
     pub fn new(url: &str, tenant: &str, token: &Secret) -> anyhow::Result<Self> {
         // The URL appears in error messages, so a password in it would end up in the server logs.
         anyhow::ensure!(
-            without_passwords(url) == url,
+            mask_url_credentials(url) == url,
             "self-profiling.push-url holds a password: use self-profiling.push-token"
         );
         let options = ClientOptions {

@@ -3,7 +3,7 @@
 
 use anyhow::anyhow;
 use flamelake_analysis::report::{CallRow, Report};
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 use flamelake_model::function_series::FunctionValue;
 use flamelake_runtime::boxed;
 pub use flamelake_wire::parameters::Part;
@@ -90,7 +90,7 @@ impl Client {
         let response =
             self.send(Method::POST, READINGS_PATH, &[("content-type", FORM_TYPE)], request.form().into()).await?;
         if lacks_route(response.status().as_u16(), content_type(&response)) {
-            let message = format!("{}: {NO_READINGS}", without_passwords(self.base()));
+            let message = format!("{}: {NO_READINGS}", mask_url_credentials(self.base()));
             return Err(CallError::Refused { code: "unimplemented".to_owned(), message });
         }
         let report: Report = self.read_json(response)?;

@@ -1,6 +1,6 @@
 //! The pushes that a server has recently refused, for messages that explain why a query finds nothing.
 
-use flamelake_analysis::amount::count_nouns;
+use flamelake_analysis::amount::format_count_with_noun;
 use flamelake_runtime::boxed;
 use flamelake_wire::pushes::{PushOutcome, RefusalList, RefusalSummary};
 
@@ -31,7 +31,7 @@ impl Refusals {
 fn describe(refusal: &RefusalSummary, quote: impl Fn(&str) -> String) -> String {
     let RefusalSummary { service_name, reason, profiles, message, remedy, .. } = refusal;
     let outcome = if refusal.outcome == PushOutcome::Refused { "refused" } else { "dropped" };
-    let count = count_nouns(profiles, "profile");
+    let count = format_count_with_noun(profiles, "profile");
     let service = if service_name.is_empty() { "an unknown service".to_owned() } else { quote(service_name) };
     format!("In the last hour, the server {outcome} {count} of {service} ({reason}): {}. {remedy}", quote(message))
 }

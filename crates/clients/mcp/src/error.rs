@@ -1,7 +1,7 @@
 //! The error of a tool call, worded so that an assistant knows what to do next.
 
 use flamelake_client::CallError;
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 
 /// An error message for the assistant.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -11,7 +11,7 @@ pub(crate) struct ToolError(pub(crate) String);
 impl From<CallError> for ToolError {
     fn from(error: CallError) -> Self {
         // The message of a failed connection names the server's address, which may have a password.
-        let CallError::Refused { code, message } = error else { return Self(without_passwords(&error.to_string())) };
+        let CallError::Refused { code, message } = error else { return Self(mask_url_credentials(&error.to_string())) };
         // Replace the client library's hints, which name command-line flags that do not apply to `/mcp`.
         let hint = match code.as_str() {
             "unauthenticated" if message.contains("no org id") => {

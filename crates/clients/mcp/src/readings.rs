@@ -1,7 +1,7 @@
 //! Formats the server's rates, averages and sums for an answer, so that the text and the structured content agree.
 
 use flamelake_analysis::reading::{Measure, Reading};
-use flamelake_analysis::reading_text::{explain_value, in_stored_unit, is_average_of_several};
+use flamelake_analysis::reading_text::{explain_value, to_stored_unit, is_average_of_several};
 use flamelake_analysis::report::{Amount, Report};
 use serde_json::{Value, json};
 
@@ -27,7 +27,7 @@ pub(crate) fn explain_part(part: &Amount, whole: &Reading) -> String {
 
 /// Converts a cost to JSON for structured content, in the unit of the profile type.
 pub(crate) fn cost(measure: Measure, sum: i64, value: f64) -> Value {
-    json!(in_stored_unit(measure, sum, value) as f64)
+    json!(to_stored_unit(measure, sum, value) as f64)
 }
 
 /// Rounds a rate, an average or a sum for structured content. Digits before the decimal point are always kept.

@@ -38,10 +38,10 @@ pub use nearest::nearest;
 pub use parse::FromText;
 pub use reference::{Show, help, markdown, show};
 pub use relabel::RulesPosition;
-pub use secret::{Secret, without_passwords};
+pub use secret::{Secret, mask_url_credentials};
 pub use section::Section;
 pub use tenant_limits::TenantLimits;
-pub use text_file::{read_text, without_blank_lines};
+pub use text_file::{read_text, trim_blank_lines};
 pub use values::Values;
 pub use word::Word;
 

@@ -176,7 +176,7 @@ impl Limits {
     }
 
     /// How long any data is kept, whether as single profiles or as hourly sums. 0 = forever.
-    pub fn whole_retention(&self) -> Duration {
+    pub fn total_retention(&self) -> Duration {
         self.hourly_after().map_or(self.retention_period, |_| self.hourly_retention_period)
     }
 }

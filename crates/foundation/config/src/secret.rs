@@ -38,7 +38,7 @@ impl fmt::Display for Secret {
 }
 
 /// Masks the user information and the query values of all URLs in a text, because they often contain passwords and tokens.
-pub fn without_passwords(text: &str) -> String {
+pub fn mask_url_credentials(text: &str) -> String {
     let mut shown = String::new();
     let mut rest = text;
     while let Some(at) = rest.find("://") {
@@ -111,7 +111,7 @@ mod tests {
                 "https://a.org/?k=********,http://b.org/x?y=******** and more",
             ),
         ] {
-            assert_eq!(without_passwords(given), shown);
+            assert_eq!(mask_url_credentials(given), shown);
         }
     }
 }

@@ -96,7 +96,7 @@ impl TenantLimits {
     }
 
     /// Checks a limit that the admin API is to set or to remove, and returns its short name. The error is a message for the user.
-    pub fn check_stored(&self, name: &str, text: Option<&str>) -> Result<&'static str, String> {
+    pub fn check_api_limit(&self, name: &str, text: Option<&str>) -> Result<&'static str, String> {
         let Some(spec) = NO_VALUES.spec_of(name) else {
             let near = crate::nearest(name, NO_VALUES.specs().iter().map(|spec| spec.field));
             return Err(format!(
@@ -125,7 +125,7 @@ impl TenantLimits {
     }
 
     /// Checks the limits that the admin API is to store for a tenant against each other. The error is a message for the user.
-    pub fn check_stored_together(&self, tenant: &TenantId, texts: &BTreeMap<String, String>) -> Result<(), String> {
+    pub fn check_api_limits_together(&self, tenant: &TenantId, texts: &BTreeMap<String, String>) -> Result<(), String> {
         if !texts.contains_key(HOURLY_RETENTION) {
             return Ok(());
         }

@@ -10,7 +10,7 @@ pub fn read_text(path: &Path) -> Result<String> {
 }
 
 /// Removes the line end that editors add to a secret, and blank lines around it. Spaces within its own lines stay.
-pub fn without_blank_lines(text: &str) -> &str {
+pub fn trim_blank_lines(text: &str) -> &str {
     let first = text.len() - text.trim_start().len();
     let start = text[..first].rfind('\n').map_or(0, |at| at + 1);
     let last = text.trim_end().len().max(start);
@@ -84,7 +84,7 @@ mod tests {
         for (text, secret) in
             [("a\n  \n", "a"), (" \r\n a b \r\n\t", " a b "), ("a\n\nb\n", "a\n\nb"), ("\n", ""), ("", "")]
         {
-            assert_eq!(without_blank_lines(text), secret, "{text:?}");
+            assert_eq!(trim_blank_lines(text), secret, "{text:?}");
         }
     }
 

@@ -175,7 +175,7 @@ impl Setting {
         }
         let path = std::path::PathBuf::from(&self.text);
         let text = read_text(&path).map_err(|source| ConfigError::ReadFile { path, source })?;
-        Ok(crate::text_file::without_blank_lines(&text).to_owned())
+        Ok(crate::text_file::trim_blank_lines(&text).to_owned())
     }
 }
 

@@ -3,7 +3,7 @@
 use std::error::Error;
 
 /// Formats an error with its chain of sources, as `error: cause: root cause`.
-pub fn with_causes(error: &dyn Error) -> String {
+pub fn format_error_chain(error: &dyn Error) -> String {
     let mut text = error.to_string();
     let mut cause = error.source();
     while let Some(error) = cause {

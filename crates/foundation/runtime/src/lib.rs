@@ -23,7 +23,7 @@ mod signals;
 pub use async_recursion::async_recursion as boxed;
 pub use backoff::Backoff;
 pub use blocking::{BlockingTask, spawn_blocking};
-pub use causes::with_causes;
+pub use causes::format_error_chain;
 pub use cores::cores;
 pub use failure::SupervisorError;
 pub use pause::{STEPS_BETWEEN_PAUSES, pause};

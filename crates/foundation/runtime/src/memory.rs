@@ -54,7 +54,7 @@ impl MemoryPressure {
     }
 
     /// How many more bytes the process may use now. `None` if there is no limit or the system does not report the usage.
-    pub fn room_bytes(&self) -> Option<u64> {
+    pub fn headroom_bytes(&self) -> Option<u64> {
         let Monitor { max, resident, .. } = self.0.as_deref()?;
         Some(max.saturating_sub(resident()?))
     }

@@ -196,7 +196,7 @@ impl QueryBudget {
         let held = |accounts: &Accounts| accounts.by_id.get(&attempt.id).map_or(0, |(held, _)| *held);
         let is_small = held(&self.accounts.lock()).saturating_add(bytes) <= self.bytes_max / SMALL_SHARE;
         // Measuring the process is slow, so it happens only if needed, and without the lock.
-        let room = if is_small { u64::MAX } else { self.pressure.room_bytes().unwrap_or(u64::MAX) };
+        let room = if is_small { u64::MAX } else { self.pressure.headroom_bytes().unwrap_or(u64::MAX) };
         let mut accounts = self.accounts.lock();
         let wanted = held(&accounts).saturating_add(bytes);
         if is_small || (accounts.bytes.saturating_add(bytes) <= self.bytes_max && bytes <= room) {

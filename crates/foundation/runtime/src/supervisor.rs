@@ -18,7 +18,7 @@ use tracing::{debug, error, warn};
 
 use crate::clock::SharedClock;
 use crate::tasks::{panic_if_injected, panic_text};
-use crate::{SupervisorError, with_causes};
+use crate::{SupervisorError, format_error_chain};
 
 /// The maximum time that each stage gets to stop after a task has failed.
 const STOP_TIMEOUT_AFTER_FAILURE: Duration = Duration::from_secs(5);
@@ -78,7 +78,7 @@ impl Supervisor {
     {
         let stop = CancellationToken::new();
         let done = CancellationToken::new();
-        let work: BoxFuture<'static, _> = Box::pin(run(stop.clone()).map_err(|error| with_causes(&error)));
+        let work: BoxFuture<'static, _> = Box::pin(run(stop.clone()).map_err(|error| format_error_chain(&error)));
         let task = tokio::spawn(panic_if_injected(name, work));
         let abort = task.abort_handle();
         let watcher = Watcher { part: name, stop: stop.clone(), done: done.clone(), report: self.report.clone() };

@@ -3,7 +3,7 @@
 
 use std::fmt::{self, Write as _};
 
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use tracing::field::{Field, Visit};
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::format::Writer;
@@ -78,7 +78,7 @@ impl Visit for Line {
     }
 
     fn record_error(&mut self, field: &Field, value: &(dyn std::error::Error + 'static)) {
-        self.add(field, &with_causes(value));
+        self.add(field, &format_error_chain(value));
     }
 
     fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {

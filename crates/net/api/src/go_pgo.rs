@@ -3,7 +3,7 @@
 use crate::google::v1::Profile;
 
 /// Returns why `go build -pgo` would reject a non-empty profile, or `None` if it would accept it.
-pub fn go_pgo_refusal(profile: &Profile) -> Option<&'static str> {
+pub fn go_pgo_rejection_reason(profile: &Profile) -> Option<&'static str> {
     let text = |at: i64| {
         usize::try_from(at).ok().and_then(|at| profile.string_table.get(at)).map(String::as_str).unwrap_or_default()
     };
@@ -42,7 +42,7 @@ mod tests {
             ("alloc_space", "bytes", 7, Some("CPU")),
             ("samples", "nanoseconds", 7, Some("CPU")),
         ] {
-            let why = go_pgo_refusal(&profile(kind, unit, start_line));
+            let why = go_pgo_rejection_reason(&profile(kind, unit, start_line));
             assert_eq!(why.is_some(), word.is_some(), "{kind}");
             assert!(word.is_none_or(|word| why.is_some_and(|why| why.contains(word))), "{why:?}");
         }

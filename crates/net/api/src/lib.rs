@@ -21,7 +21,7 @@ pub use convert::{AnswerAssembler, answer_chunks, label_pairs, labels_from_pairs
 pub use generated::{
     adhocprofiles, capabilities, debuginfo, flamelake, google, push, querier, settings, status, types, vcs, version,
 };
-pub use go_pgo::go_pgo_refusal;
+pub use go_pgo::go_pgo_rejection_reason;
 pub use method::{METHODS, Method};
 pub use profile_json::profile_to_json;
 pub use stacktraces_answer::StacktracesAnswer;

@@ -21,7 +21,7 @@ pub use config::SignOnConfig;
 pub use credentials::{find_cookie, translate_datadog_credentials};
 pub use gate::{AdmittedLives, Gate, RequestRecord, StoredToken, TokenAuthor, list_possible_secrets};
 pub use guard::{Access, Admission, Guard, Operators, PortChecks};
-pub use pkce::{pkce_challenge, random_text};
+pub use pkce::{pkce_challenge, random_url_safe_text};
 pub use rights::{Right, Rights, TenantScope, TokenGrant};
 pub use session::{SessionSealer, User};
 pub use sign_on::{CallbackParams, LoginParams, SignOn};

@@ -9,7 +9,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 
 /// Returns 256 random bits as URL-safe text, for a verifier or another value that must be unguessable.
-pub fn random_text() -> io::Result<String> {
+pub fn random_url_safe_text() -> io::Result<String> {
     let mut bytes = [0; 32];
     SystemRandom::new()
         .fill(&mut bytes)
@@ -35,7 +35,7 @@ mod tests {
 
     #[test]
     fn no_two_texts_are_alike() {
-        let [one, other] = [(); 2].map(|()| random_text().unwrap());
+        let [one, other] = [(); 2].map(|()| random_url_safe_text().unwrap());
         assert!(one != other && one.len() == 43, "{one} {other}");
     }
 }

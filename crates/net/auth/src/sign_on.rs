@@ -21,7 +21,7 @@ use serde::{Deserialize, Serialize};
 use tracing::{info, warn};
 
 use crate::credentials::{SESSION_COOKIE, cookies};
-use crate::{SessionSealer, SignOnConfig, Tokens, User, pkce_challenge, random_text};
+use crate::{SessionSealer, SignOnConfig, Tokens, User, pkce_challenge, random_url_safe_text};
 use provider::{AuthorizationRequest, Provider};
 
 /// How long a user may take to sign in at the provider.
@@ -161,7 +161,7 @@ impl SignOn {
             && !params.to.starts_with("//")
             && !params.to.contains(|char: char| char == '\\' || char.is_control());
         let command = params.port.zip(params.challenge).map(|(port, challenge)| WaitingCommand { port, challenge });
-        let new = || random_text().map_err(|error| StatusError::internal(error.to_string()));
+        let new = || random_url_safe_text().map_err(|error| StatusError::internal(error.to_string()));
         let state = new()?;
         let nonce = new()?;
         let verifier = new()?;

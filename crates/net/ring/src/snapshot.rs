@@ -133,7 +133,7 @@ impl Snapshot {
     }
 
     /// The position of a member among the usable compactors, and their number. `None` if it is not one of them.
-    pub fn compactor_seat(&self, id: &MemberId) -> Option<(usize, usize)> {
+    pub fn compactor_position(&self, id: &MemberId) -> Option<(usize, usize)> {
         let mut usable = self.with_role(Role::Compactor).filter(|seen| seen.is_usable());
         Some((usable.position(|seen| seen.member.id == *id)?, self.usable(Role::Compactor)))
     }

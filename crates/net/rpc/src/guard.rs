@@ -50,7 +50,7 @@ impl PortChecks for RoutedRequest<'_> {
 
 /// The name and address of a caller of the admin API, for audit records. It is stored in the request's extensions.
 #[derive(Clone, Debug)]
-pub struct Actor(pub String);
+pub struct AdminCaller(pub String);
 
 /// The only tenants whose tokens the caller may manage. `None` for an operator. It is stored in the request's extensions.
 #[derive(Clone, Debug)]
@@ -79,7 +79,7 @@ pub(crate) async fn check(guard: &Guard, tenancy: Tenancy, mut request: Request<
     request.extensions_mut().insert(visible_tenants);
     if matches!(access, Access::Operator | Access::TenantAdmin) {
         let name = caller_name.as_deref().filter(|name| !name.is_empty()).unwrap_or("an operator");
-        let actor = Actor(format!("{name} at {}", RoutedRequest(&request).address()));
+        let actor = AdminCaller(format!("{name} at {}", RoutedRequest(&request).address()));
         request.extensions_mut().insert(actor);
         request.extensions_mut().insert(OwnTenants(own_tenants));
     }

@@ -44,7 +44,7 @@ pub use caller::Caller;
 pub use config::ServerConfig;
 pub use context::{Reply, RequestContext};
 pub use flamelake_auth::{TENANT_HEADER, Tenancy, Tenants};
-pub use guard::{Actor, OwnTenants};
+pub use guard::{AdminCaller, OwnTenants};
 pub use health::Health;
 pub use host::AllowedHosts;
 pub use http_error::HttpError;

@@ -201,7 +201,7 @@ pub async fn with_deadline<T>(
 }
 
 /// Whether the call certainly never left this process, because no connection could be established.
-pub fn is_not_sent(status: &Status) -> bool {
+pub fn was_never_sent(status: &Status) -> bool {
     use std::io::ErrorKind as Kind;
     let mut cause = std::error::Error::source(status);
     while let Some(error) = cause {

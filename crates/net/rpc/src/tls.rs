@@ -10,7 +10,7 @@ mod validity;
 mod listen;
 mod peer;
 
-pub use config::{AdminTlsConfig, ClientAuth, GrpcTlsConfig, HttpTlsConfig, ListenFiles, PeerTlsConfig};
+pub use config::{AdminTlsConfig, ClientAuth, GrpcTlsConfig, HttpTlsConfig, ListenTlsFiles, PeerTlsConfig};
 pub use files::TlsError;
 pub use listen::ListenTls;
 pub use peer::PeerTls;

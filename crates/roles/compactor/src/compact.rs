@@ -56,7 +56,7 @@ impl Compactor {
         // Merge only while there is disk space, because the result and its sources coexist until the sources are deleted.
         while lost < LOST_RACES_MAX && self.may_merge(tenant) && self.deps.bucket.free_space() == FreeSpace::Enough {
             // Plan again for every merge, because the previous one and other processes have changed the blocks.
-            let state = self.deps.catalog.load_unlisted(tenant).await?;
+            let state = self.deps.catalog.load_without_listing(tenant).await?;
             let mut excluded = self.excluded_blocks(tenant, &state);
             let now_ns = self.deps.clock.unix_nanos();
             let tasks = self.plan(tenant, &state, &excluded, now_ns);
@@ -106,7 +106,7 @@ impl Compactor {
 
     fn plan_limits(&self, tenant: &TenantId, is_hourly: bool) -> PlanLimits {
         let limits = self.deps.limits.for_tenant(tenant);
-        let retention = if is_hourly { limits.whole_retention() } else { limits.retention_period };
+        let retention = if is_hourly { limits.total_retention() } else { limits.retention_period };
         PlanLimits {
             retention_ns: i64::try_from(retention.as_nanos()).ok().filter(|ns| *ns > 0),
             ..PlanLimits::from(&self.config)

@@ -153,7 +153,7 @@ impl Compactor {
             match rewritten {
                 Some(rewritten) => apart.extend(rewritten.suspects(&fence, state).iter().map(|meta| meta.ulid)),
                 None => apart
-                    .extend(state.blocks.values().filter(|meta| fence.holds(&meta.log_ranges)).map(|meta| meta.ulid)),
+                    .extend(state.blocks.values().filter(|meta| fence.includes_any_of(&meta.log_ranges)).map(|meta| meta.ulid)),
             }
         }
         Ok(Some(apart))

@@ -19,7 +19,7 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<bool, CatalogError> {
-        let members = self.deps.ingesters.all_for_admin();
+        let members = self.deps.ingesters.all_ingesters();
         let mut close = Vec::<OpenMark>::new();
         let mut is_unfinished = false;
         for mark in &state.marks {
@@ -36,7 +36,7 @@ impl Compactor {
             }
         }
         if !close.is_empty() {
-            self.deps.catalog.commit(tenant, Commit::of_marks(&[], &close)).await?;
+            self.deps.catalog.commit(tenant, Commit::for_marks(&[], &close)).await?;
             info!(%tenant, marks = close.len(), "closed leftover catalog marks, so queries are no longer sent to ingesters that have no rows of the tenant");
         }
         Ok(is_unfinished)
@@ -44,7 +44,7 @@ impl Compactor {
 
     /// Makes every ingester flush the tenant and reopen the marks that were lost. Returns whether all ingesters succeeded.
     async fn collect_marks(&self, tenant: &TenantId) -> bool {
-        let members = self.deps.ingesters.all_for_admin();
+        let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         let failed = members.iter().zip(flushed).find_map(|(member, outcome)| Some((&member.name, outcome.err()?)));
         if let Some((ingester, error)) = &failed {

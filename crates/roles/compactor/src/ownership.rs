@@ -15,7 +15,7 @@ pub trait Ownership: Debug + Send + Sync {
     }
 
     /// This process's position among the compactors that share the merges of large tenants. `None` if it works alone.
-    fn seat(&self) -> Option<Seat> {
+    fn seat(&self) -> Option<CompactorPosition> {
         None
     }
 
@@ -28,7 +28,7 @@ pub trait Ownership: Debug + Send + Sync {
 
 /// The position of one compactor among all of them. It runs the tasks whose lane, modulo `count`, equals `index`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Seat {
+pub struct CompactorPosition {
     /// The position of this process, from 0.
     pub index: usize,
     /// The number of compactors.

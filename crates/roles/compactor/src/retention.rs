@@ -42,7 +42,7 @@ impl Compactor {
     pub(crate) fn has_expired_block(&self, tenant: &TenantId, facts: &CatalogSummary) -> bool {
         let limits = self.deps.limits.for_tenant(tenant);
         let now_ns = self.deps.clock.unix_nanos();
-        let ages = [(facts.oldest_ns, limits.whole_retention()), (facts.oldest_single_ns, limits.retention_period)];
+        let ages = [(facts.oldest_ns, limits.total_retention()), (facts.oldest_single_ns, limits.retention_period)];
         ages.into_iter().any(|(time_ns, retention)| {
             time_ns.is_some_and(|time_ns| time_past_retention(time_ns, retention, now_ns).is_some())
         })
@@ -53,7 +53,7 @@ impl Compactor {
         tenant: &TenantId,
         state: &CatalogState,
     ) -> Result<RetentionReport, CatalogError> {
-        let retention = self.deps.limits.for_tenant(tenant).whole_retention();
+        let retention = self.deps.limits.for_tenant(tenant).total_retention();
         let is_disk_full = self.deps.bucket.free_space() < FreeSpace::Enough;
         let (due, expiry) =
             self.find_overdue_blocks(tenant, state, GraceCondition::Expired, retention, self.grace_period()).await?;
@@ -88,7 +88,7 @@ impl Compactor {
         let blocks = state.blocks.values().filter(|meta| !meta.is_hourly || condition == GraceCondition::Expired);
         let blocks = Vec::from_iter(blocks.map(Arc::as_ref));
         let expired = blocks.iter().filter_map(|meta| expired(meta)).collect();
-        let waits = self.deps.catalog.observe(tenant, condition, expired, self.config.retention_grace).await?;
+        let waits = self.deps.catalog.observe_condition(tenant, condition, expired, self.config.retention_grace).await?;
         let is_sudden = warn_if_sudden(tenant, &blocks, &waits, retention, grace);
         let (mut due, waiting): (Vec<Ulid>, Vec<Ulid>) =
             waits.keys().partition(|block| waits[block].elapsed() >= grace);

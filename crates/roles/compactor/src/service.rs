@@ -101,7 +101,7 @@ impl Compactor {
 
     /// Registers data that is derived from profiles, so that deletes remove its matching part too.
     #[must_use]
-    pub fn erasing(mut self, data: Arc<dyn DerivedData>) -> Self {
+    pub fn with_derived_data(mut self, data: Arc<dyn DerivedData>) -> Self {
         self.derived.push(data);
         self
     }
@@ -109,7 +109,7 @@ impl Compactor {
     /// Sets a limit for the total size of all tenants' data. Above `bytes_max`, the oldest blocks are destroyed. The process must own all
     /// tenants.
     #[must_use]
-    pub fn keeping_below(mut self, bytes_max: Option<u64>) -> Self {
+    pub fn with_size_limit(mut self, bytes_max: Option<u64>) -> Self {
         self.stored_bytes_max = bytes_max;
         self
     }
@@ -276,11 +276,11 @@ impl Compactor {
                 warn!(%tenant, block = %meta.ulid, error = &error as &dyn std::error::Error, "cannot remove deleted rows from a block that is not listed in the catalog; this will be retried");
             }
         }
-        let ingesters = self.deps.ingesters.all_for_admin();
+        let ingesters = self.deps.ingesters.all_ingesters();
         // An empty list means that this process has not read the ring yet. Every ingester would then seem to have left.
         if !ingesters.is_empty() {
             let names = ingesters.iter().map(|member| member.name.as_str()).collect();
-            let retention = self.deps.limits.for_tenant(tenant).whole_retention();
+            let retention = self.deps.limits.for_tenant(tenant).total_retention();
             // Add the grace period as a margin, because the timestamps of profiles can be slightly in the future.
             let age_ms =
                 i64::try_from(retention.saturating_add(self.config.retention_grace).as_millis()).unwrap_or(i64::MAX);

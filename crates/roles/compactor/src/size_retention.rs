@@ -132,7 +132,7 @@ impl Compactor {
     /// Destroys the files of blocks that were already removed from the catalog, such as the sources of merges. This frees space without
     /// losing history. Returns the state of the catalog.
     async fn destroy_merged_sources(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, CatalogError> {
-        let state = self.deps.catalog.load_unlisted(tenant).await?;
+        let state = self.deps.catalog.load_without_listing(tenant).await?;
         if !state.removed.is_empty() {
             self.deps.catalog.destroy_removed(tenant).await?;
         }
@@ -140,7 +140,7 @@ impl Compactor {
     }
 
     fn list_candidates(&self, tenant: &TenantId, state: &CatalogState) -> Vec<Candidate> {
-        let retention = self.deps.limits.for_tenant(tenant).whole_retention();
+        let retention = self.deps.limits.for_tenant(tenant).total_retention();
         let now_ns = self.deps.clock.unix_nanos();
         let to_candidate = |meta: &Arc<BlockMeta>| Candidate {
             tenant: tenant.clone(),

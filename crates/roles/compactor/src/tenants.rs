@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use flamelake_api::roles::inquiry::{Respondent, from_json, to_json};
+use flamelake_api::roles::inquiry::{InquiryHandler, from_json, to_json};
 use flamelake_catalog::{CatalogError, CatalogState};
 use flamelake_model::{StatusError, TenantId};
 
@@ -42,7 +42,7 @@ impl Compactor {
         // Refreshing a cached state costs one request, like the check for a newer version, and keeps the cache recent enough for
         // incremental updates.
         if cached.is_some() || catalog.has_version_after(tenant, known.version).await? {
-            return Ok(self.record_state(tenant, &*catalog.load_unlisted(tenant).await?));
+            return Ok(self.record_state(tenant, &*catalog.load_without_listing(tenant).await?));
         }
         self.agenda.record_poll(tenant, known, now);
         Ok(known)
@@ -56,7 +56,7 @@ impl Compactor {
     ) -> Result<Arc<CatalogState>, CatalogError> {
         match self.deps.catalog.cached(tenant).filter(|cached| cached.version >= version) {
             Some(cached) => Ok(cached),
-            None => self.deps.catalog.load_unlisted(tenant).await,
+            None => self.deps.catalog.load_without_listing(tenant).await,
         }
     }
 
@@ -70,7 +70,7 @@ impl Compactor {
 
 /// Answers requests for the stored size of each owned tenant. The request can restrict the answer to tenants that have a size limit.
 #[async_trait::async_trait]
-impl Respondent for Compactor {
+impl InquiryHandler for Compactor {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let only_limited = from_json::<bool>(request)?;
         let mut sizes = self.agenda.sizes();

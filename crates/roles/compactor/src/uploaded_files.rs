@@ -32,7 +32,7 @@ impl Compactor {
         let waits = self
             .deps
             .catalog
-            .observe(tenant, condition, expired.keys().map(|id| (*id, false)).collect(), grace)
+            .observe_condition(tenant, condition, expired.keys().map(|id| (*id, false)).collect(), grace)
             .await?;
         expired.retain(|id, _| waits[id].elapsed() >= grace);
         for key in expired.values() {

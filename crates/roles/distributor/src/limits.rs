@@ -98,7 +98,7 @@ pub(crate) fn decode_limits(limits: &Limits) -> DecodeLimits {
             .min()
             .map_or(0, ns),
         ahead_max_ns: ns(limits.reject_newer_than),
-        names_threads: limits.java_thread_names,
-        names_classes: limits.java_allocation_classes,
+        add_thread_names: limits.java_thread_names,
+        add_allocated_classes: limits.java_allocation_classes,
     }
 }

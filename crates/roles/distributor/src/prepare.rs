@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_api::roles::{AppendFrame, Originals};
+use flamelake_api::roles::{AppendFrame, SourceMapLookup};
 use flamelake_config::format_duration;
 use flamelake_formats::Content;
 use flamelake_model::source_map::ScriptFrame;
@@ -128,7 +128,7 @@ pub(crate) struct DecodedProfile {
 
 impl DecodedProfile {
     /// Replaces the stack frames of scripts with the originals that the source maps gave.
-    pub(crate) fn apply_source_maps(&mut self, originals: Originals) {
+    pub(crate) fn apply_source_maps(&mut self, originals: SourceMapLookup) {
         self.decoder.replace_script_frames(&originals.frames);
         let note = |problem| DroppedData::new(Reason::SourceMapUnused, 0, problem);
         self.tally.dropped_parts.extend(originals.problem.map(note));

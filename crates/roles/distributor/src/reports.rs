@@ -8,7 +8,7 @@ use axum::extract::State;
 use axum::response::{IntoResponse as _, Response};
 use axum::routing::get;
 use axum::{Json, Router};
-use flamelake_api::roles::inquiry::{Inquiries, Respondent, Topic, from_json, to_json};
+use flamelake_api::roles::inquiry::{Inquiries, InquiryHandler, Topic, from_json, to_json};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::large_answers::run_blocking;
 use flamelake_rpc::{HttpError, Tenancy};
@@ -31,7 +31,7 @@ enum Report {
 }
 
 #[async_trait]
-impl Respondent for Distributor {
+impl InquiryHandler for Distributor {
     /// Returns this distributor's part of a report, with one entry for each requested tenant.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let (report, names): (Report, Vec<String>) = from_json(request)?;

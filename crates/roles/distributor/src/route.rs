@@ -243,7 +243,7 @@ pub(crate) fn to_client_error(outcome: Outcome) -> Outcome {
 #[async_trait]
 impl IngesterAppendApi for RoutedIngesters {
     async fn append(&self, request: AppendRequest) -> Result<Vec<Outcome>, StatusError> {
-        self.members.until_writable().await;
+        self.members.wait_until_writable().await;
         let tenant = request.tenant.clone();
         let (mut pending, mut outcomes) = self.pending(request);
         // Each round settles a frame or moves it to its next candidate, so there are at most `INGESTERS_MAX` rounds.

@@ -71,7 +71,7 @@ async fn commit_blocks(
         // the peer's commit. A block built without it would partly duplicate the peer's rows, and a repair could not use that block.
         let has_several_logs = generations.windows(2).any(|pair| pair[0].log != pair[1].log);
         let loaded =
-            if has_several_logs { shared.catalog.load_listed(tenant).await } else { shared.catalog.load(tenant).await };
+            if has_several_logs { shared.catalog.load_with_listing(tenant).await } else { shared.catalog.load(tenant).await };
         let mut state = loaded.map_err(catalog_error)?;
         if let Some(evidence) = lost_watermark(&generations, &state) {
             (_, state) = shared.catalog.repair(tenant, evidence).await.map_err(catalog_error)?;

@@ -90,7 +90,7 @@ pub(crate) async fn open_for_replayed(shared: &IngesterState, head: &TenantHead)
     if logs.is_empty() {
         return Ok(());
     }
-    let state = shared.catalog.load_unlisted(&head.tenant).await;
+    let state = shared.catalog.load_without_listing(&head.tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: head.tenant.clone(), source })?;
     commit(shared, head, &missing_marks(shared, &state, &logs), &[]).await?;
     head.mark.state.lock().review_at = Some(shared.clock.monotonic() + shared.config.flush_interval);
@@ -160,7 +160,7 @@ async fn commit(
     }
     let tenant = &head.tenant;
     // A commit of marks cannot conflict with other commits, so every outcome means success.
-    let outcome = shared.catalog.commit(tenant, Commit::of_marks(open, close)).await;
+    let outcome = shared.catalog.commit(tenant, Commit::for_marks(open, close)).await;
     let outcome = outcome.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     debug!(%tenant, version = outcome.state().version, opened = open.len(), closed = close.len(), "marks committed");
     shared.metrics.marks_opened_total.inc_by(open.len() as u64);

@@ -2,7 +2,7 @@
 //! last segment whose rows are in those blocks. Only later rows count, so each row is read once (docs/design/catalog.md#each-row-once).
 
 use flamelake_api::roles::IngesterQuery;
-use flamelake_debuginfo::{QueryNames, SymbolisedSource};
+use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
 use flamelake_model::query::PartialAnswer;
 use flamelake_model::{StatusError, TenantId};
 use flamelake_query_engine::{SourceError, execute_cached};
@@ -24,7 +24,7 @@ pub(crate) async fn answer(
     request: IngesterQuery,
 ) -> Result<PartialAnswer, StatusError> {
     let source = snapshot(head, &request).map_err(|error| StatusError::from_coded(&error))?;
-    let names = QueryNames::new(&request.tenant, shared.symboliser.as_ref());
+    let names = QuerySymbolTables::new(&request.tenant, shared.symboliser.as_ref());
     let results = shared.results.begin_query(&request.tenant, shared.clock.monotonic());
     // Native stack frames are stored as addresses. This wrapper gives them function names from uploaded symbols.
     let source = SymbolisedSource::new(&source, &names, &results);

@@ -78,7 +78,7 @@ pub(crate) async fn recover(
     let started = shared.clock.monotonic();
     let epochs = older_epochs(logs, ingester, None).await?;
     if !epochs.is_empty() {
-        shared.catalog.note_earlier_log();
+        shared.catalog.record_existing_log();
     }
     let mut existing_logs: BTreeSet<String> = epochs.iter().map(OldEpoch::log_name).collect();
     existing_logs.extend(logs_in_bucket(shared, ingester).await?);
@@ -177,7 +177,7 @@ async fn restore_commits(shared: &Arc<IngesterState>, log: &str, seq: u64) -> Re
     for tenant in tenants(shared).await? {
         let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
         let state = load_catalog(shared, &tenant).await?;
-        let found = shared.catalog.uncommitted(&tenant, &state).await.map_err(catalog_error)?;
+        let found = shared.catalog.uncommitted_blocks(&tenant, &state).await.map_err(catalog_error)?;
         if found.iter().flat_map(|block| &block.log_ranges).any(|range| range.log == log && range.from < seq) {
             let evidence = format!("the catalog does not cover segment {seq} of log {log}, which is deleted");
             shared.catalog.repair(&tenant, evidence).await.map_err(catalog_error)?;
@@ -202,7 +202,7 @@ pub(crate) async fn is_covered(shared: &Arc<IngesterState>, log: &str, seq: u64)
     // The caller is about to report damage, so check again with a listing. A catalog with a lost commit looks current to a normal load.
     let mut listed = futures::stream::iter(tenants(shared).await?)
         .map(|tenant| async move {
-            let state = shared.catalog.load_listed(&tenant).await;
+            let state = shared.catalog.load_with_listing(&tenant).await;
             state.map_err(|source| IngesterError::Catalog { tenant, source })
         })
         .buffer_unordered(CONCURRENT_TENANTS);
@@ -413,7 +413,7 @@ async fn adopt_unlisted_blocks(
     state: &Arc<CatalogState>,
 ) -> Result<Option<Arc<CatalogState>>, IngesterError> {
     let catalog_error = |source| IngesterError::Catalog { tenant: tenant.clone(), source };
-    let mut found = shared.catalog.uncommitted(tenant, state).await.map_err(catalog_error)?;
+    let mut found = shared.catalog.uncommitted_blocks(tenant, state).await.map_err(catalog_error)?;
     let own = format!("{ingester}/");
     found.retain(|block| block.log_ranges.iter().any(|range| range.log.starts_with(&own)));
     let Some(block) = found.first() else { return Ok(None) };

@@ -88,7 +88,7 @@ impl Ingester {
     /// Calls [`finish`](Self::finish), and then deletes the logs that this process has written or replayed. Afterwards, all data is in
     /// blocks.
     #[boxed]
-    pub async fn finish_without_logs(&self) -> Result<(), IngesterError> {
+    pub async fn finish_and_delete_logs(&self) -> Result<(), IngesterError> {
         let open = self.shared.journal().ok().map(|journal| journal.log_name());
         self.finish().await?;
         // Delete only the logs that this process has written, because a server that has taken over may use the same ingester name.
@@ -120,7 +120,7 @@ impl Ingester {
     /// `ring.instance-id` changed.
     #[boxed]
     pub async fn take_over_other_logs(&self, own: &str) -> Result<(), IngesterError> {
-        for name in self.logged_ingesters().await?.iter().filter(|name| *name != own) {
+        for name in self.list_ingesters_with_logs().await?.iter().filter(|name| *name != own) {
             if recovery::has_segments(&self.deps.logs, name).await? {
                 self.recover_peer(name).await?;
                 info!(
@@ -165,7 +165,7 @@ impl Ingester {
     }
 
     /// The names of all ingesters that have a log.
-    pub async fn logged_ingesters(&self) -> Result<Vec<String>, IngesterError> {
+    pub async fn list_ingesters_with_logs(&self) -> Result<Vec<String>, IngesterError> {
         Ok(self.deps.logs.ingesters().await?)
     }
 

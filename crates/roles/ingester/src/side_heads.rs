@@ -202,7 +202,7 @@ async fn check_watermarks(own: &IngesterState, missing: &str, request: &Ingester
     let tenant: &TenantId = &request.tenant;
     // Load the catalog with a listing. If a commit was lost, a normal load would stop before it and miss blocks whose log segments are
     // already deleted.
-    let state = own.catalog.load_listed(tenant).await;
+    let state = own.catalog.load_with_listing(tenant).await;
     let state = state.map_err(|source| IngesterError::Catalog { tenant: tenant.clone(), source })?;
     if state.version == request.catalog_version {
         return Ok(());

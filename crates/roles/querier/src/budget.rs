@@ -46,7 +46,7 @@ impl ChargedTree {
     ///
     /// `copies` is the number of times that drawing holds the nodes in memory. It is 2 for a diff, which builds the union of its sides.
     pub(crate) async fn new(tree: Tree, max_nodes: Option<usize>, copies: usize) -> Result<Self, StatusError> {
-        let charge = Charge::of((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
+        let charge = Charge::reserve((tree.memory_bytes() + tree.len() * CUT_NODE_BYTES) * copies).await;
         let (drawn, tree, charge) = match tree.len() {
             nodes @ ..COUNTED_NODES_MIN => (nodes.min(max_nodes.unwrap_or(nodes)), tree, charge),
             _ => run_blocking(move || (tree.count_drawn(max_nodes), tree, charge)).await?,
@@ -58,7 +58,7 @@ impl ChargedTree {
 
 /// Charges the memory of a flame graph with this many nodes, until its response has been sent.
 pub(crate) async fn charge_drawing(nodes: usize) {
-    hold_until_sent(Charge::of(nodes * DRAWN_NODE_BYTES).await);
+    hold_until_sent(Charge::reserve(nodes * DRAWN_NODE_BYTES).await);
 }
 
 /// Like [`charge_drawing`], on a thread that cannot wait. If the memory is granted, the caller must [`hold_until_sent`] the charge.
@@ -68,12 +68,12 @@ pub(crate) fn try_charge_drawing(charge: &mut Charge, nodes: usize) -> bool {
 
 /// Charges the memory needed to decode a profile, truncate it and encode it again.
 pub(crate) async fn charge_profile_cut(encoded: &[u8]) -> Charge {
-    Charge::of(encoded.len() * (1 + PROFILE_READ_FACTOR)).await
+    Charge::reserve(encoded.len() * (1 + PROFILE_READ_FACTOR)).await
 }
 
 /// Charges the memory of the response that is built from an encoded profile.
 pub(crate) async fn charge_profile_response(encoded: &[u8]) {
-    hold_until_sent(Charge::of(encoded.len() * PROFILE_SENT_FACTOR).await);
+    hold_until_sent(Charge::reserve(encoded.len() * PROFILE_SENT_FACTOR).await);
 }
 
 /// Keeps memory charged until the response has been sent, because the response is encoded after the query has ended.

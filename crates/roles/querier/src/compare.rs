@@ -88,12 +88,12 @@ impl Querier {
         baseline.name = name(&before.selector, &after.selector);
         candidate.name = name(&after.selector, &before.selector);
         let has_two_selections = !baseline.name.is_empty() || !candidate.name.is_empty();
-        let cost = after.profile_types.first().and_then(|id| Subject::of(id)).filter(|it| Subject::COSTS.contains(it));
+        let cost = after.profile_types.first().and_then(|id| Subject::from_profile_type(id)).filter(|it| Subject::COSTS.contains(it));
         let mut setup = ComparisonSetup { unit, has_two_selections, cost, ..ComparisonSetup::default() };
         let sides = [baseline, candidate];
         let usual_sample = setup.usual_sample();
         let mut table = run_blocking(move || Table::new(&[old, new], usual_sample)).await?;
-        let _table_memory = Charge::of(table.memory_bytes()).await;
+        let _table_memory = Charge::reserve(table.memory_bytes()).await;
         for (side, reader) in [&mut before, &mut after].into_iter().enumerate() {
             table = reader.read_slices(table, Row::Slice(side)).await?;
             table = reader
@@ -138,7 +138,7 @@ impl Querier {
         found.notes.splice(0..0, notes_of_sides(&before.notes, &after.notes));
         found.notes.splice(0..0, missing_data_notes(None, &caller.list_excluded()));
         let rows = found.changed.len() + found.unjudged.len() + found.functions.len();
-        hold_until_sent(Charge::of(rows * ROW_BYTES).await);
+        hold_until_sent(Charge::reserve(rows * ROW_BYTES).await);
         Ok(found)
     }
 

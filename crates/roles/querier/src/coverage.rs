@@ -1,7 +1,7 @@
 //! Fetches the pushes of a selection's processes, from which `analysis` computes rates and averages
 //! (docs/design/queries.md#rates-and-averages).
 
-use flamelake_analysis::reading::{Readings, Scope, Steps};
+use flamelake_analysis::reading::{ReadingScope, Readings, Steps};
 use flamelake_model::coverage::{Coverage, CoverageQuery};
 use flamelake_model::process::SampleLabels;
 use flamelake_model::query::{PartialQuery, Selection};
@@ -65,7 +65,7 @@ impl Querier {
                 Err(error) => return Err(error),
             }
         };
-        let scope = Scope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
+        let scope = ReadingScope { profile_type, steps, group_by: input.group_by.clone(), sample_labels };
         run_blocking(move || Readings::new(parts, scope)).await
     }
 

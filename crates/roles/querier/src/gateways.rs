@@ -254,7 +254,7 @@ impl StoreGatewayApi for ShardedGateways {
         let StoreGatewayQuery { tenant, mut blocks, query, exclude_missing } = request;
         // With partial results, the query does not wait for store-gateways to join the ring.
         if !self.partial {
-            self.members.until_readable().await;
+            self.members.wait_until_readable().await;
         }
         // A block that is named twice could go to two store-gateways, and would then count twice.
         blocks.sort_unstable();

@@ -47,13 +47,13 @@ impl QueryLimits {
     /// Extracts the query limits of one tenant.
     pub(crate) fn from_limits(limits: &Limits) -> Self {
         // Expired data may or may not have been deleted yet, and answers must not depend on that.
-        let lookback = least(limits.max_query_lookback, limits.whole_retention());
+        let lookback = least(limits.max_query_lookback, limits.total_retention());
         // If the maximum length covers the whole look-back period, it could only reject ranges that end in the future. Those cost nothing
         // extra, so the limit is disabled.
         let covers_all = !lookback.is_zero() && limits.max_query_length >= lookback;
         Self {
             lookback,
-            retention: limits.whole_retention(),
+            retention: limits.total_retention(),
             hourly_after: limits.hourly_after().unwrap_or_default(),
             length: if covers_all { Duration::ZERO } else { limits.max_query_length },
             samples: limits.max_query_samples,

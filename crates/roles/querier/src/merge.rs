@@ -16,7 +16,7 @@ pub(crate) async fn merge(query: &PartialQuery, mut parts: Vec<PartialAnswer>) -
     let mut merger = Merger::<PprofSum>::new(query, flamelake_runtime::memory::limit());
     let is_quick = parts.is_empty() || merger.is_quick(&parts);
     let held: usize = parts.iter().map(|part| part.result.memory_bytes()).sum();
-    let charge = Charge::of(held + merger.bytes_to_add(&parts)).await;
+    let charge = Charge::reserve(held + merger.bytes_to_add(&parts)).await;
     let merge = move || {
         let _charge = charge;
         parts.into_iter().try_for_each(|part| merger.add(part))?;
@@ -38,7 +38,7 @@ pub(crate) async fn await_and_charge(
     call: impl Future<Output = Result<PartialAnswer, StatusError>>,
 ) -> Result<(PartialAnswer, Charge), StatusError> {
     let part = call.await?;
-    let charge = Charge::of(part.result.memory_bytes()).await;
+    let charge = Charge::reserve(part.result.memory_bytes()).await;
     Ok((part, charge))
 }
 

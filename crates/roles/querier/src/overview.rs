@@ -148,7 +148,7 @@ async fn read_section(source: &KindProfiles<'_>) -> Result<Section, StatusError>
     let listed = measured.functions.iter().take(ROWS).filter(|it| it.value >= SHARE_MIN * total.value);
     let overview = KindOverview {
         functions: listed.cloned().collect(),
-        topic: Topic::of(&source.kind),
+        topic: Topic::from_kind(&source.kind),
         title: source.title(),
         total,
         step_ms,
@@ -183,7 +183,7 @@ async fn read_usual<'a>(
     points: &[(i64, f64)],
     step_ms: i64,
 ) -> Result<(Option<Level>, KindProfiles<'a>), StatusError> {
-    let level_of = |points: &[(i64, f64)]| Level::of(&Vec::from_iter(points.iter().map(|point| point.1)));
+    let level_of = |points: &[(i64, f64)]| Level::from_values(&Vec::from_iter(points.iter().map(|point| point.1)));
     let (start, end) = source.range();
     if end - start <= DAY_MS && source.can_read(start - DAY_MS) {
         let yesterday = source.within(start - DAY_MS, end - DAY_MS);

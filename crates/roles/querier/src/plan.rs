@@ -44,7 +44,7 @@ impl Catalog for CatalogStore {
     }
 
     async fn poll(&self, tenant: &TenantId) -> Result<Arc<CatalogState>, StatusError> {
-        self.load_unlisted(tenant).await.map_err(|error| StatusError::from_coded(&error))
+        self.load_without_listing(tenant).await.map_err(|error| StatusError::from_coded(&error))
     }
 
     fn cached_state(&self, tenant: &TenantId) -> Option<Arc<CatalogState>> {
@@ -228,7 +228,7 @@ impl<'a> BlockFilter<'a> {
         let selection = query.selection();
         // Coverage also reads empty profiles, whose types a partition does not list.
         let profile_type = selection.profile_type.as_ref().filter(|_| !matches!(query, PartialQuery::Coverage(_)));
-        let services = NamedServices::of(&selection.selector);
+        let services = NamedServices::from_selector(&selection.selector);
         let work = Work::of(query);
         Self { from, to, type_id: profile_type.map(ToString::to_string), selection, services, work }
     }

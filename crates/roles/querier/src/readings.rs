@@ -3,7 +3,7 @@
 mod tables;
 
 use flamelake_analysis::money::Prices;
-use flamelake_analysis::reading::{Note, Readings, Scope, Steps};
+use flamelake_analysis::reading::{Note, ReadingScope, Readings, Steps};
 use flamelake_analysis::report::Report;
 use flamelake_analysis::totals::Totals;
 use flamelake_analysis::weighted_tree::CallLimits;
@@ -149,7 +149,7 @@ impl Querier {
         if let Some(prices) = self.prices(caller) {
             report.apply_prices(&prices);
         }
-        hold_until_sent(Charge::of(response_bytes(&report)).await);
+        hold_until_sent(Charge::reserve(response_bytes(&report)).await);
         Ok(report)
     }
 }
@@ -194,7 +194,7 @@ fn too_old(input: &ReadingsInput) -> Result<Report, StatusError> {
     let steps = Steps::new(TimeRange::since(TimestampMs(i64::MAX)), None);
     let nothing = Readings::new(
         Vec::new(),
-        Scope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() },
+        ReadingScope { profile_type, steps, group_by: Vec::new(), sample_labels: SampleLabels::default() },
     );
     Ok(Report::new(Vec::new(), unit, (*end, *end), nothing.total()))
 }

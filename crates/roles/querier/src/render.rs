@@ -29,8 +29,8 @@ pub(crate) enum ProfileConsumer {
 impl ProfileConsumer {
     fn meta(self, profile_type: &ProfileType, end: TimestampMs, coverage: Coverage) -> PprofMeta {
         match self {
-            Self::Program => PprofMeta::of(profile_type, end),
-            Self::File => PprofMeta::of_file(profile_type, end, coverage),
+            Self::Program => PprofMeta::for_api_query(profile_type, end),
+            Self::File => PprofMeta::for_file(profile_type, end, coverage),
         }
     }
 }

@@ -4,7 +4,7 @@ mod averages;
 mod silence;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{GroupTotal, SilenceQuery, WindowQuery, WindowTotals};
+use flamelake_api::roles::{GroupTotal, EmptyRangeQuery, WindowQuery, WindowTotals};
 use flamelake_model::StatusError;
 use flamelake_model::query::{PartialFunctionSeries, PartialTimeSeries};
 use flamelake_model::recording_rule::RuleValue;
@@ -27,7 +27,7 @@ impl WindowTotals for Querier {
         Box::pin(self.run(&caller, "RecordingRule", asked)).await
     }
 
-    async fn is_silent(&self, query: SilenceQuery) -> bool {
+    async fn is_silent(&self, query: EmptyRangeQuery) -> bool {
         silence::is_silent(self.fan_out(), &query).await.unwrap_or(false)
     }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 
 use flamelake_api::flamelake::query::v1;
 use flamelake_block::meta::{BlockMeta, Ulid};
-use flamelake_debuginfo::QueryNames;
+use flamelake_debuginfo::QuerySymbolTables;
 use flamelake_model::query::{FunctionSeriesQuery, PartialAnswer, PartialQuery, PartialResult};
 use flamelake_model::top_k::{CallTrie, Demand};
 use flamelake_model::{MINUTE_MS, StatusError, TimeRange, TimestampMs, TimestampNs, label_name};
@@ -130,7 +130,7 @@ impl Subquery {
     async fn new(
         outlines: &[Arc<BlockOutline>],
         query: &PartialQuery,
-        names: &QueryNames,
+        names: &QuerySymbolTables,
     ) -> Result<Option<Self>, StatusError> {
         let Some(range) = find_range(outlines, query) else { return Ok(None) };
         let is_lasting = outlines[0].is_lasting;
@@ -227,7 +227,7 @@ pub(crate) fn cache_block_outline(cache: &QueryCache, block: &BlockMeta) {
 /// invalidate the answer for the compacted days. `blocks` must be in ascending order.
 pub(crate) async fn choose_subqueries(
     cache: &QueryCache,
-    names: &QueryNames,
+    names: &QuerySymbolTables,
     blocks: &[Ulid],
     query: &PartialQuery,
 ) -> Result<Vec<Subquery>, StatusError> {

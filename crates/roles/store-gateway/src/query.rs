@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use flamelake_api::roles::StoreGatewayQuery;
 use flamelake_block::meta::{BlockMeta, PartitionMeta, Ulid};
-use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
-use flamelake_debuginfo::{QueryNames, SymbolisedSource};
+use flamelake_block::reader::{READ_AHEAD_BYTES_MAX, BlockReader};
+use flamelake_debuginfo::{QuerySymbolTables, SymbolisedSource};
 use flamelake_model::query::{PartialAnswer, PartialQuery};
 use flamelake_model::{StatusError, TenantId, TimeRange, TimestampMs, TimestampNs, label_name};
 use flamelake_query_engine::{
@@ -47,7 +47,7 @@ pub(crate) async fn query(
     let read = BlockRead {
         shared: Arc::clone(shared),
         results: shared.results.begin_query(&tenant, shared.clock.monotonic()),
-        names: Arc::new(QueryNames::new(&tenant, shared.symboliser.as_ref())),
+        names: Arc::new(QuerySymbolTables::new(&tenant, shared.symboliser.as_ref())),
         tenant,
         query: Arc::new(query),
         exclude_missing,
@@ -72,7 +72,7 @@ pub(crate) async fn query(
 struct BlockRead {
     shared: Arc<GatewayState>,
     results: QueryCache,
-    names: Arc<QueryNames>,
+    names: Arc<QuerySymbolTables>,
     tenant: TenantId,
     query: Arc<PartialQuery>,
     exclude_missing: bool,
@@ -123,7 +123,7 @@ async fn read_subquery(read: &BlockRead, subquery: &Subquery) -> Result<MergedAn
         Ok((sum, is_whole && total.is_complete()))
     };
     let sum = shared.answers.get_or_build_sum(&read.results, subquery, &builder, Box::pin(build)).await?;
-    let _charge = Charge::of(sum.memory_bytes()).await;
+    let _charge = Charge::reserve(sum.memory_bytes()).await;
     let mut parts = PartialAnswers::default();
     match shared.cores.share(tenant.clone(), sum.answer(query, &read.results)).await {
         Ok(answer) => parts.push(answer).await,
@@ -361,7 +361,7 @@ async fn execute_plan(
     for run in plan.runs(reader)? {
         let _ahead = shared.cores.share(tenant.clone(), plan.read_ahead(reader, query, run)).await?;
         let shares = split_by_work(run, |part| plan.work(reader, part), flamelake_runtime::cores());
-        let ahead_bytes_max = AHEAD_BYTES_MAX / shares.len().max(1) as u64;
+        let ahead_bytes_max = READ_AHEAD_BYTES_MAX / shares.len().max(1) as u64;
         let mut shares = shares.into_iter().map(|parts| {
             let reader = Arc::clone(reader);
             let query = Arc::clone(query);

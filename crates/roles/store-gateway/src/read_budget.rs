@@ -63,7 +63,7 @@ impl ReadBudget {
         let now = self.clock.monotonic();
         let mut measured = self.measured.lock();
         if now >= measured.valid_until {
-            let fitting = self.memory.room_bytes().map_or(usize::MAX, |room| (room / BLOCK_READ_BYTES) as usize);
+            let fitting = self.memory.headroom_bytes().map_or(usize::MAX, |room| (room / BLOCK_READ_BYTES) as usize);
             *measured = Measurement { fitting, valid_until: now + MEASURE_EVERY };
         }
         measured.fitting
@@ -80,7 +80,7 @@ mod tests {
 
     #[test]
     fn queries_share_the_free_memory() {
-        let memory = MemoryPressure::of(3 * BLOCK_READ_BYTES, || Some(BLOCK_READ_BYTES));
+        let memory = MemoryPressure::with_probe(3 * BLOCK_READ_BYTES, || Some(BLOCK_READ_BYTES));
         let budget = ReadBudget::new(memory, FakeClock::default().shared());
         let first_query = [budget.reserve(), budget.try_reserve().unwrap()];
         let _second_query = budget.reserve();
@@ -94,7 +94,7 @@ mod tests {
         let clock = FakeClock::default();
         let used = Arc::new(AtomicU64::new(0));
         let seen = Arc::clone(&used);
-        let memory = MemoryPressure::of(BLOCK_READ_BYTES, move || Some(seen.load(Ordering::Relaxed)));
+        let memory = MemoryPressure::with_probe(BLOCK_READ_BYTES, move || Some(seen.load(Ordering::Relaxed)));
         let budget = ReadBudget::new(memory, clock.shared());
         assert!(budget.try_reserve().is_some());
         used.store(1, Ordering::Relaxed);

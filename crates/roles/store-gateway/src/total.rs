@@ -16,7 +16,7 @@ pub(crate) struct PartialAnswers {
 
 impl PartialAnswers {
     pub(crate) async fn push(&mut self, answer: PartialAnswer) {
-        self.charges.push(Charge::of(answer.result.memory_bytes()).await);
+        self.charges.push(Charge::reserve(answer.result.memory_bytes()).await);
         self.answers.push(answer);
     }
 

@@ -211,7 +211,7 @@ impl Cluster {
     pub(crate) async fn stop_ingester(&self, ingester: &Ingester) {
         if self.config.is_alone && self.is_stop_requested.load(Ordering::Relaxed) {
             let what = "write all rows into blocks (they stay in the write-ahead log for the next start)";
-            run_with_timeout(&self.clock, what, self.config.commit_within, ingester.finish_without_logs()).await;
+            run_with_timeout(&self.clock, what, self.config.commit_within, ingester.finish_and_delete_logs()).await;
         }
         ingester.stop().await;
     }

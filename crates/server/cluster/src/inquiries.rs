@@ -8,7 +8,7 @@ use async_trait::async_trait;
 use flamelake_api::flamelake::member::v1;
 use flamelake_api::flamelake::member::v1::inquiry_service_client::InquiryServiceClient;
 use flamelake_api::flamelake::member::v1::inquiry_service_server::{InquiryService, InquiryServiceServer};
-use flamelake_api::roles::inquiry::{Inquiries, Respondent, Topic};
+use flamelake_api::roles::inquiry::{Inquiries, InquiryHandler, Topic};
 use flamelake_model::StatusError;
 use flamelake_ring::{Member, MemberId, RingHandle, Role};
 use flamelake_rpc::peer::{self, Peers};
@@ -26,7 +26,7 @@ pub struct RingInquiries {
     own_id: MemberId,
     peers: Peers,
     /// The handler of each topic. Handlers hold this struct to send requests of their own, so a strong reference would form a cycle.
-    respondents: Mutex<BTreeMap<u32, Weak<dyn Respondent>>>,
+    respondents: Mutex<BTreeMap<u32, Weak<dyn InquiryHandler>>>,
 }
 
 impl RingInquiries {
@@ -36,7 +36,7 @@ impl RingInquiries {
     }
 
     /// Registers the component of this process that handles requests about `topic`.
-    pub fn register(&self, topic: Topic, respondent: &Arc<impl Respondent + 'static>) {
+    pub fn register(&self, topic: Topic, respondent: &Arc<impl InquiryHandler + 'static>) {
         self.respondents.lock().insert(topic as u32, Arc::downgrade(respondent) as _);
     }
 

@@ -103,8 +103,8 @@ impl RingMembers {
     }
 
     /// The position of this process among the usable compactors, and their number. `None` if this process is not one of them.
-    pub fn compactor_seat(&self) -> Option<(usize, usize)> {
-        self.ring.snapshot().compactor_seat(&self.own)
+    pub fn compactor_position(&self) -> Option<(usize, usize)> {
+        self.ring.snapshot().compactor_position(&self.own)
     }
 
     /// The highest format of catalogs and blocks that all members read. It is `None` while this process may have missed a member.
@@ -206,7 +206,7 @@ impl AppendTargets for RingMembers {
             as usize
     }
 
-    async fn until_writable(&self) {
+    async fn wait_until_writable(&self) {
         self.until_any(Role::Ingester, MemberStatus::takes_writes).await;
     }
 }
@@ -227,7 +227,7 @@ impl AdminTargets for RingMembers {
         }
     }
 
-    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
+    fn all_ingesters(&self) -> Vec<Member<dyn IngesterAdminApi>> {
         self.view().ingesters.iter().map(|known| self.ingester(&known.name, &known.address, |api| api as _)).collect()
     }
 }
@@ -303,7 +303,7 @@ impl StoreGateways for RingMembers {
         members.iter().map(|member| self.gateway(member)).collect()
     }
 
-    async fn until_readable(&self) {
+    async fn wait_until_readable(&self) {
         self.until_any(Role::StoreGateway, MemberStatus::is_usable).await;
     }
 
@@ -344,7 +344,7 @@ mod tests {
                 wait.await;
                 begun.elapsed().as_secs()
             };
-            tokio::join!(timed(members.until_writable()), timed(members.until_readable()))
+            tokio::join!(timed(members.wait_until_writable()), timed(members.wait_until_readable()))
         };
         assert_eq!(seconds_waited().await, (3, 3), "no member");
 

@@ -77,7 +77,7 @@ impl Recoverer {
 
     /// Recovers logs whose owners are not members, for example because etcd was wiped while they were down.
     async fn recover_orphans(&self, orphans: &mut Orphans) {
-        let found = match self.ingester.logged_ingesters().await {
+        let found = match self.ingester.list_ingesters_with_logs().await {
             Ok(found) => found,
             Err(error) => {
                 warn!(

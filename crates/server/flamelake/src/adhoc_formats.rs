@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use flamelake_distributor::read_file;
-use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, is_compressed, packed_capture};
+use flamelake_formats::{AppName, DecodeLimits, Format, PushSeries, RequestParams, is_compressed, detect_compressed_capture};
 use flamelake_rpc::{RequestMemory, gunzip};
 use flamelake_tenant_documents::AdHocPprof;
 
@@ -28,7 +28,7 @@ const PUSH_TABLES_BYTES: usize = 4 * PUSH_PROFILE_BYTES_MAX;
 const JSON_CONTAINER_BYTES: usize = 64;
 const JSON_VALUE_BYTES: usize = 8;
 /// Only the size is limited, because a user who uploads a file wants to see all of it.
-const LIMITS: DecodeLimits = DecodeLimits::of_bytes(UNPACKED_BYTES_MAX);
+const LIMITS: DecodeLimits = DecodeLimits::with_size_limit(UNPACKED_BYTES_MAX);
 
 /// Decodes the profiles of a file. The request is charged for the memory before decoding. The error is a message for the user.
 pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
@@ -40,7 +40,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
         }
     }
     // The memory estimate is based on the size of the file, so another layer of compression would defeat it.
-    if let Some(capture) = packed_capture(&plain) {
+    if let Some(capture) = detect_compressed_capture(&plain) {
         return Err(capture.to_string());
     }
     if is_compressed(&plain) {
@@ -50,7 +50,7 @@ pub(crate) fn decode_pprofs(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
     let usual_bytes = (PUSH_TABLES_BYTES + parsed_bytes_estimate(&plain)).min(worst_bytes);
     let take_the_rest = || memory.take(worst_bytes - usual_bytes).map_err(|error| error.message);
     memory.take(usual_bytes).map_err(|error| error.message)?;
-    let format = Format::of(&plain).map_err(|error| error.to_string());
+    let format = Format::detect(&plain).map_err(|error| error.to_string());
     // Decoding can be stopped at a profile size only for formats that are converted. For pprof and unknown formats, charge the worst case.
     if matches!(format, Ok(Format::Pprof) | Err(_)) {
         take_the_rest()?;

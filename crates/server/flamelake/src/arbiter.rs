@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail, ensure};
 use async_trait::async_trait;
-use flamelake_object_storage::{Arbiter, ArbiterError, Bucket, BucketDeps, KEEPS_VERSIONS};
+use flamelake_object_storage::{Arbiter, ArbiterError, Bucket, BucketDeps, VERSIONING_WARNING};
 use flamelake_ring::EtcdNames;
 use flamelake_runtime::clock::SharedClock;
 use futures::future::{Either, select};
@@ -116,7 +116,7 @@ async fn warn_of_versions(bucket: &Bucket, settings: &ServerSettings) {
         return;
     }
     match bucket.keeps_versions().await {
-        Ok(true) => warn!("{KEEPS_VERSIONS}"),
+        Ok(true) => warn!("{VERSIONING_WARNING}"),
         Ok(false) => {}
         Err(error) => {
             warn!(

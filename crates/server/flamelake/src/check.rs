@@ -15,7 +15,7 @@ use flamelake_config::{
 use flamelake_object_storage::Bucket;
 use flamelake_recording_rules::RecordingRules;
 use flamelake_ring::{EtcdNames, Role};
-use flamelake_rpc::tls::ListenFiles;
+use flamelake_rpc::tls::ListenTlsFiles;
 use flamelake_rpc::{AllowedHosts, PathPrefix};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_vcs::{Vcs, VcsDeps};
@@ -197,7 +197,7 @@ fn check_folder(settings: &ServerSettings) -> anyhow::Result<()> {
 
 /// The internal port serves every tenant. If the public port requires tokens, the internal port must therefore require client certificates.
 fn check_internal_port(settings: &ServerSettings) -> anyhow::Result<()> {
-    let is_mutual = ListenFiles::for_internal_port(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
+    let is_mutual = ListenTlsFiles::for_internal_port(&settings.grpc_tls)?.is_some_and(|files| files.is_mutual());
     let is_open = settings.has_peers() && !settings.auth_tokens_file.is_empty() && !is_mutual;
     ensure!(
         !is_open || settings.peers.allow_insecure,

@@ -13,7 +13,7 @@ use flamelake_cli::terminal::print;
 use flamelake_cli::{Exit, show_time};
 use flamelake_journal::{JournalConfig, LogStore, OldEpoch, Segment, older_epochs, open_log_store};
 use flamelake_model::TenantId;
-use flamelake_object_storage::{Bucket, Finding};
+use flamelake_object_storage::{Bucket, FeatureCheck};
 use flamelake_runtime::clock::SystemClock;
 use futures::StreamExt as _;
 use indicatif::{ProgressBar, ProgressStyle};
@@ -134,8 +134,8 @@ pub(crate) async fn run(words: &[&str], settings: &ServerSettings) -> anyhow::Re
 }
 
 async fn probe_store(bucket: &Bucket, settings: &ServerSettings) -> anyhow::Result<()> {
-    let findings = bucket.examine(version_id_implies_versioning(settings)).await;
-    for Finding { what, outcome } in &findings {
+    let findings = bucket.check_features(version_id_implies_versioning(settings)).await;
+    for FeatureCheck { what, outcome } in &findings {
         print(&match outcome {
             Ok(text) => format!("good    {what}: {text}\n"),
             Err(text) => format!("FAILED  {what}: {text}\n"),

@@ -10,7 +10,7 @@ use flamelake_config::TenantLimits;
 use flamelake_rpc::tls::{ListenTls, PeerTls};
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::metrics::Metric as _;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use prometheus::{IntGaugeVec, Registry};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info};
@@ -140,7 +140,7 @@ impl Reloader {
                 }
                 Err(error) => {
                     good.set(0);
-                    let text = with_causes(&*error);
+                    let text = format_error_chain(&*error);
                     if *last_error != text {
                         error!(
                             file = *name,

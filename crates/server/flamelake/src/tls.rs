@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_rpc::tls::{ListenFiles, ListenTls, PeerTls, TlsError};
+use flamelake_rpc::tls::{ListenTlsFiles, ListenTls, PeerTls, TlsError};
 
 use crate::config::ServerSettings;
 
@@ -18,11 +18,11 @@ pub(crate) struct Tls {
 impl Tls {
     /// Reads all configured files. Fails if one of them is invalid.
     pub(crate) fn open(settings: &ServerSettings) -> Result<Self, TlsError> {
-        let port = |files: Option<ListenFiles>| files.map(ListenTls::open).transpose().map(|tls| tls.map(Arc::new));
+        let port = |files: Option<ListenTlsFiles>| files.map(ListenTls::open).transpose().map(|tls| tls.map(Arc::new));
         Ok(Self {
-            http: port(ListenFiles::for_public_port(&settings.http_tls)?)?,
-            grpc: port(ListenFiles::for_internal_port(&settings.grpc_tls)?)?,
-            admin: port(ListenFiles::for_admin_port(&settings.admin_tls)?)?,
+            http: port(ListenTlsFiles::for_public_port(&settings.http_tls)?)?,
+            grpc: port(ListenTlsFiles::for_internal_port(&settings.grpc_tls)?)?,
+            admin: port(ListenTlsFiles::for_admin_port(&settings.admin_tls)?)?,
             peers: PeerTls::open(&settings.peers.tls)?.map(Arc::new),
         })
     }

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use flamelake_auth::{
-    Gate, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, Visit, hash_token, list_possible_secrets,
+    Gate, Right, Rights, StoredToken, TenantScope, TokenAuthor, TokenGrant, RequestRecord, hash_token, list_possible_secrets,
 };
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, StatusError, TenantId, TenantLife};
@@ -369,16 +369,16 @@ impl Gate for Directory {
         record.map_or(Some(0), |record| (record.state < TenantState::Erasing).then_some(record.life))
     }
 
-    fn note(&self, visit: Visit<'_>) {
+    fn record_request(&self, visit: RequestRecord<'_>) {
         let state = self.state.read();
         let token = state.find_by_hash(visit.sha256).map(|(_, token)| token);
         let visit = match token.map(|token| &token.tenants[..]) {
             // A client whose token is for one tenant may omit the tenant header.
-            Some([only]) if visit.tenant.is_empty() => Visit { tenant: only, ..visit },
+            Some([only]) if visit.tenant.is_empty() => RequestRecord { tenant: only, ..visit },
             // The guard detects only operators' tokens that were sent as the tenant. Hide customers' tokens here too, and replace the
             // reason, which may quote the tenant.
             _ if visit.refusal.is_some() && state.may_contain_token(visit.tenant) => {
-                Visit { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
+                RequestRecord { tenant: "", refusal: Some(MISPLACED_TOKEN), ..visit }
             }
             _ => visit,
         };

@@ -8,7 +8,7 @@ use axum::routing::{get, post, put};
 use axum::{Extension, Json, Router};
 use flamelake_config::parse_duration;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
-use flamelake_rpc::{Actor, HttpError, OwnTenants, Tenancy};
+use flamelake_rpc::{AdminCaller, HttpError, OwnTenants, Tenancy};
 use flamelake_wire::admin::{
     AdminChange, AdminParameters, ChangeList, CreatedToken, PutParameters, Repair, RevokeParameters, SenderList,
     Tenant, TenantList, TenantState, Token, TokenList, UsageReport,
@@ -100,7 +100,7 @@ async fn show_tenant(State(admin): Service, Path(name): Path<String>) -> Answer<
 async fn put_tenant(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<Actor>,
+    Extension(by): Extension<AdminCaller>,
     method: Method,
     Query(params): Query<PutParameters>,
     body: Bytes,
@@ -118,7 +118,7 @@ async fn put_tenant(
 async fn set_suspended<const IS_SUSPENDED: bool>(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<Actor>,
+    Extension(by): Extension<AdminCaller>,
 ) -> Answer<Tenant> {
     admin.set_suspended(&by.0, &find_tenant(&admin, &name).await?, IS_SUSPENDED).await?;
     show_tenant(admin, name).await
@@ -127,7 +127,7 @@ async fn set_suspended<const IS_SUSPENDED: bool>(
 async fn remove_tenant(
     admin: Service,
     name: Path<String>,
-    Extension(by): Extension<Actor>,
+    Extension(by): Extension<AdminCaller>,
     Query(params): Query<AdminParameters>,
 ) -> Answer<Tenant> {
     let invalid = || StatusError::invalid_argument("parameter `grace` must be a duration, such as 7d or 0s");
@@ -155,7 +155,7 @@ async fn list_tokens(
 async fn create_token(
     State(admin): Service,
     Path(name): Path<String>,
-    Extension(by): Extension<Actor>,
+    Extension(by): Extension<AdminCaller>,
     Extension(own): Extension<OwnTenants>,
     Query(params): Query<PutParameters>,
     body: Bytes,
@@ -167,7 +167,7 @@ async fn create_token(
 async fn revoke_token(
     State(admin): Service,
     Path(name): Path<String>,
-    Extension(by): Extension<Actor>,
+    Extension(by): Extension<AdminCaller>,
     Extension(own): Extension<OwnTenants>,
     Query(params): Query<RevokeParameters>,
 ) -> Answer<Token> {
@@ -229,7 +229,7 @@ async fn list_changes(State(admin): Service, Query(params): Query<AdminParameter
     Ok(Json(ChangeList { changes: listed }))
 }
 
-async fn repair(State(admin): Service, Extension(by): Extension<Actor>) -> Answer<Repair> {
+async fn repair(State(admin): Service, Extension(by): Extension<AdminCaller>) -> Answer<Repair> {
     admin.copy_directory().await;
     let damage = admin.deps.directory.repair(&by.0).await?;
     admin.query_members::<()>(MemberRequest::CatchUp(admin.deps.directory.version())).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use async_trait::async_trait;
-use flamelake_api::roles::inquiry::{Respondent, Topic, from_json, to_json};
+use flamelake_api::roles::inquiry::{InquiryHandler, Topic, from_json, to_json};
 use flamelake_config::LimitsSource as _;
 use flamelake_model::{ErrorCode, StatusError, TenantId};
 use flamelake_telemetry::BuildInfo;
@@ -35,7 +35,7 @@ pub(crate) enum MemberRequest {
 }
 
 #[async_trait]
-impl Respondent for Admin {
+impl InquiryHandler for Admin {
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError> {
         let directory = &self.deps.directory;
         Ok(match from_json(request)? {

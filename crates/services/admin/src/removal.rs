@@ -71,7 +71,7 @@ impl Admin {
     /// Flushes the tenant's last rows into blocks, counts its final usage, and records the number and size of its objects.
     async fn count_final_usage(&self, tenant: &TenantId) -> Result<(), StatusError> {
         self.deps.ingesters.confirm().await.map_err(|(_, error)| error)?;
-        try_join_all(self.deps.ingesters.all_for_admin().iter().map(|member| member.api.purge_log())).await?;
+        try_join_all(self.deps.ingesters.all_ingesters().iter().map(|member| member.api.purge_log())).await?;
         despite_damage(tenant, self.recount(tenant).await)?;
         let objects = self.list_objects(tenant).await?;
         let note = |record: &mut TenantRecord| {

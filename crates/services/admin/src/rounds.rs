@@ -119,7 +119,7 @@ impl Admin {
                 || limits.overrides().values().any(|own| own.max_stored_bytes.0 > 0)
             {
                 let sizes = self.read_stored_bytes(true).await;
-                self.deps.meters.iter().for_each(|meter| meter.note_stored_bytes(&sizes));
+                self.deps.meters.iter().for_each(|meter| meter.record_stored_bytes(&sizes));
             }
             self.sleep(POLL_INTERVAL.min(self.deps.cleanup_interval)).await;
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_api::roles::AdminTargets;
 use flamelake_api::roles::inquiry::Inquiries;
-use flamelake_api::roles::meter::{Meter, MeteredDay};
+use flamelake_api::roles::meter::{Meter, DailyUsage};
 use flamelake_auth::Tokens;
 use flamelake_catalog::CatalogStore;
 use flamelake_model::{DAY_MS, TenantId};
@@ -17,7 +17,7 @@ use crate::directory::Directory;
 
 type TenantPredicate = Box<dyn Fn(&TenantId) -> bool + Send + Sync>;
 /// The keys and modification times of one day's saved usage counters, and the sum of these counters.
-type MeterSum = (Vec<(String, i64)>, Arc<MeteredDay>);
+type MeterSum = (Vec<(String, i64)>, Arc<DailyUsage>);
 
 /// The dependencies of [`Admin`].
 pub struct AdminDeps {

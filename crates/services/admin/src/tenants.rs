@@ -73,7 +73,7 @@ impl Admin {
                     .tenants
                     .keys()
                     .flat_map(|name| TenantId::parse(name))
-                    .chain(directory.limits.named()),
+                    .chain(directory.limits.tenants_with_overrides()),
             ),
         }
         let mut auth_refusals = BTreeMap::from_iter(
@@ -102,7 +102,7 @@ impl Admin {
                 state,
                 stored_bytes: sizes.get(tenant.as_str()).copied().filter(|_| state < TenantState::Erasing),
                 max_stored_bytes: limits.max_stored_bytes.0,
-                retention_seconds: limits.whole_retention().as_secs(),
+                retention_seconds: limits.total_retention().as_secs(),
                 profiles_today: work.profiles,
                 bytes_today: work.bytes,
                 refused_today: work.refused.values().sum(),
@@ -175,7 +175,7 @@ impl Admin {
                 self.deps
                     .directory
                     .limits
-                    .check_stored(name, text.as_deref())
+                    .check_api_limit(name, text.as_deref())
                     .map_err(StatusError::invalid_argument)?,
                 text,
             );
@@ -208,7 +208,7 @@ impl Admin {
             self.deps
                 .directory
                 .limits
-                .check_stored_together(tenant, &record.limits)
+                .check_api_limits_together(tenant, &record.limits)
                 .map_err(StatusError::invalid_argument)
         };
         let set = limits.iter().map(|(name, text)| format!("{name}={}", text.as_deref().unwrap_or("(unset)")));

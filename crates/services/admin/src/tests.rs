@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_auth::{Gate as _, Right, Visit};
+use flamelake_auth::{Gate as _, Right, RequestRecord};
 use flamelake_config::{Limits, LimitsSource as _, TenantLimits};
 use flamelake_model::{ErrorCode, TenantId};
 use flamelake_object_storage::Bucket;
@@ -140,7 +140,7 @@ fn strangers_do_not_displace_a_known_token() {
     let mut visits = AccessTracker::default();
     for (at_ms, token) in (0..10_000).zip(["agent"].into_iter().chain(std::iter::repeat(""))) {
         visits.note(
-            Visit {
+            RequestRecord {
                 token, sha256: "", address: at_ms.to_string(), tenant: &"ü".repeat(500), refusal: Some("revoked")
             },
             at_ms,

@@ -7,7 +7,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 use flamelake_model::TenantId;
 use flamelake_model::dwz::attach_supplement;
 use flamelake_outgoing::{HttpOptions, Redirects, read_at_most};
@@ -153,7 +153,7 @@ impl Debuginfod {
             };
             match stored {
                 Ok(()) => {
-                    tracing::info!(%tenant, build_id = %id, url = without_passwords(&url), "debug information was fetched");
+                    tracing::info!(%tenant, build_id = %id, url = mask_url_credentials(&url), "debug information was fetched");
                     self.known.invalidate(tenant);
                     return Ok(true);
                 }
@@ -176,18 +176,18 @@ impl Debuginfod {
 
     async fn file(&self, url: &str) -> Result<Option<Bytes>, FetchError> {
         let http =
-            |source: reqwest::Error| FetchError::Http { url: without_passwords(url), source: source.without_url() };
+            |source: reqwest::Error| FetchError::Http { url: mask_url_credentials(url), source: source.without_url() };
         let mut response = self.http.get(url).send().await.map_err(http)?;
         let status = response.status();
         if status == http::StatusCode::NOT_FOUND {
             return Ok(None);
         }
         if status != http::StatusCode::OK {
-            return Err(FetchError::Status { url: without_passwords(url), status });
+            return Err(FetchError::Status { url: mask_url_credentials(url), status });
         }
         let max = self.config.file_bytes_max;
         let file = read_at_most(&mut response, max.as_usize()).await.map_err(http)?;
-        let file = file.ok_or_else(|| FetchError::TooLarge { url: without_passwords(url), max: max.0 })?;
+        let file = file.ok_or_else(|| FetchError::TooLarge { url: mask_url_credentials(url), max: max.0 })?;
         Ok(Some(file.into()))
     }
 

@@ -24,7 +24,7 @@ mod uses;
 pub use config::SymbolizerConfig;
 pub use convert::build_id_of;
 pub use debuginfod::Debuginfod;
-pub use names::QueryNames;
+pub use names::QuerySymbolTables;
 pub use source::SymbolisedSource;
 pub use symboliser::{Symboliser, SymboliserDeps};
 pub use upload::Uploads;

@@ -28,14 +28,14 @@ impl TableList {
 
 /// A tenant's symbol tables, as one query sees them. They are listed only when the query encounters native addresses.
 #[derive(Debug)]
-pub struct QueryNames {
+pub struct QuerySymbolTables {
     pub(crate) tenant: TenantId,
     /// `None` if symbolisation is disabled, in which case addresses stay unresolved.
     pub(crate) symboliser: Option<Symboliser>,
     known: OnceCell<Arc<KnownTables>>,
 }
 
-impl QueryNames {
+impl QuerySymbolTables {
     /// Creates the view for one query. This sends no request to the bucket.
     pub fn new(tenant: &TenantId, symboliser: Option<&Symboliser>) -> Self {
         Self { tenant: tenant.clone(), symboliser: symboliser.cloned(), known: OnceCell::new() }

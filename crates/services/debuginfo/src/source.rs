@@ -14,7 +14,7 @@ use flamelake_symbols::{SymbolSource, unnamed_frame};
 use hashbrown::HashMap;
 
 use crate::build_id::BuildId;
-use crate::names::{QueryNames, TableList};
+use crate::names::{QuerySymbolTables, TableList};
 use crate::overlay::{NameLayer, NewLocation, Overlay};
 use crate::symboliser::{LoadedTable, Symboliser};
 use crate::table::FrameView;
@@ -22,7 +22,7 @@ use crate::table::FrameView;
 /// A [`ProfileSource`] whose symbols include names for native addresses, where debug information is available.
 pub struct SymbolisedSource<'a> {
     source: &'a dyn ProfileSource,
-    names: &'a QueryNames,
+    names: &'a QuerySymbolTables,
     cache: &'a QueryCache,
     /// The partitions that have locations without lines.
     native: OnceLock<HashMap<u32, PartitionInfo>>,
@@ -36,7 +36,7 @@ impl std::fmt::Debug for SymbolisedSource<'_> {
 
 impl<'a> SymbolisedSource<'a> {
     /// Wraps a source for one query.
-    pub fn new(source: &'a dyn ProfileSource, names: &'a QueryNames, cache: &'a QueryCache) -> Self {
+    pub fn new(source: &'a dyn ProfileSource, names: &'a QuerySymbolTables, cache: &'a QueryCache) -> Self {
         Self { source, names, cache, native: OnceLock::new() }
     }
 

@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{Originals, SourceMaps};
+use flamelake_api::roles::{SourceMapLookup, SourceMaps};
 use flamelake_model::source_map::{ScriptFrame, source_map_id};
 use flamelake_model::{StatusError, TenantId};
 use flamelake_rpc::RequestMemory;
@@ -115,7 +115,7 @@ impl SourceMaps for Symboliser {
         service: &str,
         version: &str,
         frames: &[ScriptFrame],
-    ) -> Originals {
+    ) -> SourceMapLookup {
         // Look up in a separate task, so that a slow table keeps loading into the cache after this push has timed out.
         let this = self.clone();
         let tenant = tenant.clone();
@@ -130,7 +130,7 @@ impl SourceMaps for Symboliser {
             Err(_) => format!("timed out after {WAIT_MAX:?}"),
         };
         tracing::warn!(why, "source maps could not be read, so a profile keeps its minified function names");
-        Originals { frames: Vec::new(), problem: Some(format!("source maps could not be read: {why}")) }
+        SourceMapLookup { frames: Vec::new(), problem: Some(format!("source maps could not be read: {why}")) }
     }
 }
 
@@ -141,7 +141,7 @@ impl Symboliser {
         service: &str,
         version: &str,
         frames: &[ScriptFrame],
-    ) -> Result<Originals, StatusError> {
+    ) -> Result<SourceMapLookup, StatusError> {
         let known = self.listing_cache().get(tenant).await?;
         let mut by_file: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
         for (at, frame) in frames.iter().enumerate().filter(|_| !known.is_empty()) {
@@ -183,7 +183,7 @@ impl Symboliser {
         let fits_build = originals.iter().any(Option::is_some);
         let problem = problems.into_iter().find(|(outcome, _)| *outcome == UseOutcome::NoColumns || !fits_build);
         let problem = problem.map(|(_, text)| text);
-        Ok(Originals { frames: originals, problem })
+        Ok(SourceMapLookup { frames: originals, problem })
     }
 }
 

@@ -5,7 +5,7 @@ use flamelake_analysis::watch::{CELL_MS, RequestSeries, TimeSpan};
 use flamelake_model::label_meaning::Meaning;
 use flamelake_model::{Labels, TenantId};
 use flamelake_outgoing::read_at_most;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use reqwest::header::{AUTHORIZATION, HeaderMap, HeaderValue};
 use reqwest::{StatusCode, Url};
 use serde_json::Value;
@@ -69,7 +69,7 @@ impl Prometheus {
         url.query_pairs_mut()
             .append_pair("query", &fill_in(query, service))
             .extend_pairs(["start", "end", "step"].iter().zip(seconds));
-        let failed = |error: reqwest::Error| with_causes(&error.without_url()).to_string();
+        let failed = |error: reqwest::Error| format_error_chain(&error.without_url()).to_string();
         let request = webhook.client().map_err(failed)?.get(url).headers(self.list_headers(tenant.as_str()));
         let mut response = request.send().await.map_err(failed)?;
         let body = read_at_most(&mut response, ANSWER_BYTES_MAX).await.map_err(failed)?;

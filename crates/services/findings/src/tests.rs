@@ -11,7 +11,7 @@ use bytes::Bytes;
 use flamelake_analysis::finding::{Finding, FindingKind, FindingState};
 use flamelake_analysis::watch::TimeSpan;
 use flamelake_api::roles::{
-    DerivedData as _, GroupTotal, ProfileReads, SilenceQuery, Urgency, WindowQuery, WindowTotals,
+    DerivedData as _, GroupTotal, ProfileReads, EmptyRangeQuery, Urgency, WindowQuery, WindowTotals,
 };
 use flamelake_config::{Limits, Secret};
 use flamelake_model::coverage::Coverage;
@@ -44,7 +44,7 @@ impl WindowTotals for EmptyQuerier {
         Ok(Answer::default())
     }
 
-    async fn is_silent(&self, _: SilenceQuery) -> bool {
+    async fn is_silent(&self, _: EmptyRangeQuery) -> bool {
         !self.claims_profiles.load(Ordering::Relaxed)
     }
 }

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use flamelake_analysis::finding::Verdict;
-use flamelake_api::roles::SilenceQuery;
+use flamelake_api::roles::EmptyRangeQuery;
 use flamelake_model::{HOUR_MS, MINUTE_MS, StatusError, TenantId};
 use flamelake_runtime::boxed;
 use tokio_util::sync::CancellationToken;
@@ -83,7 +83,7 @@ impl Findings {
             agenda.marked_ms = Some(now_ms);
         }
         let mut tenants =
-            if limits.default_limits().findings_enabled { self.store.list_tenants().await? } else { limits.named() };
+            if limits.default_limits().findings_enabled { self.store.list_tenants().await? } else { limits.tenants_with_overrides() };
         tenants.extend(agenda.marked.iter().cloned());
         let owned: BTreeSet<TenantId> = tenants.into_iter().filter(|tenant| (self.deps.owns)(tenant)).collect();
         let lives = limits.lives();
@@ -136,7 +136,7 @@ impl Findings {
             return false;
         }
         let start_ms = notes.unwatched_ms - LATE_MS;
-        let query = SilenceQuery { tenant: tenant.clone(), start_ms, end_ms: now_ms, is_confirmed: false };
+        let query = EmptyRangeQuery { tenant: tenant.clone(), start_ms, end_ms: now_ms, is_confirmed: false };
         let is_silent = self.deps.querier.is_silent(query).await;
         notes.silent_ms = if is_silent { now_ms } else { 0 };
         !is_silent

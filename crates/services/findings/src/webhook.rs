@@ -8,7 +8,7 @@ use chrono::{DateTime, SecondsFormat};
 use flamelake_analysis::finding::{Finding, FindingState};
 use flamelake_model::{HOUR_MS, TenantId};
 use flamelake_outgoing::HttpOptions;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use reqwest::Url;
 use serde_json::{Value, json};
 use tracing::warn;
@@ -135,9 +135,9 @@ impl Webhook {
                     (DeliveryFailure::Failed, format!("the receiver answered with status {}", response.status()))
                 }
                 Err(error) if error.is_connect() || error.is_builder() => {
-                    (DeliveryFailure::Failed, with_causes(&error.without_url()))
+                    (DeliveryFailure::Failed, format_error_chain(&error.without_url()))
                 }
-                Err(error) => (DeliveryFailure::Unknown, with_causes(&error.without_url())),
+                Err(error) => (DeliveryFailure::Unknown, format_error_chain(&error.without_url())),
             };
             warn!(%tenant, host = url.host_str(), why, "the webhook did not accept findings");
             best = best.min(Err(failure));

@@ -6,10 +6,10 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use flamelake_api::flamelake::prometheus::v1::{Label, Sample, TimeSeries, WriteRequest};
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 use flamelake_model::TenantId;
 use flamelake_outgoing::HttpOptions;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use http::{HeaderMap, HeaderName, HeaderValue, StatusCode, header};
 use prost::Message as _;
 
@@ -96,7 +96,7 @@ impl fmt::Debug for RemoteWrite {
 impl RemoteWrite {
     pub(crate) fn new(config: &RecordingRulesConfig) -> Result<Self, RulesConfigError> {
         let url = reqwest::Url::parse(&config.url).ok().filter(|url| matches!(url.scheme(), "http" | "https"));
-        let url = url.ok_or_else(|| RulesConfigError::Url { url: without_passwords(&config.url) })?;
+        let url = url.ok_or_else(|| RulesConfigError::Url { url: mask_url_credentials(&config.url) })?;
         let tenant_header = Some(&config.tenant_header).filter(|name| !name.is_empty());
         let tenant_header = tenant_header.map(|name| header_name("recording-rules.tenant-header", name)).transpose()?;
         let options = HttpOptions { needs_tls: url.scheme() == "https", ..HttpOptions::new(config.timeout) };
@@ -154,7 +154,7 @@ impl Receiver for RemoteWrite {
         let request = self.http.post(self.url.clone()).headers(headers).body(body);
         let response = request.send().await.map_err(|error| {
             // Remove the URL from the error, because it may contain a password.
-            let why = format!("cannot reach the remote write endpoint: {}", with_causes(&error.without_url()));
+            let why = format!("cannot reach the remote write endpoint: {}", format_error_chain(&error.without_url()));
             WriteError::Retryable { why, after: None }
         })?;
         let status = response.status();

@@ -217,7 +217,7 @@ fn build_response(
 ) -> Result<v1::AdHocProfilesGetResponse, StatusError> {
     let chosen = trees::choose(types, wanted.filter(|api_name| !api_name.is_empty()))?;
     let graph = FlameGraph::new(&chosen.tree.view(nodes.0));
-    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| Note::of_estimated_stacks().text));
+    let mut notes = Vec::from_iter(chosen.is_estimated.then(|| Note::for_estimated_stacks().text));
     if is_same_family(usual_type("cpu"), &chosen.profile_type.to_string()) {
         notes.extend(advise(&chosen.tree));
     }

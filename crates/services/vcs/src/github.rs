@@ -7,7 +7,7 @@ use std::sync::Arc;
 use flamelake_model::{ErrorCode, StatusError};
 use flamelake_outgoing::{HttpOptions, Redirects, read_at_most};
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use http::{HeaderMap, StatusCode, header};
 use prometheus::IntCounterVec;
 use reqwest::{RequestBuilder, Url};
@@ -267,7 +267,7 @@ impl Github {
 
 async fn read(request: RequestBuilder, bytes_max: usize) -> Result<(HeaderMap, Vec<u8>), StatusError> {
     let unreachable = |error: reqwest::Error| {
-        StatusError::unavailable(format!("GitHub cannot be reached: {}", with_causes(&error.without_url())))
+        StatusError::unavailable(format!("GitHub cannot be reached: {}", format_error_chain(&error.without_url())))
     };
     let mut response = request.send().await.map_err(unreachable)?;
     let status = response.status();

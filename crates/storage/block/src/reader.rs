@@ -28,7 +28,7 @@ use flamelake_runtime::{STEPS_BETWEEN_PAUSES, boxed, pause};
 use flamelake_symbols::{SymbolDetail, SymbolSource};
 use tokio::sync::OnceCell;
 
-pub use self::ahead::{AHEAD_BYTES_MAX, ReadAhead, ReadRequirements, SampleNeeds};
+pub use self::ahead::{READ_AHEAD_BYTES_MAX, ReadAhead, ReadRequirements, SampleNeeds};
 use self::cached_samples::SampleCache;
 use self::file::BlockFile;
 use self::index::{PROFILE_COLUMNS, PartitionIndex, ProfileIndex, SERIES_COLUMNS, SeriesIndex};

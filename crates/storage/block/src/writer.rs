@@ -376,12 +376,12 @@ impl BlockWriter {
 
     /// Finishes all files. `identity` must have the id that was passed to [`new`](Self::new).
     pub fn finish(self, identity: BlockIdentity) -> Result<FinishedBlock, WriteError> {
-        self.finish_as(identity, None)
+        self.finish_with_shard(identity, None)
     }
 
     /// Like [`finish`](Self::finish), but can mark the block as a shard. A shard has at least version 2, so releases
     /// that do not support shards refuse to read it.
-    pub fn finish_as(self, identity: BlockIdentity, shard: Option<ShardIdentity>) -> Result<FinishedBlock, WriteError> {
+    pub fn finish_with_shard(self, identity: BlockIdentity, shard: Option<ShardIdentity>) -> Result<FinishedBlock, WriteError> {
         let shard = shard.as_ref();
         let empty_time_ns = shard.map_or(0, |shard| shard.empty_time_ns);
         let block = self.block;

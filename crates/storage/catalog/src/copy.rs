@@ -68,14 +68,14 @@ impl CatalogStore {
     /// Checks whether `state` has accidentally lost rows that its `earlier` copy has, and returns the reason to suspect
     /// that. `is_logged` returns whether the named write-ahead log has rows of the tenant.
     #[boxed]
-    pub async fn find_break(
+    pub async fn find_discontinuity(
         &self,
         tenant: &TenantId,
         state: &CatalogState,
         earlier: &CatalogState,
         is_logged: &(dyn Fn(&str) -> bool + Sync),
     ) -> Result<Option<CatalogDiscontinuity>, CatalogError> {
-        let found = state.break_from(earlier, is_logged);
+        let found = state.discontinuity_from(earlier, is_logged);
         if found == Some(CatalogDiscontinuity::Unrelated) && self.may_have_dropped_logs(tenant, state, earlier).await? {
             return Ok(None);
         }
@@ -149,9 +149,9 @@ impl CatalogState {
         rest.into_iter().for_each(|meta| self.insert(meta));
     }
 
-    /// Like [`CatalogStore::find_break`], but compares only the two states and reads no commits. It can therefore also
+    /// Like [`CatalogStore::find_discontinuity`], but compares only the two states and reads no commits. It can therefore also
     /// report a tenant whose old rows have all expired or been deleted.
-    pub fn break_from(&self, earlier: &Self, is_logged: &dyn Fn(&str) -> bool) -> Option<CatalogDiscontinuity> {
+    pub fn discontinuity_from(&self, earlier: &Self, is_logged: &dyn Fn(&str) -> bool) -> Option<CatalogDiscontinuity> {
         let is_known = |log: &String| self.covered.contains_key(log) || is_logged(log);
         let is_missing = |meta: &Arc<BlockMeta>| {
             let rows = RowSet::from_block(meta).without_blocks(self.blocks.values().map(Arc::as_ref));

@@ -57,7 +57,7 @@ impl fmt::Display for OpenMark {
 
 impl Commit {
     /// Creates a commit that only opens and closes marks.
-    pub fn of_marks(open: &[OpenMark], close: &[OpenMark]) -> Self {
+    pub fn for_marks(open: &[OpenMark], close: &[OpenMark]) -> Self {
         let covered = open.iter().map(|mark| (mark.key(), (0, 1))).collect();
         Self { covered, drop_logs: close.iter().map(OpenMark::key).collect(), ..Self::default() }
     }

@@ -104,7 +104,7 @@ impl CatalogStore {
             let parts: Vec<u16> = (0..reader.meta().partitions.len() as u16).collect();
             let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
             let mut found = vec![false; predicates.len()];
-            for run in reader.runs_to_read_ahead(&parts, needs)? {
+            for run in reader.split_for_read_ahead(&parts, needs)? {
                 let _ahead = reader.read_ahead(run, needs).await?;
                 for &part in run {
                     let entries = reader.series(part).await?;

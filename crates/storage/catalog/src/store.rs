@@ -106,7 +106,7 @@ impl CatalogStore {
 
     /// Records that this installation is not new, because an earlier process has left a write-ahead log. The bucket may
     /// still be empty.
-    pub fn note_earlier_log(&self) {
+    pub fn record_existing_log(&self) {
         self.inner.upgrade.record_new_installation(false);
     }
 

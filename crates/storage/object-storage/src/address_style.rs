@@ -233,7 +233,7 @@ mod tests {
         let store =
             AutoStyleStore::new(client(MISSING_BUCKET).await, client(MISSING_BUCKET).await, DetectedStyle::default());
         let error = crate::StorageError::from_store("head", "x", store.head(&Path::from("x")).await.unwrap_err());
-        let text = flamelake_runtime::with_causes(&error);
+        let text = flamelake_runtime::format_error_chain(&error);
         assert!(text.starts_with("the head request for object x failed: the bucket does not exist"), "{text}");
     }
 }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use flamelake_runtime::{boxed, with_causes};
+use flamelake_runtime::{boxed, format_error_chain};
 use futures::future::{join, join_all};
 
 use crate::{Bucket, PutOutcome, StorageError};
@@ -66,7 +66,7 @@ impl Bucket {
         let folder = format!("probe/{:032x}", rand::random::<u128>());
         let finding = |what, outcome: Result<String, StorageError>| FeatureCheck {
             what,
-            outcome: outcome.map_err(|error| with_causes(&error)),
+            outcome: outcome.map_err(|error| format_error_chain(&error)),
         };
         let creates = bucket.probe_rounds(&folder).await;
         let creates =

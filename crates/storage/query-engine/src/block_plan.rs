@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader, Needs, ReadAhead, SampleNeeds, SamplePlan};
+use flamelake_block::reader::{READ_AHEAD_BYTES_MAX, BlockReader, ReadRequirements, ReadAhead, SampleNeeds, SamplePlan};
 use flamelake_block::sums::UsableSums;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::DotKind;
@@ -31,7 +31,7 @@ const ROW_WORK: u64 = 16;
 pub struct BlockPlan {
     /// Partitions that may hold rows of the answer, ascending.
     parts: Vec<u16>,
-    needs: Needs,
+    needs: ReadRequirements,
     /// The prefetched series, profiles and rollups, if labels were needed to find the matching partitions.
     index: Option<ReadAhead>,
 }
@@ -58,7 +58,7 @@ impl BlockPlan {
         // Partition numbers in a block have 16 bits.
         let mut parts: Vec<u16> = admitted.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         let mut index = None;
-        if !filter.selects_only_by_service() && needs != Needs::default() {
+        if !filter.selects_only_by_service() && needs != ReadRequirements::default() {
             index = Some(reader.read_index_ahead(&parts, needs).boxed().await?);
             let selected = select(&PartitionSubset::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
@@ -86,7 +86,7 @@ impl BlockPlan {
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     pub fn runs(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
-        Ok(reader.runs_to_read_ahead(&self.parts, self.needs)?)
+        Ok(reader.split_for_read_ahead(&self.parts, self.needs)?)
     }
 
     /// Prefetches what one run is known to need. The bytes stay in memory while the result is held.
@@ -107,7 +107,7 @@ impl BlockPlan {
         // The profiles are available, so the samples can be located too. If they are too large, the caller fetches them in steps.
         let samples = async {
             let plan = self.samples(reader, query, parts).await?;
-            let fits = plan.prefix_that_fits(reader, parts, AHEAD_BYTES_MAX).boxed().await? == parts;
+            let fits = plan.prefix_that_fits(reader, parts, READ_AHEAD_BYTES_MAX).boxed().await? == parts;
             let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAhead::default() };
             Ok((ahead, plan))
         };
@@ -149,7 +149,7 @@ pub fn reads_symbols(query: &PartialQuery) -> bool {
     needs(query).is_some_and(|(needs, _)| has_symbols(needs))
 }
 
-fn has_symbols(needs: Needs) -> bool {
+fn has_symbols(needs: ReadRequirements) -> bool {
     needs.symbols.is_some() || needs.functions
 }
 
@@ -163,7 +163,7 @@ async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionI
 }
 
 /// Returns the tables that a query reads, and its series filter. Returns `None` if `block.json` is enough.
-fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
+fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
     // A filter of stacks also tests files and binaries.
     let functions = Some(if query.stacks().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
     let needs = match query {
@@ -172,43 +172,43 @@ fn needs(query: &PartialQuery) -> Option<(Needs, SeriesFilter<'_>)> {
         | PartialQuery::LabelValues { selection, .. }
         | PartialQuery::Series { selection, .. } => {
             let filter = SeriesFilter::for_labels(query, selection);
-            return needs_series(query).then(|| (Needs::default(), filter));
+            return needs_series(query).then(|| (ReadRequirements::default(), filter));
         }
         PartialQuery::Functions(index_query) => {
-            let needs = Needs { functions: true, ..Needs::default() };
+            let needs = ReadRequirements { functions: true, ..Needs::default() };
             return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
         PartialQuery::Tree { filter, .. }
         | PartialQuery::TreeSet { filter, .. }
         | PartialQuery::FunctionSums { filter, .. } => {
-            Needs { profiles: true, symbols: functions, samples: Some(samples(filter)), ..Needs::default() }
+            ReadRequirements { profiles: true, symbols: functions, samples: Some(samples(filter)), ..Needs::default() }
         }
         PartialQuery::Pprof { filter, .. } => {
             let symbols = Some(SymbolDetail::Locations);
-            Needs { profiles: true, symbols, samples: Some(samples(filter)), ..Needs::default() }
+            ReadRequirements { profiles: true, symbols, samples: Some(samples(filter)), ..Needs::default() }
         }
-        PartialQuery::Coverage(_) => Needs { profiles: true, ..Needs::default() },
+        PartialQuery::Coverage(_) => ReadRequirements { profiles: true, ..Needs::default() },
         PartialQuery::TimeSeries(series) if !series.filter.drops_stacks() => {
-            Needs { profiles: true, ..Needs::default() }
+            ReadRequirements { profiles: true, ..Needs::default() }
         }
         PartialQuery::TimeSeries(_) => {
             let samples = Some(SampleNeeds::Each(SampleColumns::default()));
-            Needs { profiles: true, symbols: functions, samples, ..Needs::default() }
+            ReadRequirements { profiles: true, symbols: functions, samples, ..Needs::default() }
         }
         PartialQuery::FunctionSeries(series) => {
             let columns = RowFilter::new(&series.filter).columns();
             let samples = if reads_rollups(series) { SampleNeeds::Summed } else { SampleNeeds::Each(columns) };
-            Needs { profiles: true, symbols: functions, samples: Some(samples), ..Needs::default() }
+            ReadRequirements { profiles: true, symbols: functions, samples: Some(samples), ..Needs::default() }
         }
         PartialQuery::Heatmap(heatmap) => {
             let ids = SampleNeeds::Each(SampleColumns { spans: true, traces: true });
-            Needs { profiles: true, samples: (heatmap.kind == DotKind::Span).then_some(ids), ..Needs::default() }
+            ReadRequirements { profiles: true, samples: (heatmap.kind == DotKind::Span).then_some(ids), ..Needs::default() }
         }
     };
     let selects_ids = !IdMatcher::all_of(&query.selection().selector).is_empty();
     let samples = if selects_ids { Some(SampleNeeds::Each(ID_COLUMNS)) } else { needs.samples };
     let filter = SeriesFilter::for_values(query);
-    Some((Needs { samples, sums: filter.sums, ..needs }, filter))
+    Some((ReadRequirements { samples, sums: filter.sums, ..needs }, filter))
 }
 
 fn samples(filter: &SampleFilter) -> SampleNeeds {

@@ -8,7 +8,7 @@ use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
-use flamelake_block::sums::{Cells, PushPlan, PushRow, Pushers, UsableSums};
+use flamelake_block::sums::{TimeCells, PushPlan, PushRow, PushSectionKind, UsableSums};
 use flamelake_model::coverage::{
     Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, add_push, find_summary, join_summaries,
 };
@@ -99,13 +99,13 @@ impl<'a> Scan<'a> {
         let mut single =
             Self { source, partition, query, filter, rows, selected, others, process_of, processes, stored, gaps };
         let mut pools = single.clone();
-        let mut plan = PushPlan::of_profiles();
+        let mut plan = PushPlan::without_sums();
         if let Some(block) = filter.sums.and(source.sums()) {
             let of_pools;
             let may_pool = matches!(filter.sums, Some(UsableSums::Pools(_)));
             (of_pools, plan) = single.cells().plan_pushes(&block.meta().partitions[partition.part as usize], may_pool);
             if let Some(of_pools) = of_pools {
-                pools.add_pools(block.pushes(partition.part as u16, (Pushers::Members, 0)).await?, new_labels);
+                pools.add_pools(block.pushes(partition.part as u16, (PushSectionKind::Members, 0)).await?, new_labels);
                 pools.follow(of_pools).await?;
             }
         }
@@ -114,8 +114,8 @@ impl<'a> Scan<'a> {
         Ok([pools, single])
     }
 
-    fn cells(&self) -> Cells {
-        Cells::new(self.filter.from, self.filter.to, self.query.cell_ms)
+    fn cells(&self) -> TimeCells {
+        TimeCells::new(self.filter.from, self.filter.to, self.query.cell_ms)
     }
 
     fn labels_of_process(&self, series: u32) -> Labels {

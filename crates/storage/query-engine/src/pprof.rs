@@ -57,7 +57,7 @@ pub(crate) async fn pprof(
         let mut translator = SymbolTranslator::new(&*symbols, go_pgo.is_some());
         if let Some(ShownStacks { whole, cut }) = shown.as_ref().and_then(|paths| paths.cut(&*symbols, &sums, &site)) {
             translator.add(&whole, &CallSite::Everything, None, &mut builder);
-            let mark = builder.cut_mark();
+            let mark = builder.intern_truncation_marker();
             translator.add(&cut, &CallSite::Everything, Some(mark), &mut builder);
             charge.set(builder.memory_bytes()).await;
         } else {
@@ -68,7 +68,7 @@ pub(crate) async fn pprof(
         covered.add(source, &partition, &series_filter, filter).await?;
         pause().await;
     }
-    builder.cover(covered.coverage);
+    builder.add_coverage(covered.coverage);
     // Reserve half as much again for the encoded profile, which is smaller than the tables that it is written from.
     charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })

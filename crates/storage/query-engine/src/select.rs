@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use flamelake_block::sums::{Cells, UsableSums};
+use flamelake_block::sums::{TimeCells, UsableSums};
 use flamelake_model::process::{ProcessFilter, SampleLabels};
 use flamelake_model::query::{FunctionSeriesQuery, PartialQuery, Selection};
 use flamelake_model::rows::SeriesEntry;
@@ -59,7 +59,7 @@ impl<'a> SeriesFilter<'a> {
 
     fn choose_sums(&self, query: &PartialQuery) -> Option<UsableSums> {
         self.type_id.as_ref().filter(|_| !self.stripped && IdMatcher::all_of(&self.selection.selector).is_empty())?;
-        let cells = |cell_ms: i64| Cells::new(self.from, self.to, cell_ms);
+        let cells = |cell_ms: i64| TimeCells::new(self.from, self.to, cell_ms);
         let is_by_service = |group_by: &[String], or: &str| {
             self.selects_only_by_service() && group_by.iter().all(|name| name == label_name::SERVICE_NAME || name == or)
         };

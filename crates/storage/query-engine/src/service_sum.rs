@@ -123,7 +123,7 @@ impl ServiceSumBuilder {
         read: &QueryStats,
     ) -> Option<ServiceSum> {
         let mut growing = self.growing.lock();
-        growing.symbols.absorb_code(symbols, &mut values);
+        growing.symbols.absorb_ignoring_builds(symbols, &mut values);
         let GrowingSum { symbols, sums, stats, .. } = &mut *growing;
         sums.resize(symbols.stack_count() as usize, 0);
         for (stack, value) in values {

@@ -96,7 +96,7 @@ pub(crate) async fn match_locations<'a>(
     stacks: &'a StackFilter,
     service: &'a str,
 ) -> (LocationMatcher<'a>, Charge) {
-    let charge = Charge::of(symbols.stack_count() as usize * LocationMatcher::STACK_BYTES).await;
+    let charge = Charge::reserve(symbols.stack_count() as usize * LocationMatcher::STACK_BYTES).await;
     let mut matcher = LocationMatcher::new(symbols, stacks, service);
     while matcher.advance() {
         pause().await;

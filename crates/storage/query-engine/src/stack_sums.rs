@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use flamelake_block::sums::Cells;
+use flamelake_block::sums::TimeCells;
 use flamelake_model::TimestampNs;
 use flamelake_model::query::{QueryStats, SampleFilter};
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
@@ -210,7 +210,7 @@ pub(crate) async fn read_samples(
     // The gaps are the parts of the range that no rollup of the whole service covers.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
-            Box::pin(block.summed_service(part as u16, *first, Cells::new(from, to, i64::MAX), sink)).await?
+            Box::pin(block.summed_service(part as u16, *first, TimeCells::new(from, to, i64::MAX), sink)).await?
         }
         _ => vec![(from, to)],
     };

@@ -555,7 +555,7 @@ impl Driver {
         let world = Arc::clone(&self.world);
         let who = self.processes[process].name.clone();
         self.processes[process].spawn(async move {
-            let members = front.admin.all_for_admin();
+            let members = front.admin.all_ingesters();
             let flushed = futures::future::join_all(members.iter().map(|member| member.api.flush(None))).await;
             let outcome: Result<(), _> = flushed.into_iter().collect();
             world.trace(&who, || format!("flush of all: {}", outcome_name(&outcome)));

@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_compactor::{CompactorConfig, Ownership, Seat};
+use flamelake_compactor::{CompactorConfig, Ownership, CompactorPosition};
 use flamelake_model::TenantId;
 
 use crate::release::Release;
@@ -85,12 +85,12 @@ pub(crate) fn common_format(
 /// all tenants and race.
 #[derive(Debug)]
 pub(crate) struct CompactorOwnership {
-    seat: Option<Seat>,
+    seat: Option<CompactorPosition>,
 }
 
 impl CompactorOwnership {
     pub(crate) fn new(layout: Layout, name: &str) -> Self {
-        let seat = Seat { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
+        let seat = CompactorPosition { index: usize::from(name == SECOND_COMPACTOR), count: 2 };
         Self { seat: layout.0.is_multiple_of(5).then_some(seat) }
     }
 }
@@ -100,7 +100,7 @@ impl Ownership for CompactorOwnership {
         self.seat.is_none_or(|seat| tenant.as_str().len() % seat.count == seat.index)
     }
 
-    fn seat(&self) -> Option<Seat> {
+    fn seat(&self) -> Option<CompactorPosition> {
         self.seat
     }
 }

@@ -169,8 +169,8 @@ impl LogStore for PlantedLogs {
         Ok(Box::new(EagerLog { log, clock: Arc::clone(self.clock()), last: Arc::default() }))
     }
 
-    async fn old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
-        let old = self.logs.old(log).await?;
+    async fn open_old(&self, log: &LogId) -> Result<Box<dyn OldLog>, JournalError> {
+        let old = self.logs.open_old(log).await?;
         let lags = self.plant == PlantedBug::OpenLogLags;
         Ok(if lags { Box::new(LaggingLog { old, is_sealed: AtomicBool::new(false) }) } else { old })
     }

@@ -19,7 +19,7 @@ use flamelake_ring::{Instance, MemberId, Ring, RingConfig, RingDeps, Role};
 use flamelake_rpc::Tenancy;
 use flamelake_runtime::clock::SharedClock;
 use flamelake_runtime::memory::MemoryPressure;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use flamelake_store_gateway::{StoreGateway, StoreGatewayConfig, StoreGatewayDeps};
 use prometheus::Registry;
 use tokio::sync::oneshot;
@@ -166,7 +166,7 @@ impl ProcessContext {
             registry,
         };
         let ingester = Ingester::start(&self.name, config, journal, deps).await;
-        let ingester = Arc::new(ingester.map_err(|error| with_causes(&error))?);
+        let ingester = Arc::new(ingester.map_err(|error| format_error_chain(&error))?);
         self.serve(&cluster, Some(cluster.admit(Arc::clone(&ingester) as _)));
         lifecycle.ingester(&ingester, &cluster);
         self.run_member(lifecycle, &cluster, Some(&ingester), stop).await
@@ -264,7 +264,7 @@ impl ProcessContext {
             }
         };
         let ready = || self.world.trace(&self.name, || "is active".to_owned());
-        lifecycle.run(cluster, ingester, ready, stop_requested).await.map_err(|error| with_causes(&error))?;
+        lifecycle.run(cluster, ingester, ready, stop_requested).await.map_err(|error| format_error_chain(&error))?;
         Ok(why)
     }
 }
@@ -278,7 +278,7 @@ impl LimitsSource for WorldLimits {
         self.default_limits()
     }
 
-    fn named(&self) -> Vec<TenantId> {
+    fn tenants_with_overrides(&self) -> Vec<TenantId> {
         Vec::new()
     }
 

@@ -1,7 +1,7 @@
 //! Formats the values of profiles for people, in the unit of their profile type.
 
 /// Formats a number with its noun: `1 profile`, `2 profiles`.
-pub fn count_nouns(number: impl std::fmt::Display, noun: &str) -> String {
+pub fn format_count_with_noun(number: impl std::fmt::Display, noun: &str) -> String {
     let number = number.to_string();
     format!("{number} {noun}{}", if number == "1" { "" } else { "s" })
 }

@@ -106,7 +106,7 @@ impl Note {
     }
 
     /// Creates the note for profile formats that record caller-callee pairs instead of whole stacks.
-    pub fn of_estimated_stacks() -> Self {
+    pub fn for_estimated_stacks() -> Self {
         Self::new(
             "estimated_stacks",
             "The profiler recorded calls, so stacks are estimates and can show paths that never ran. Own costs are exact.",

@@ -1,6 +1,6 @@
 //! Formats the explanation of a reading, so that the command line and the MCP tools use the same text.
 
-use crate::amount::{count_nouns, format_reading, format_value};
+use crate::amount::{format_count_with_noun, format_reading, format_value};
 use crate::reading::{Measure, Reading};
 
 /// Up to this average number of processes, a state is presented as that of one process. Restarts make processes overlap briefly.
@@ -12,7 +12,7 @@ const ONE_PROCESS_MAX: f64 = 1.05;
 pub fn explain_value(reading: &Reading, unit: &str) -> String {
     match reading.measure {
         Measure::Rate => {
-            format!(" ({} in {})", format_value(reading.sum as f64, unit), count_nouns(reading.profiles, "profile"))
+            format!(" ({} in {})", format_value(reading.sum as f64, unit), format_count_with_noun(reading.profiles, "profile"))
         }
         Measure::Average if is_average_of_several(reading) => {
             let together = format_reading(reading.together, &reading.value_unit);
@@ -28,7 +28,7 @@ pub fn is_average_of_several(reading: &Reading) -> bool {
 }
 
 /// Returns a cost as a whole number in the unit of the profile type: the average of a state, and the sum of anything else.
-pub fn in_stored_unit(measure: Measure, sum: i64, value: f64) -> i64 {
+pub fn to_stored_unit(measure: Measure, sum: i64, value: f64) -> i64 {
     if measure == Measure::Average { value.round() as i64 } else { sum }
 }
 
@@ -50,6 +50,6 @@ mod tests {
         assert_eq!(explain_value(&heap(1.01), "bytes"), "");
         assert_eq!(explain_value(&heap(2.0), "bytes"), " per process (2.00KiB in 2 processes together)");
         assert_eq!(explain_value(&heap(2.5), "bytes"), " per process (2.50KiB in 2.5 processes together)");
-        assert_eq!([Measure::Rate, Measure::Average, Measure::Sum].map(|of| in_stored_unit(of, 40, 9.9)), [40, 10, 40]);
+        assert_eq!([Measure::Rate, Measure::Average, Measure::Sum].map(|of| to_stored_unit(of, 40, 9.9)), [40, 10, 40]);
     }
 }

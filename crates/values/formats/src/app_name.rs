@@ -64,7 +64,7 @@ fn quoted(text: &str) -> Option<(String, &str)> {
 
 /// Formats a label value for use in an application name. Quotes the value if the parser would
 /// otherwise end it early, or strip its quotes or spaces.
-pub fn quoted_value(value: &str) -> Cow<'_, str> {
+pub fn quote_label_value(value: &str) -> Cow<'_, str> {
     if !value.contains([',', '}']) && !value.starts_with('"') && value.trim() == value {
         return Cow::Borrowed(value);
     }
@@ -130,7 +130,7 @@ mod tests {
     #[test]
     fn what_is_written_is_read() {
         for value in ["", "a b", "a,b}", " a ", "\"", "\"a\"", "a\"", "C:\\,", "\\\",\\", "a=b{c}"] {
-            let name = AppName::parse(&format!("app{{k={},l=m}}", quoted_value(value))).unwrap();
+            let name = AppName::parse(&format!("app{{k={},l=m}}", quote_label_value(value))).unwrap();
             assert_eq!((name.labels["k"].as_str(), name.labels["l"].as_str()), (value, "m"));
         }
     }

@@ -8,7 +8,7 @@ use flamelake_pprof::Tables;
 use flamelake_pprof::inflate::Inflater;
 use xxhash_rust::xxh3::xxh3_128;
 
-use crate::detect::{DetectError, packed_capture, structured};
+use crate::detect::{DetectError, detect_compressed_capture, structured};
 use crate::stacks::Stacks;
 use crate::text::{is_text, text};
 use crate::text_type::SuffixProfileType;
@@ -23,7 +23,7 @@ const FORM: &str = "multipart/form-data";
 
 /// Returns the format that a request declares in the parameter `format` or, for older clients, in
 /// the content type. `None` if the request declares no known format.
-pub fn stated_format(format: &str, content_type: &str) -> Option<Format> {
+pub fn declared_format(format: &str, content_type: &str) -> Option<Format> {
     match (Format::from_name(format), content_type) {
         (Some(format), _) => Some(format),
         (None, "binary/octet-stream+trie") => Some(Format::Trie),
@@ -155,7 +155,7 @@ fn decode_file(
     // files are often truncated or too large to decompress. If the first bytes identify one, report
     // how to convert it instead of the decompression error.
     let plain = decompress(body, limits.body_bytes_max).map_err(|refused| {
-        packed_capture(body).map_or(refused, |capture| FormatError::malformed(capture.to_string()))
+        detect_compressed_capture(body).map_or(refused, |capture| FormatError::malformed(capture.to_string()))
     })?;
     match stated {
         Some(format @ (Format::Folded | Format::Lines)) => read(text_format(format, &plain)?, &plain),

@@ -61,7 +61,7 @@ impl Format {
         if pstats::is_recognised(body) {
             return Ok(Self::Pstats);
         }
-        if let Some(foreign) = captures::binary(body).or_else(|| packed_capture(body)).or_else(|| foreign::binary(body))
+        if let Some(foreign) = captures::binary(body).or_else(|| detect_compressed_capture(body)).or_else(|| foreign::binary(body))
         {
             return Err(foreign);
         }
@@ -73,7 +73,7 @@ impl Format {
 }
 
 /// Recognises the captures that memray and heaptrack compress with LZ4 or Zstandard, without unpacking more than their beginning.
-pub fn packed_capture(body: &[u8]) -> Option<DetectError> {
+pub fn detect_compressed_capture(body: &[u8]) -> Option<DetectError> {
     captures::binary(&first_bytes::<{ captures::MAGIC_BYTES }>(body))
 }
 

@@ -43,11 +43,11 @@ mod tree;
 use flamelake_model::label_name;
 use flamelake_pprof::{DecodeError, ProfileHeader, RejectReason, Tables};
 
-pub use app_name::{AppName, quoted_value};
-pub use body::{decode, stated_format};
-pub use detect::{DetectError, INSTRUMENTS_TRACE_ERROR, packed_capture};
+pub use app_name::{AppName, quote_label_value};
+pub use body::{decode, declared_format};
+pub use detect::{DetectError, INSTRUMENTS_TRACE_ERROR, detect_compressed_capture};
 pub use format::Format;
-pub use pprof::{is_average, pprof_name};
+pub use pprof::{is_average, derive_profile_name};
 pub use series::{Content, DecodedBody, PushSeries, RawProfile};
 pub use text_type::is_type_suffix;
 pub use unpack::{decompress, is_compressed};
@@ -74,15 +74,15 @@ pub struct DecodeLimits {
     /// How far a profile's time may be in the future. 0 = no limit.
     pub ahead_max_ns: i64,
     /// If true, JFR samples get the name of their thread pool as the label `thread_name`.
-    pub names_threads: bool,
+    pub add_thread_names: bool,
     /// If true, JFR allocation samples from agents get the allocated class as an extra leaf frame.
     /// Uploaded files always get it.
-    pub names_classes: bool,
+    pub add_allocated_classes: bool,
 }
 
 impl DecodeLimits {
     /// Creates limits that restrict only the size, for a file that is viewed and not stored.
-    pub const fn of_bytes(bytes: usize) -> Self {
+    pub const fn with_size_limit(bytes: usize) -> Self {
         Self {
             bytes_max: bytes,
             samples_max: bytes,
@@ -91,8 +91,8 @@ impl DecodeLimits {
             body_bytes_max: bytes,
             age_max_ns: 0,
             ahead_max_ns: 0,
-            names_threads: false,
-            names_classes: true,
+            add_thread_names: false,
+            add_allocated_classes: true,
         }
     }
 }

@@ -50,7 +50,7 @@ pub fn is_average(aggregation: &str) -> bool {
 ///
 /// # Errors
 /// If the bytes are not a pprof message. The error describes them, if they are recognised.
-pub fn pprof_name(message: &[u8]) -> Result<String, DecodeError> {
+pub fn derive_profile_name(message: &[u8]) -> Result<String, DecodeError> {
     Ok(parts(message)?.name(None))
 }
 

@@ -35,8 +35,8 @@ pub(crate) fn limits() -> DecodeLimits {
         body_bytes_max: 256 << 20,
         age_max_ns: 3_600_000_000_000,
         ahead_max_ns: 600_000_000_000,
-        names_threads: false,
-        names_classes: false,
+        add_thread_names: false,
+        add_allocated_classes: false,
     }
 }
 

@@ -23,8 +23,8 @@ type State = foldhash::fast::RandomState;
 
 const PAGE: u64 = 4096;
 
-/// The function name that identifies the locations created by [`PprofBuilder::label_mark`].
-pub const LABEL_MARK: &str = "\0label";
+/// The function name that identifies the locations created by [`PprofBuilder::intern_label_marker`].
+pub const LABEL_MARKER: &str = "\0label";
 
 /// A mapping to intern. The fields are those of pprof.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -234,8 +234,8 @@ impl PprofBuilder {
     /// Interns a pseudo-location that encodes a label, with the label's name as its file and the
     /// value as its system name. Placed at the root of a stack, it prevents samples with different
     /// labels from being merged. The final query result converts it to a real label.
-    pub fn label_mark(&mut self, name: &str, value: &str) -> u32 {
-        self.location_of(FunctionParts { name: LABEL_MARK, system_name: value, filename: name, start_line: 0 })
+    pub fn intern_label_marker(&mut self, name: &str, value: &str) -> u32 {
+        self.location_of(FunctionParts { name: LABEL_MARKER, system_name: value, filename: name, start_line: 0 })
     }
 
     /// Adds a value to a stack, given leaf first. A value of 0 is ignored.

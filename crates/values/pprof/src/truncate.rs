@@ -17,7 +17,7 @@ const TRUNCATION_MARKER: &str = "\0cut";
 /// The figures from the flame graph of the same samples. They are used to check a profile whose
 /// stacks were truncated in the partial results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct ExpectedCut {
+pub struct ExpectedTruncation {
     /// The sum of all sample values.
     pub total: i64,
     /// The threshold: the smallest total that a node needs to be kept.
@@ -122,14 +122,14 @@ impl PprofBuilder {
 
     /// Interns the marker location that replaces the leaf end of a stack which was truncated in a
     /// partial result.
-    pub fn cut_mark(&mut self) -> u32 {
+    pub fn intern_truncation_marker(&mut self) -> u32 {
         let mapping = self.mapping(MappingParts { filename: TRUNCATION_MARKER, ..MappingParts::default() });
         self.location(mapping, 0, false, &[])
     }
 
     /// Whether any stack was truncated in a partial result, and so has the location from
-    /// [`cut_mark`](Self::cut_mark).
-    pub fn has_cut_mark(&self) -> bool {
+    /// [`intern_truncation_marker`](Self::intern_truncation_marker).
+    pub fn has_truncation_marker(&self) -> bool {
         (0..self.mappings.len() as u32).any(|mapping| self.is_truncation_marker(mapping))
     }
 
@@ -142,13 +142,13 @@ impl PprofBuilder {
     /// happens if they are not the samples of that flame graph, or if some are negative or have no
     /// function.
     #[must_use]
-    pub fn finish_cut(&mut self, expected: ExpectedCut) -> bool {
+    pub fn finish_truncation(&mut self, expected: ExpectedTruncation) -> bool {
         let paths = Paths::of(self);
         let nodes = paths.totals[1..].iter().filter(|total| **total >= expected.threshold).count();
         let is_named = (0..self.locations.len() as u32).all(|at| {
             !self.location_lines(at).is_empty() || self.is_truncation_marker(self.locations[at as usize].mapping)
         });
-        let is_same = is_named && expected == ExpectedCut { total: paths.totals[0], nodes, ..expected };
+        let is_same = is_named && expected == ExpectedTruncation { total: paths.totals[0], nodes, ..expected };
         if is_same {
             self.keep(paths, expected.threshold);
         }

@@ -62,7 +62,7 @@ async fn a_damaged_tenant_keeps_its_last_state_and_holds_up_no_other() -> anyhow
 
     let mut copy = Server::prepare(options())?;
     let output = run("restore", &folder(&copy.data()), &backup).await?;
-    ensure!(output.contains("broken: the run of this snapshot could not copy it"), "{output}");
+    ensure!(output.contains("broken: the backup run for this snapshot could not copy it"), "{output}");
     copy.launch().await?;
     ensure!((total(&copy.tenant("broken")).await?, total(&copy.tenant("intact")).await?) == (1, 21));
     Ok(())

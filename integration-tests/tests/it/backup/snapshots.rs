@@ -100,9 +100,9 @@ async fn an_earlier_snapshot_is_restored_with_later_deletes_unless_they_are_undo
     }
     let empty = tempfile::tempdir()?;
     for (words, why) in [
-        (format!("restore --at {}", first - 2000), "its oldest is of"),
+        (format!("restore --at {}", first - 2000), "the oldest snapshot is from"),
         (format!("restore --at {second} --undo {wrong}"), "choose an earlier snapshot"),
-        ("restore --undo yesterday".to_owned(), "write the id of a delete"),
+        ("restore --undo yesterday".to_owned(), "expected the id of a delete"),
     ] {
         expect_refusal(&words, &folder(empty.path()), &backup, why).await?;
     }

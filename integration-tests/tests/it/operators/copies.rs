@@ -161,7 +161,7 @@ impl Installation {
         check_restored(&printed, model.restore_tenant(source, name, target))?;
 
         // A tenant comes back suspended if it was in its last known state.
-        if printed.contains("it is suspended") {
+        if printed.contains("the tenant is suspended") {
             let customer = model.live.tenants.get(target).context("the target")?.customer;
             ensure!(model.suspended_once.contains(&customer), "it has never been suspended: {printed}");
             model.tenant(target).is_suspended = true;

@@ -256,7 +256,7 @@ async fn a_customer_administers_only_its_own_tokens() -> anyhow::Result<()> {
         )?;
     }
     for name in ["rival-agents", "shared", "root"] {
-        own.expect_refusal(&format!("admin tokens revoke {name}"), "has not created")?;
+        own.expect_refusal(&format!("admin tokens revoke {name}"), "was created through the admin API")?;
     }
     std::fs::write(folder.path().join("secret"), &root.token)?;
     own.expect_refusal("admin tokens create shadow --for acme --right push --from-file secret", "has this hash")?;

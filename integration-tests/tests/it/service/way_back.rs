@@ -62,7 +62,7 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
     let at = format!("restore --at {}", list_times(&backup).await?[0]);
 
     let (copy, _server, output) = restore(&root, &at, &backup).await?;
-    ensure!(output.contains("the backup knows nothing after") && retention_days(&copy, "acme")? == 400, "{output}");
+    ensure!(output.contains("the backup contains no changes after") && retention_days(&copy, "acme")? == 400, "{output}");
     for holder in holders.iter().chain([&heir]) {
         ensure!(holder.at(&copy.url).total().await.is_err(), "{output}");
     }
@@ -76,7 +76,7 @@ async fn a_restore_applies_later_revocations_and_removals_unless_they_are_undone
     }
     ensure!(heir.at(&copy.url).total().await.is_err() && billed(&copy, "gone")? == 2);
     backup::run("backup", &folder(&restored.data()), &backup).await?;
-    expect_refusal("backup", &storage, &backup, "do not continue those of the backup").await
+    expect_refusal("backup", &storage, &backup, "changes differs from the backup's").await
 }
 
 #[tokio::test]
@@ -209,7 +209,7 @@ async fn an_earlier_snapshot_keeps_a_later_suspension_and_a_later_tenants_retent
 
     let at = format!("restore --at {}", list_times(&backup).await?[0]);
     let (copy, restored, output) = restore(&root, &at, &backup).await?;
-    ensure!(output.contains("suspended") && output.contains("newer: it was created since"), "{output}");
+    ensure!(output.contains("suspended") && output.contains("newer: the tenant was created after the snapshot"), "{output}");
     ensure!(copy.admin("tenants show acme")?["state"] == "suspended" && retention_days(&copy, "newer")? == 400);
     backup::run("restore newer", &folder(&restored.data()), &backup).await?;
     ensure!(copy.with_new_token("reader", "newer", "query")?.total().await? == 2);

@@ -1,7 +1,7 @@
 //! The baseline of a comparison: another time range, or other series.
 
 use clap::Args;
-use flamelake_analysis::moment::span_ms;
+use flamelake_analysis::moment::parse_span_ms;
 use flamelake_client::selector::{replace_matchers, selector};
 use flamelake_model::DAY_MS;
 use flamelake_runtime::clock::SystemClock;
@@ -58,7 +58,7 @@ fn parse_against(
     now_ms: i64,
     zone: Zone,
 ) -> Result<(String, [i64; 2]), String> {
-    let earlier = if text.trim() == "yesterday" { Some(DAY_MS) } else { span_ms(text) };
+    let earlier = if text.trim() == "yesterday" { Some(DAY_MS) } else { parse_span_ms(text) };
     if let Some(span) = earlier {
         return Ok((query.to_owned(), times.map(|ms| zone.earlier(ms, span))));
     }

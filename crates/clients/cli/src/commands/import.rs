@@ -19,7 +19,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, bail};
 use clap::Args;
-use flamelake_config::{Secret, parse_duration, without_passwords};
+use flamelake_config::{Secret, parse_duration, mask_url_credentials};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::Value;
 
@@ -146,7 +146,7 @@ impl Import {
 
     fn state_name(&self) -> String {
         let place = |url: &str, tenant: &Option<String>| {
-            let url = without_passwords(url);
+            let url = mask_url_credentials(url);
             let url = url.split_once("://").map_or(url.as_str(), |(_, host)| host).trim_end_matches('/');
             tenant.iter().fold(url.to_owned(), |place, tenant| place + "@" + tenant)
         };

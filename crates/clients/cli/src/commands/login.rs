@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use clap::Args;
-use flamelake_auth::{pkce_challenge, random_text};
+use flamelake_auth::{pkce_challenge, random_url_safe_text};
 use flamelake_wire::admin::{Session, SessionRequest};
 use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -41,7 +41,7 @@ impl Login {
             session::save(&url, None)?;
             return print("The saved session was deleted.\n");
         }
-        let verifier = random_text()?;
+        let verifier = random_url_safe_text()?;
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let port = listener.local_addr()?.port();
         let page = format!("{url}/auth/login?port={port}&challenge={}", pkce_challenge(&verifier));

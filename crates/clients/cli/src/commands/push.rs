@@ -18,7 +18,7 @@ use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::push;
 use flamelake_client::{CallError, Client, retry_transient};
-use flamelake_formats::{DetectError, Format, INSTRUMENTS, is_compressed, packed_capture, pprof_name, unpacked};
+use flamelake_formats::{DetectError, Format, INSTRUMENTS_TRACE_ERROR, is_compressed, detect_compressed_capture, derive_profile_name, decompress};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SystemClock;
 use flate2::read::GzDecoder;
@@ -111,7 +111,7 @@ pub(crate) struct SentRuns {
 }
 
 fn format_parser() -> impl TypedValueParser<Value = Format> {
-    let words = PossibleValuesParser::new(Format::ALL.map(Format::word));
+    let words = PossibleValuesParser::new(Format::ALL.map(Format::name));
     words.try_map(|word| Format::from_name(&word.to_ascii_lowercase()).ok_or("unknown format"))
 }
 
@@ -149,7 +149,7 @@ impl PushInput {
     /// Converts a decompressed file to a pprof for subtraction, if its format allows that. Also returns the path from
     /// which the profile's name is derived.
     fn subtractable(&self, path: &Path, plain: Bytes) -> Option<(PathBuf, Bytes)> {
-        match self.push.format.or_else(|| Format::of(&plain).ok())? {
+        match self.push.format.or_else(|| Format::detect(&plain).ok())? {
             Format::Pprof => Some((path.to_owned(), plain)),
             format => text_counters::as_pprof(format, &plain, PROFILE_BYTES_MAX as usize)
                 .map(|(name, pprof)| (name.into(), pprof)),
@@ -191,11 +191,11 @@ impl PushInput {
             && format != Format::Pprof
             && wire::kind(&self.push, format)?.is_none()
         {
-            remark(&format!("note: --kind is not used, because a {} file says what it measures", format.word()));
+            remark(&format!("note: --kind is not used, because a {} file says what it measures", format.name()));
         }
         match retry_transient(async || request.send(client).await).await {
             Ok(skipped) => Ok((format, note.into_iter().chain(skipped).collect())),
-            Err(error) => Err(self.push.explain(error).context(format!("as {}", format.word()))),
+            Err(error) => Err(self.push.explain(error).context(format!("as {}", format.name()))),
         }
     }
 
@@ -274,7 +274,7 @@ fn print_dry_run(sources: &[PushInput]) -> anyhow::Result<()> {
         match source.format().with_context(|| format!("push {path}"))? {
             Some(format) => {
                 profiles += 1;
-                print(&format!("would push {path} ({}){labels}\n", format.word()))?;
+                print(&format!("would push {path} ({}){labels}\n", format.name()))?;
                 if format == Format::Pprof
                     && source.path.is_file()
                     && let Ok((_, Some(note))) = source.treat(&read(&source.path)?.1)
@@ -296,7 +296,7 @@ fn report(sources: &[PushInput], outcomes: Vec<anyhow::Result<Option<PushOutcome
         match outcome {
             Ok(Some((format, skipped))) => {
                 all += 1;
-                print(&format!("pushed {path} ({}){}\n", format.word(), source.labels()))?;
+                print(&format!("pushed {path} ({}){}\n", format.name(), source.labels()))?;
                 skipped.iter().try_for_each(|sentence| print(&format!("  {sentence}\n")))?;
             }
             Ok(None) => remark(&format!("skipped {path}: not a profile in a known format")),
@@ -344,7 +344,7 @@ impl Push {
                 continue;
             }
             if path.extension().is_some_and(|own| own == "trace") && path.join("form.template").exists() {
-                bail!("push {}: {INSTRUMENTS}", name(path));
+                bail!("push {}: {INSTRUMENTS_TRACE_ERROR}", name(path));
             }
             for found in folder::files(path)? {
                 let mut push = self.clone();
@@ -513,7 +513,7 @@ impl Request {
 }
 
 fn detect_format(file: &[u8]) -> anyhow::Result<Format> {
-    Format::of(file).map_err(|why| match why {
+    Format::detect(file).map_err(|why| match why {
         DetectError::Unknown | DetectError::Mixed { .. } => anyhow!("{why}: specify it with --format"),
         why => why.into(),
     })
@@ -537,7 +537,7 @@ fn read(file: &Path) -> anyhow::Result<(Bytes, Bytes)> {
 fn unpack(bytes: Bytes) -> anyhow::Result<(Bytes, Bytes)> {
     // A capture that is refused anyway can be very large, or unfinished.
     let plain =
-        if packed_capture(&bytes).is_some() { bytes.clone() } else { unpacked(&bytes, PROFILE_BYTES_MAX as usize)? };
+        if detect_compressed_capture(&bytes).is_some() { bytes.clone() } else { decompress(&bytes, PROFILE_BYTES_MAX as usize)? };
     Ok((bytes, plain))
 }
 
@@ -558,7 +558,7 @@ fn is_plain_or_gzip(file: &[u8]) -> bool {
 /// Derives `__name__` in the same way as the server's other ingest paths. Go's mutex and block profiles look the same, so `hint`, which is
 /// `--kind` or the file name, decides between them.
 fn profile_name(plain: &[u8], hint: &str) -> anyhow::Result<String> {
-    let name = pprof_name(plain)?;
+    let name = derive_profile_name(plain)?;
     let hint = hint.to_ascii_lowercase();
     Ok(match name.as_str() {
         "mutex" if hint.contains("block") && !hint.contains("mutex") => "block".to_owned(),
@@ -656,7 +656,7 @@ mod tests {
         let gzip = |file: &[u8]| Bytes::from(flamelake_testkit::profile::gzip(file, 1));
         let once = gzip(&plain);
         for (file, expected) in [(&plain, &plain), (&once, &once), (&gzip(&once), &plain)] {
-            assert_eq!(unpacked(file, 1000).unwrap(), plain);
+            assert_eq!(decompress(file, 1000).unwrap(), plain);
             let push = Push::for_current_profile(Path::new("x"), "a", Target::default());
             let request = Push { now: false, ..push }.request(Path::new("x"), file, &plain, None).unwrap();
             assert_eq!(request.series[0].samples[0].raw_profile, expected);

@@ -4,7 +4,7 @@ use std::collections::HashSet;
 use std::fmt::Write as _;
 
 use flamelake_analysis::reading::Reading;
-use flamelake_analysis::reading_text::in_stored_unit;
+use flamelake_analysis::reading_text::to_stored_unit;
 use flamelake_analysis::report::CallRow;
 use flamelake_client::readings::{frames_within, share_of_root};
 use serde_json::json;
@@ -102,8 +102,8 @@ pub(crate) fn flamegraph_rows(tree: &[CallRow], cut: FrameLimits, whole: &Readin
         rows.push(vec![
             json!(depth),
             json!(function),
-            json!(in_stored_unit(whole.measure, own.sum, own.value)),
-            json!(in_stored_unit(whole.measure, total.sum, total.value)),
+            json!(to_stored_unit(whole.measure, own.sum, own.value)),
+            json!(to_stored_unit(whole.measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(whole.value_unit),

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use flamelake_analysis::amount::format_reading;
 use flamelake_analysis::reading::Reading;
-use flamelake_analysis::reading_text::in_stored_unit;
+use flamelake_analysis::reading_text::to_stored_unit;
 use flamelake_analysis::report::Report;
 use serde_json::json;
 
@@ -69,7 +69,7 @@ pub(crate) fn series_rows(report: &Report) -> Rows {
             }
             rows.push(vec![
                 json!(start.saturating_add(report.step_ms).min(report.until_ms)),
-                json!(in_stored_unit(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
+                json!(to_stored_unit(reading.measure, sum.unwrap_or(0), value.unwrap_or(0.0)) as f64),
                 json!(labels),
                 json!(report.from_ms.max(*start)),
                 json!(value),

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 
 use flamelake_analysis::money::YearlyCost;
 use flamelake_analysis::reading::Measure;
-use flamelake_analysis::reading_text::{explain_value, in_stored_unit};
+use flamelake_analysis::reading_text::{explain_value, to_stored_unit};
 use flamelake_analysis::report::{FunctionRow, GroupRow, Report};
 use flamelake_model::stack_filter::StackFilter;
 use serde_json::{Value, json};
@@ -76,8 +76,8 @@ pub(crate) fn top_rows(report: &Report) -> Rows {
     for FunctionRow { function, own, total, .. } in &report.functions {
         rows.push(vec![
             json!(function),
-            json!(in_stored_unit(measure, own.sum, own.value)),
-            json!(in_stored_unit(measure, total.sum, total.value)),
+            json!(to_stored_unit(measure, own.sum, own.value)),
+            json!(to_stored_unit(measure, total.sum, total.value)),
             json!(own.value),
             json!(total.value),
             json!(report.total.value_unit),
@@ -173,7 +173,7 @@ pub(crate) fn group_rows(report: &Report) -> Rows {
         let reading = &group.reading;
         rows.push(vec![
             json!(group_name(group)),
-            json!(in_stored_unit(reading.measure, reading.sum, reading.value) as f64),
+            json!(to_stored_unit(reading.measure, reading.sum, reading.value) as f64),
             json!(reading.profiles),
             json!(reading.value),
             json!(reading.value_unit),

@@ -1,7 +1,7 @@
 //! `compare`: whether code became more expensive between two times, versions or other label values.
 
 use flamelake_analysis::compare::{Change, CompareOptions, Comparison, SameWork, UntestedFunction};
-use flamelake_analysis::moment::moment_ms;
+use flamelake_analysis::moment::parse_moment_ms;
 use flamelake_config::parse_duration;
 use flamelake_model::function_series::FunctionValue;
 use schemars::JsonSchema;
@@ -95,7 +95,7 @@ fn choose_baseline(text: &str, after: &Profiles, now_ms: i64) -> Result<Profiles
     let start = match (text, span) {
         ("", _) => start - length,
         (_, Some(span)) => start - span,
-        _ => moment_ms(text, now_ms, |_| 0).ok_or_else(|| {
+        _ => parse_moment_ms(text, now_ms, |_| 0).ok_or_else(|| {
             let wrong = quote(text);
             ToolError(format!(
                 "against {wrong} is neither a time nor a label: use 1d, 2026-11-21T15:00:00Z or version=\"1.4.1\""

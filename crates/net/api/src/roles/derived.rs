@@ -8,7 +8,7 @@ use flamelake_model::{StatusError, TenantId, TimeRange};
 
 /// A block of individual profiles from which a delete, retention or the conversion to hourly sums may remove profiles.
 #[derive(Clone, Copy, Debug)]
-pub struct LeavingBlock {
+pub struct BlockUnderRemoval {
     /// The block's ULID.
     pub id: u128,
     /// The time of the block's earliest profile, in Unix nanoseconds.
@@ -22,10 +22,10 @@ pub struct LeavingBlock {
 pub trait DerivedData: Debug + Send + Sync {
     /// Called before profiles are removed from these blocks, while the blocks can still be read. It can be called several times for the
     /// same block.
-    async fn before_removal(&self, _tenant: &TenantId, _blocks: &[LeavingBlock]) {}
+    async fn before_removal(&self, _tenant: &TenantId, _blocks: &[BlockUnderRemoval]) {}
 
     /// Called when the removal has ended, whether or not it has changed the blocks. A crash can prevent this call.
-    async fn after_removal(&self, _tenant: &TenantId, _blocks: &[LeavingBlock]) {}
+    async fn after_removal(&self, _tenant: &TenantId, _blocks: &[BlockUnderRemoval]) {}
 
     /// Removes all stored data that may be derived from the matching profiles. Queries already exclude these profiles when it is called.
     ///

@@ -118,7 +118,7 @@ pub trait AppendTargets: Send + Sync {
         needed
     }
     /// Returns once some ingester accepts pushes, or after a few seconds without one.
-    async fn until_writable(&self) {}
+    async fn wait_until_writable(&self) {}
 }
 
 /// All ingesters that may hold rows that are not in blocks yet, at one epoch of the ring. This includes dead ingesters.
@@ -168,7 +168,7 @@ pub trait AdminTargets: Send + Sync {
         Ok(())
     }
     /// Every ingester that may hold rows outside of blocks, whether it is alive or not.
-    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>>;
+    fn all_ingesters(&self) -> Vec<Member<dyn IngesterAdminApi>>;
 }
 
 /// The only ingester of a server that runs without a ring.
@@ -187,7 +187,7 @@ impl QueryTargets for SingleIngester<dyn IngesterQueryApi> {
 }
 
 impl AdminTargets for SingleIngester<dyn IngesterAdminApi> {
-    fn all_for_admin(&self) -> Vec<Member<dyn IngesterAdminApi>> {
+    fn all_ingesters(&self) -> Vec<Member<dyn IngesterAdminApi>> {
         vec![self.0.clone()]
     }
 }

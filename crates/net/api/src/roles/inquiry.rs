@@ -19,7 +19,7 @@ pub enum Topic {
 
 /// Answers the requests of one topic.
 #[async_trait]
-pub trait Respondent: Send + Sync {
+pub trait InquiryHandler: Send + Sync {
     /// Handles a JSON-encoded request and returns the JSON-encoded response.
     async fn answer(&self, request: &[u8]) -> Result<Vec<u8>, StatusError>;
 }

@@ -20,9 +20,9 @@ const NAME_BYTES_MAX: usize = 256;
 
 /// The work of one day, by [`TenantLife`] and service.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
-pub struct MeteredDay(pub BTreeMap<String, BTreeMap<String, Work>>);
+pub struct DailyUsage(pub BTreeMap<String, BTreeMap<String, Work>>);
 
-impl MeteredDay {
+impl DailyUsage {
     /// Adds the counts of `other`, either for all tenants or only for `tenant`, including its other lives (keys of the form `name@…`).
     pub fn add(&mut self, other: &Self, tenant: Option<&str>) {
         let first = tenant.and_then(|tenant| other.0.get_key_value(tenant));
@@ -40,7 +40,7 @@ impl MeteredDay {
 pub struct Meter {
     lives: Lives,
     /// The counts of each day, and how many pairs of tenant and service they contain.
-    days: Mutex<BTreeMap<i64, (MeteredDay, usize)>>,
+    days: Mutex<BTreeMap<i64, (DailyUsage, usize)>>,
     stored_bytes: Mutex<BTreeMap<TenantLife, u64>>,
 }
 
@@ -57,7 +57,7 @@ impl Meter {
         let today = now_ms.div_euclid(DAY_MS);
         let service = Self::shorten(service);
         days.retain(|day, _| *day >= today - 1);
-        let (MeteredDay(tenants), entries) = days.entry(today).or_default();
+        let (DailyUsage(tenants), entries) = days.entry(today).or_default();
         if let Some(work) = tenants.get_mut(&life).and_then(|services| services.get_mut(service)) {
             return change(work);
         }
@@ -75,7 +75,7 @@ impl Meter {
     }
 
     /// Adds the work of one tenant, or of all, to `days`.
-    pub fn add_to(&self, days: &mut BTreeMap<i64, MeteredDay>, tenant: Option<&str>) {
+    pub fn add_to(&self, days: &mut BTreeMap<i64, DailyUsage>, tenant: Option<&str>) {
         self.days.lock().iter().for_each(|(day, (own, _))| days.entry(*day).or_default().add(own, tenant));
     }
 
@@ -85,7 +85,7 @@ impl Meter {
     }
 
     /// Records the latest size of each tenant's blocks, by tenant name.
-    pub fn note_stored_bytes(&self, sizes: &BTreeMap<String, u64>) {
+    pub fn record_stored_bytes(&self, sizes: &BTreeMap<String, u64>) {
         let of_life = |(name, bytes): (&String, &u64)| Some((self.lives.current(&TenantId::parse(name).ok()?), *bytes));
         self.stored_bytes.lock().extend(sizes.iter().filter_map(of_life));
     }

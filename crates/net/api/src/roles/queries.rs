@@ -54,7 +54,7 @@ pub struct GroupTotal {
 
 /// A query that checks whether a tenant has no profiles at all in a time range.
 #[derive(Clone, Debug)]
-pub struct SilenceQuery {
+pub struct EmptyRangeQuery {
     /// The tenant to check.
     pub tenant: TenantId,
     /// Start in Unix milliseconds, exclusive.
@@ -73,7 +73,7 @@ pub trait WindowTotals: Send + Sync {
     async fn window_totals(&self, query: WindowQuery) -> Result<Answer<Vec<GroupTotal>>, StatusError>;
 
     /// Whether the range is known to have no profiles. It is always safe to return false, which is also the answer after any failure.
-    async fn is_silent(&self, _query: SilenceQuery) -> bool {
+    async fn is_silent(&self, _query: EmptyRangeQuery) -> bool {
         false
     }
 }

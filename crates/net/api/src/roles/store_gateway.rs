@@ -34,7 +34,7 @@ pub trait StoreGateways: Send + Sync {
     /// Returns the store-gateways that can serve a block, starting with its owner. Empty if the ring has no store-gateway.
     fn for_block(&self, block: &str) -> Vec<Member<dyn StoreGatewayApi>>;
     /// Returns once some store-gateway is available, or after a few seconds without one.
-    async fn until_readable(&self) {}
+    async fn wait_until_readable(&self) {}
     /// Sends a trivial request to a store-gateway, and returns when that request has ended in any way. The caller applies a timeout.
     async fn ping(&self, _name: &str) {}
 }

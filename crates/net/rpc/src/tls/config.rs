@@ -83,7 +83,7 @@ pub enum ClientAuth {
 
 /// The files of a port with TLS: the certificate, its key and, for mutual TLS, the CA certificates of clients.
 #[derive(Clone, Debug)]
-pub struct ListenFiles {
+pub struct ListenTlsFiles {
     pub(super) prefix: &'static str,
     pub(super) cert: PathBuf,
     pub(super) key: PathBuf,
@@ -91,7 +91,7 @@ pub struct ListenFiles {
     pub(super) client_auth: ClientAuth,
 }
 
-impl ListenFiles {
+impl ListenTlsFiles {
     /// Whether the port accepts only clients with a certificate from one of its CAs.
     pub fn is_mutual(&self) -> bool {
         self.client_auth == ClientAuth::Require
@@ -156,7 +156,7 @@ mod tests {
         let of = |texts: [&str; 4]| {
             let texts = texts.map(str::to_owned);
             let found =
-                ListenFiles::from_keys("server.http-tls", [&texts[0], &texts[1], &texts[2]], &(&*texts[3]).into());
+                ListenTlsFiles::from_keys("server.http-tls", [&texts[0], &texts[1], &texts[2]], &(&*texts[3]).into());
             found.map(|files| files.map(|files| files.client_auth)).map_err(|error| error.to_string())
         };
         assert_eq!(of(["", "", "", "none"]), Ok(None));

@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 use tokio_rustls::TlsAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use super::config::{ClientAuth, ListenFiles};
+use super::config::{ClientAuth, ListenTlsFiles};
 use super::files::{Pem, Reloadable, TlsError, provider};
 use super::validity::{CertificateUse, Validity};
 
@@ -31,14 +31,14 @@ const HANDSHAKE_RECORD: u8 = 22;
 
 /// The TLS configuration of a port: its certificate, and the clients that it accepts.
 pub struct ListenTls {
-    files: ListenFiles,
+    files: ListenTlsFiles,
     current: Reloadable<ServerConfig>,
     handshakes: Semaphore,
 }
 
 impl ListenTls {
     /// Reads the files at startup. Fails if one of them is invalid.
-    pub fn open(files: ListenFiles) -> Result<Self, TlsError> {
+    pub fn open(files: ListenTlsFiles) -> Result<Self, TlsError> {
         let read = read(&files)?;
         let config = config(&files, &read)?;
         Ok(Self { current: Reloadable::new(read, config), files, handshakes: Semaphore::new(HANDSHAKES_MAX) })
@@ -97,7 +97,7 @@ async fn refuse_plain_text(mut stream: TcpStream, first: u8) -> io::Error {
 }
 
 /// Reads the certificate, the key and, if client certificates are requested, the CA certificates, in this order.
-fn read(files: &ListenFiles) -> Result<Vec<Pem>, TlsError> {
+fn read(files: &ListenTlsFiles) -> Result<Vec<Pem>, TlsError> {
     [Some(&files.cert), Some(&files.key), files.client_ca.as_ref()]
         .into_iter()
         .flatten()
@@ -105,7 +105,7 @@ fn read(files: &ListenFiles) -> Result<Vec<Pem>, TlsError> {
         .collect()
 }
 
-fn config(files: &ListenFiles, read: &[Pem]) -> Result<ServerConfig, TlsError> {
+fn config(files: &ListenTlsFiles, read: &[Pem]) -> Result<ServerConfig, TlsError> {
     let [certificate, key, authorities @ ..] = read else {
         return Err(TlsError::Config { problem: format!("{}-cert-path and its key are not given", files.prefix) });
     };

@@ -9,7 +9,7 @@ use std::time::Duration;
 use flamelake_config::{Section as _, Values};
 use flamelake_rpc::Tenancy;
 use flamelake_rpc::peer::{PeerConfig, Peers};
-use flamelake_rpc::tls::{HttpTlsConfig, ListenFiles, ListenTls, PeerTls, PeerTlsConfig};
+use flamelake_rpc::tls::{HttpTlsConfig, ListenTlsFiles, ListenTls, PeerTls, PeerTlsConfig};
 use flamelake_testkit::certificates::{Authority, CertificateFiles};
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
@@ -34,7 +34,7 @@ fn listen(own: &CertificateFiles, client_ca: Option<&Authority>, client_auth: &s
         client_auth: client_auth.into(),
         ..HttpTlsConfig::default()
     };
-    Arc::new(ListenTls::open(ListenFiles::for_public_port(&config).unwrap().unwrap()).unwrap())
+    Arc::new(ListenTls::open(ListenTlsFiles::for_public_port(&config).unwrap().unwrap()).unwrap())
 }
 
 async fn connect(
@@ -184,7 +184,7 @@ async fn peers_call_over_mutual_tls_and_strangers_are_refused() {
     for config in
         [files(&other, &good), PeerTlsConfig { server_name: "another".to_owned(), ..files(&authority, &good) }]
     {
-        assert!(flamelake_rpc::peer::is_not_sent(&check(config).await.unwrap_err()));
+        assert!(flamelake_rpc::peer::was_never_sent(&check(config).await.unwrap_err()));
     }
     assert!(PeerTls::open(&PeerTlsConfig::load(&mut Values::new(PeerTlsConfig::keys())).unwrap()).unwrap().is_none());
 }

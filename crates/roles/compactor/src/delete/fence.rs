@@ -17,7 +17,7 @@ impl Compactor {
         }
         // Make sure that the list of ingesters is current. The rows of an ingester that has just joined would otherwise escape the delete.
         self.deps.ingesters.confirm().await.map_err(|(name, error)| DeleteError::Ingester { name, error })?;
-        let members = self.deps.ingesters.all_for_admin();
+        let members = self.deps.ingesters.all_ingesters();
         let flushed = join_all(members.iter().map(|member| member.api.flush(Some(tenant.clone())))).await;
         for (member, flushed) in members.iter().zip(flushed) {
             flushed.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use flamelake_block::meta::{BlockMeta, Ulid};
 use flamelake_catalog::delete_objects::{
-    self, EMPTIED, EmptiedBlock, FORMAT, Fence, REMOVED, Request, UNDONE, Undone, decode,
+    self, EMPTIED, EmptiedBlock, FORMAT, Fence, REMOVED, Request, UNDONE, UndoRecord, decode,
 };
 use flamelake_catalog::{CatalogState, DeletePredicate};
 use flamelake_model::TenantId;
@@ -93,7 +93,7 @@ impl Rewritten {
     pub(super) fn suspects(&self, fence: &Fence, state: &CatalogState) -> Vec<Arc<BlockMeta>> {
         let was_not_live =
             |meta: &BlockMeta| meta.sources.iter().chain([&meta.ulid]).any(|id| self.waiting.contains(id));
-        state.blocks.values().filter(|meta| was_not_live(meta) && fence.holds_all(&meta.log_ranges)).cloned().collect()
+        state.blocks.values().filter(|meta| was_not_live(meta) && fence.includes_all_of(&meta.log_ranges)).cloned().collect()
     }
 }
 
@@ -238,7 +238,7 @@ impl DeleteFolder {
                 .and_then(|receipt| receipt.remaining.clone())
                 .or(rewritten.and_then(|rewritten| rewritten.remaining)),
             receipt,
-            undone_at_ms: self.read::<Undone>(UNDONE).await?.map(|undone| undone.at_ms),
+            undone_at_ms: self.read::<UndoRecord>(UNDONE).await?.map(|undone| undone.at_ms),
         }))
     }
 

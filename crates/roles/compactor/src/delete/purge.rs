@@ -35,7 +35,7 @@ impl Compactor {
             return Ok(false);
         }
         // The write-ahead logs can still hold the deleted rows.
-        let members = self.deps.ingesters.all_for_admin();
+        let members = self.deps.ingesters.all_ingesters();
         let purged = join_all(members.iter().map(|member| member.api.purge_log())).await;
         for (member, purged) in members.iter().zip(purged) {
             purged.map_err(|error| DeleteError::Ingester { name: member.name.clone(), error })?;

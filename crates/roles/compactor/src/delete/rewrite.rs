@@ -29,7 +29,7 @@ impl Compactor {
         predicate: &DeletePredicate,
     ) -> Result<Rewritten, DeleteError> {
         let list_below_fence = |state: &CatalogState| {
-            Vec::from_iter(state.blocks.values().filter(|meta| fence.holds(&meta.log_ranges)).cloned())
+            Vec::from_iter(state.blocks.values().filter(|meta| fence.includes_any_of(&meta.log_ranges)).cloned())
         };
         let candidates = list_below_fence(&*self.deps.catalog.load(tenant).await?);
         let leaving =

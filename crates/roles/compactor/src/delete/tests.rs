@@ -37,7 +37,7 @@ fn a_delete_matches_rows_by_labels_and_type() {
         DeleteRequest::parse(selector, kind, None, None)
             .unwrap()
             .predicate
-            .range_of(&flamelake_catalog::BlockMeta::default(), &labels(cpu))
+            .deleted_range(&flamelake_catalog::BlockMeta::default(), &labels(cpu))
             .is_some()
     };
     assert!(takes("{}", None));
@@ -50,11 +50,11 @@ fn a_delete_matches_rows_by_labels_and_type() {
 fn a_fence_separates_older_from_newer_blocks() {
     let fence = Fence::new(0, 1, [("a/1".to_owned(), 10)].into());
     let range = |log: &str, from, to| LogRange::new(log, from, to);
-    assert!(fence.holds(&[range("a/1", 5, 10)]));
-    assert!(!fence.holds(&[range("a/1", 10, 12)]));
-    assert!(!fence.holds(&[range("b/1", 0, 12)]));
-    assert!(fence.holds(&[range("b/1", 0, 12), range("a/1", 0, 3)]));
-    assert!(fence.holds(&[]));
+    assert!(fence.includes_any_of(&[range("a/1", 5, 10)]));
+    assert!(!fence.includes_any_of(&[range("a/1", 10, 12)]));
+    assert!(!fence.includes_any_of(&[range("b/1", 0, 12)]));
+    assert!(fence.includes_any_of(&[range("b/1", 0, 12), range("a/1", 0, 3)]));
+    assert!(fence.includes_any_of(&[]));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use flamelake_block::reader::{BlockReader, Needs, ReadAhead, SampleNeeds};
+use flamelake_block::reader::{BlockReader, ReadRequirements, ReadAhead, SampleNeeds};
 use flamelake_model::rows::SampleColumns;
 use flamelake_symbols::SymbolDetail;
 use futures::future::try_join_all;
@@ -11,7 +11,7 @@ use super::Input;
 use crate::error::MergeError;
 
 /// The data to prefetch: the tables that every partition has. Span and trace ids are rare, so they are fetched later with their rows.
-const NEEDS: Needs = Needs {
+const NEEDS: ReadRequirements = ReadRequirements {
     sums: None,
     profiles: true,
     symbols: Some(SymbolDetail::Locations),
@@ -38,7 +38,7 @@ pub(super) fn runs(
         let mut bytes = 0_u64;
         for input in &inputs {
             let reader = &readers[input.source];
-            let of_part = reader.bytes_ahead(input.part, NEEDS);
+            let of_part = reader.estimate_read_ahead_bytes(input.part, NEEDS);
             let of_part = of_part.map_err(|source| MergeError::Read { block: reader.meta().ulid, source })?;
             bytes = bytes.saturating_add(of_part);
         }

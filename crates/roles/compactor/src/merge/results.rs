@@ -75,7 +75,7 @@ impl ResultBlocks {
 
     /// Returns the indexes of the result blocks that receive the rows of `service` in `period`, each with its share of the period.
     pub(super) fn targets(&self, service: &str, period: Period) -> Result<Vec<(usize, Period)>, MergeError> {
-        let own = Shard::of_service(service);
+        let own = Shard::for_service(service);
         let parts = self.parts.iter().enumerate().filter(|(_, part)| part.shard.contains(own));
         let targets: Vec<_> = parts.filter_map(|(at, part)| Some((at, part.period.intersect(period)?))).collect();
         if targets.is_empty() { Err(MergeError::MixedShards) } else { Ok(targets) }
@@ -146,7 +146,7 @@ impl ResultBlocks {
                 empty_time_ns,
             });
             blocks.push(
-                spawn_blocking(move || writer.finish_as(identity, shard))
+                spawn_blocking(move || writer.finish_with_shard(identity, shard))
                     .await
                     .map_err(|_| MergeError::WriterDied)??,
             );

@@ -17,7 +17,7 @@ async fn marks_stay_while_their_ingester_is_a_member_or_has_a_log() {
     let catalog =
         CatalogStore::new(world.bucket.clone(), SystemClock::shared(), CatalogConfig::default(), &Registry::new());
     let marks = ["one/1", "gone/1", "forgotten/1"].map(|log| catalog.new_mark(log));
-    catalog.commit(&world.tenant, Commit::of_marks(&marks, &[])).await.unwrap();
+    catalog.commit(&world.tenant, Commit::for_marks(&marks, &[])).await.unwrap();
     world.bucket.put("log/forgotten/1/2", "rows".into()).await.unwrap();
     world.compactor.clean_all().await;
     assert_eq!(world.state().await.marked_ingesters(), Some(["forgotten", "one"].into()));

@@ -40,7 +40,7 @@ impl LimitsSource for Switches {
         self.default_limits()
     }
 
-    fn named(&self) -> Vec<TenantId> {
+    fn tenants_with_overrides(&self) -> Vec<TenantId> {
         Vec::new()
     }
 

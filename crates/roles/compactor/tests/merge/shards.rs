@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use flamelake_catalog::{CatalogState, Shard, Ulid};
-use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, Job, Ownership, OwnsAll, Seat, Task};
+use flamelake_compactor::{Compactor, CompactorConfig, DeleteRequest, Job, Ownership, OwnsAll, CompactorPosition, Task};
 use flamelake_config::Limits;
 use flamelake_model::TenantId;
 use flamelake_object_storage::faulty::{Fault, Operation};
@@ -125,8 +125,8 @@ impl Ownership for OneOfThree {
         self.0 == 0
     }
 
-    fn seat(&self) -> Option<Seat> {
-        Some(Seat { index: self.0, count: 3 })
+    fn seat(&self) -> Option<CompactorPosition> {
+        Some(CompactorPosition { index: self.0, count: 3 })
     }
 }
 
@@ -234,7 +234,7 @@ async fn an_emptied_shard_stays_empty_and_the_others_expire() {
     assert!(world.compactor.run_task(&world.tenant, &state, &split(&state, 1)).await.unwrap());
     let first = Shard::new(1, 0).unwrap();
     let second = Shard::new(1, 1).unwrap();
-    let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::of_service(name))).collect();
+    let names: Vec<&str> = SERVICES.into_iter().filter(|name| first.contains(Shard::for_service(name))).collect();
     let request = DeleteRequest::parse(&format!("{{service_name=~{:?}}}", names.join("|")), None, None, None).unwrap();
     let status = world.compactor.create_delete(&world.tenant, &request).await.unwrap();
     world.compactor.work_on_deletes(&world.tenant).await.unwrap();

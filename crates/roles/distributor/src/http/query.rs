@@ -2,8 +2,8 @@
 
 use std::collections::HashMap;
 
-use flamelake_analysis::moment::moment_ns;
-use flamelake_formats::{AppName, Format, RequestParams, is_average, stated_format};
+use flamelake_analysis::moment::parse_moment_ns;
+use flamelake_formats::{AppName, Format, RequestParams, is_average, declared_format};
 use url::form_urlencoded;
 
 const RATE_DEFAULT: u32 = 100;
@@ -19,7 +19,7 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
     let time_param = |key: &str| if is_now { "" } else { get(key) };
     // Use the current time if a time is missing or invalid, because a profile at an inexact time is better than a lost one.
     let time =
-        |key: &str| Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| moment_ns(text, now_ns));
+        |key: &str| Some(time_param(key)).filter(|text| !text.is_empty()).and_then(|text| parse_moment_ns(text, now_ns));
     let from_ns = time("from").unwrap_or(now_ns);
     // Give the profile a duration only if both `from` and `until` are valid. A guessed duration would give a wrong rate.
     let until_ns = time("from").and(time("until")).unwrap_or(from_ns);
@@ -32,7 +32,7 @@ pub(crate) fn parse(query: &str, content_type: &str, now_ns: i64) -> Result<(Req
         sample_rate: sample_rate(get("sampleRate")),
         spy: Some(get("spyName")).filter(|spy| !spy.is_empty()).unwrap_or("unknown").to_owned(),
     };
-    Ok((source, stated_format(get("format"), content_type)))
+    Ok((source, declared_format(get("format"), content_type)))
 }
 
 /// Whether the client declares that its values are averaged over time instead of added up.

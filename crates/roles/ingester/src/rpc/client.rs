@@ -75,7 +75,7 @@ impl IngesterAppendApi for RemoteIngester {
         let answer = self.client()?.append(request).await.map_err(|status| {
             let error = self.error(&status);
             // The request was never sent, so the distributor can safely try another ingester.
-            if peer::is_not_sent(&status) {
+            if peer::was_never_sent(&status) {
                 StatusError::new(ErrorCode::FailedPrecondition, error.message)
             } else {
                 error

@@ -195,7 +195,7 @@ impl<'a> SideReader<'a> {
         let own =
             self.selection.refilter(|filter| Arc::make_mut(filter.stacks.get_or_insert_default()).is_own_only = true);
         let (table, _charge) = own.table(&FunctionMatch::All).await?;
-        run_blocking(move || OwnCode::of(table.names())).await
+        run_blocking(move || OwnCode::from_names(table.names())).await
     }
 
     /// Reads the lines of a function in the stacks that also pass `focus`, which is the text of a filter.

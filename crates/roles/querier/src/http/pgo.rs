@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use axum::extract::{RawQuery, State};
 use axum::response::{IntoResponse as _, Response};
-use flamelake_api::go_pgo_refusal;
+use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
 use flamelake_model::query::GoPgo;
 use flamelake_model::selector::{MatchOp, Matcher, Selector};
@@ -62,7 +62,7 @@ pub(super) async fn go(
         let why = format!("no {} profile matches {} in this time range", input.profile_type, input.label_selector);
         return Err(StatusError::new(ErrorCode::NotFound, why).into());
     }
-    if let Some(why) = go_pgo_refusal(&profile.value) {
+    if let Some(why) = go_pgo_rejection_reason(&profile.value) {
         return Err(StatusError::new(ErrorCode::FailedPrecondition, why).into());
     }
     let excluded = profile.excluded;

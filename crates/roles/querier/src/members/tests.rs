@@ -182,7 +182,7 @@ impl StoreGateways for LateGateways {
         self.0.get().map_or_else(Vec::new, |members| members.for_block(block))
     }
 
-    async fn until_readable(&self) {
+    async fn wait_until_readable(&self) {
         self.0.get_or_init(|| members([("a", &[])]));
     }
 }

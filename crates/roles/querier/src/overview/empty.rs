@@ -95,7 +95,7 @@ impl Querier {
         let is_known = is_full_id(name) || wanted.name != "cpu" || name == "cpu";
         let mut text =
             format!("There are no {} profiles in this range.", title_of(if is_known { &wanted.name } else { name }));
-        if let Some(advice) = missing.iter().find(|kind| is_known && kind.topic == Topic::of(&wanted)) {
+        if let Some(advice) = missing.iter().find(|kind| is_known && kind.topic == Topic::from_kind(&wanted)) {
             text.clone_from(&advice.text);
         }
         let step =

@@ -1,8 +1,8 @@
 //! Builds the leads of an overview: sentences that describe something unusual in a service, and name the function and line behind it.
 
 use flamelake_analysis::amount::format_reading;
-use flamelake_analysis::overview::level::{find_growth, least_difference};
-use flamelake_analysis::overview::topic::{IN_REQUESTS, Topic, is_lock};
+use flamelake_analysis::overview::level::{find_growth, min_notable_difference};
+use flamelake_analysis::overview::topic::{REQUEST_STACKS_FILTER, Topic, is_lock};
 use flamelake_analysis::overview::{Destination, KindOverview, Lead, PlacedFunction};
 use flamelake_analysis::reading::{Measure, Reading};
 use flamelake_model::label_meaning::Meaning;
@@ -86,10 +86,10 @@ pub(super) fn find_waits(kinds: &[(&KindProfiles<'_>, &Measurement)]) -> Vec<Lea
         let (_, measured) = kinds.iter().find(|(source, _)| is_kind(&source.kind.name))?;
         Some(measured.functions.iter().find(|it| it.function == name).map_or(0.0, |it| it.value))
     };
-    let least = least_difference("seconds/s");
+    let least = min_notable_difference("seconds/s");
     let mut waits = Vec::new();
-    for (source, measured) in kinds.iter().filter(|(source, _)| Topic::of(&source.kind) == Topic::Waiting) {
-        let is_in_requests = measured.stacks == IN_REQUESTS;
+    for (source, measured) in kinds.iter().filter(|(source, _)| Topic::from_kind(&source.kind) == Topic::Waiting) {
+        let is_in_requests = measured.stacks == REQUEST_STACKS_FILTER;
         if !is_in_requests && !is_lock(&source.kind.name) || measured.totals.total().measure != Measure::Rate {
             continue;
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use flamelake_analysis::kind::Kind;
 use flamelake_analysis::overview::sdk::{SDK_LABELS, list_missing};
-use flamelake_analysis::overview::topic::{IN_REQUESTS, Topic, has_idle_threads, list_main_kinds, title_of};
+use flamelake_analysis::overview::topic::{REQUEST_STACKS_FILTER, Topic, has_idle_threads, list_main_kinds, title_of};
 use flamelake_analysis::overview::{Destination, MissingKind, PlacedFunction};
 use flamelake_analysis::reading::{Reading, Steps};
 use flamelake_analysis::report::GroupRow;
@@ -124,7 +124,7 @@ impl Querier {
         let types = BTreeSet::from_iter(sets.iter().filter_map(|set| set.get(label_name::PROFILE_TYPE)));
         let kinds = list_main_kinds(&Vec::from_iter(types.into_iter().map(str::to_owned)));
         let marks = Vec::from_iter(sets.iter().flat_map(|set| SDK_LABELS.map(|name| set.value_or_empty(name))));
-        let topics = Vec::from_iter(kinds.iter().map(Topic::of));
+        let topics = Vec::from_iter(kinds.iter().map(Topic::from_kind));
         let service = service_of(&selection.selector).filter(|_| !kinds.is_empty());
         let missing = service.map(|service| list_missing(&service, &marks, &topics)).unwrap_or_default();
         let mut sources = Vec::new();
@@ -203,7 +203,7 @@ impl<'a> KindProfiles<'a> {
         let title = title_of(&self.kind.name);
         match self.stacks.as_str() {
             "" => title.to_owned(),
-            IN_REQUESTS => format!("{title} in requests"),
+            REQUEST_STACKS_FILTER => format!("{title} in requests"),
             _ => format!("{title} in own code"),
         }
     }
@@ -236,7 +236,7 @@ impl<'a> KindProfiles<'a> {
         &self,
         group_by: Option<&str>,
     ) -> Result<Measurement, StatusError> {
-        for stacks in [IN_REQUESTS, "own"].into_iter().filter(|_| has_idle_threads(&self.kind)) {
+        for stacks in [REQUEST_STACKS_FILTER, "own"].into_iter().filter(|_| has_idle_threads(&self.kind)) {
             let measured = self.with_stacks(stacks).measure(group_by).await?;
             if measured.totals.total().sum != 0 {
                 return Ok(measured);
@@ -313,7 +313,7 @@ async fn rank_functions(
         });
         let (table, _charge) = by_line.table(&FunctionMatch::All).await?;
         let unit = total.value_unit.clone();
-        let functions = run_blocking(move || table.placed_functions(FUNCTIONS_MAX, &unit)).await?;
+        let functions = run_blocking(move || table.list_placed_functions(FUNCTIONS_MAX, &unit)).await?;
         if !functions.is_empty() {
             return Ok(functions);
         }

@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-use flamelake_analysis::amount::{count_nouns, format_reading};
+use flamelake_analysis::amount::{format_count_with_noun, format_reading};
 use flamelake_analysis::overview::request_id::RequestId;
 use flamelake_analysis::overview::topic::{ENDPOINT_LABELS, Topic};
 use flamelake_analysis::overview::{TracePart, TraceReport};
@@ -72,7 +72,7 @@ impl Querier {
         let (label, value) = id.label();
         let mut found = Vec::new();
         for source in
-            sources.iter().filter(|it| matches!(Topic::of(&it.kind), Topic::Cpu | Topic::Waiting | Topic::Goroutines))
+            sources.iter().filter(|it| matches!(Topic::from_kind(&it.kind), Topic::Cpu | Topic::Waiting | Topic::Goroutines))
         {
             let source = source.with_label(label, value);
             let mut by_service = BTreeMap::<String, Vec<Dot>>::new();
@@ -82,14 +82,14 @@ impl Querier {
             found.extend(by_service.into_iter().map(|(service, dots)| (source.clone(), service, dots)));
         }
         let sum_of = |dots: &[Dot]| dots.iter().fold(0_i64, |sum, dot| sum.wrapping_add(dot.value));
-        found.sort_by_key(|(source, _, dots)| (Topic::of(&source.kind), Reverse(sum_of(dots))));
+        found.sort_by_key(|(source, _, dots)| (Topic::from_kind(&source.kind), Reverse(sum_of(dots))));
         if found.len() > PARTS_MAX {
             report.notes.push(Note::new("parts_left_out", format!("These are {PARTS_MAX} of {} parts.", found.len())));
         }
         let services = BTreeSet::from_iter(found.iter().map(|(_, service, _)| service));
         if let Some((first, ..)) = found.first() {
-            let mostly = if Topic::of(&first.kind) == Topic::Cpu { "" } else { ", but no CPU time" };
-            report.summary = format!("The request has samples in {}{mostly}.", count_nouns(services.len(), "service"));
+            let mostly = if Topic::from_kind(&first.kind) == Topic::Cpu { "" } else { ", but no CPU time" };
+            report.summary = format!("The request has samples in {}{mostly}.", format_count_with_noun(services.len(), "service"));
         }
 
         let mut places = BTreeMap::new();
@@ -166,7 +166,7 @@ impl Querier {
         let mut services: BTreeSet<String> = self.execute(caller, query).await?;
         if services.len() > SERVICES_MAX {
             services.clear();
-            let waiting = Vec::from_iter(sources.iter().filter(|source| Topic::of(&source.kind) == Topic::Waiting));
+            let waiting = Vec::from_iter(sources.iter().filter(|source| Topic::from_kind(&source.kind) == Topic::Waiting));
             for source in &waiting {
                 let groups = source.read_groups(label_name::SERVICE_NAME).await?;
                 let largest = groups.into_iter().take((SERVICES_MAX / waiting.len()).max(1));
@@ -185,7 +185,7 @@ impl Querier {
         let (mut sources, missing) = self.list_sources(caller, place).await?;
         report.missing.extend(missing.into_iter().filter(|kind| kind.topic == Topic::Waiting));
         let has_wall = sources.iter().any(|source| source.kind.name == "wall");
-        sources.retain(|source| Topic::of(&source.kind) == Topic::Waiting || has_wall && source.kind.name == "cpu");
+        sources.retain(|source| Topic::from_kind(&source.kind) == Topic::Waiting || has_wall && source.kind.name == "cpu");
         let mut measured = Vec::new();
         for source in &sources {
             measured.push(source.measure_without_idle_threads(None).await?);

@@ -81,7 +81,7 @@ impl<'a> TableReader<'a> {
         let mut known = None;
         if let Some(rows) = complete.filter(|_| self.steps.is_none() && query.group_by.is_empty()) {
             let (table, charge) = self.read_table(rows, &FunctionMatch::All).await?;
-            known = Some(StepCosts::of_total(table.own_cost()));
+            known = Some(StepCosts::from_total(table.own_cost()));
             self.table = Some((rows, (table, charge)));
         }
         if !self.is_of_spans {

@@ -97,7 +97,7 @@ impl Querier {
         let mut selections = Vec::new();
         let mut notes = Vec::from_iter(stored.left_out(&ids));
         notes.extend(warn_of_allocations(&name, &ids).map(|text| Note::new("other_types", text)));
-        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(Note::of_estimated_stacks));
+        notes.extend(ids.iter().any(|id| stored.estimated.contains(id)).then(Note::for_estimated_stacks));
         for id in &ids {
             let whole = typed(presumed_type(id)?);
             let mut repeated = BTreeSet::new();

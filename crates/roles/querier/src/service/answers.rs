@@ -250,7 +250,7 @@ impl Querier {
                 "profile stats require exactly one tenant, but the request names {count}"
             )));
         };
-        let range = self.now().retained_range(self.tenant_limits(tenant).whole_retention());
+        let range = self.now().retained_range(self.tenant_limits(tenant).total_retention());
         let selection = Selection { profile_type: None, selector: Selector::default(), range };
         let merged: Option<TimeSpan> = self.execute(caller, PartialQuery::TimeSpan(selection)).await?;
         // Expired data may not have been deleted yet, but must not be visible.

@@ -7,7 +7,7 @@ use flamelake_api::google::v1 as pprof;
 use flamelake_model::query::PartialQuery;
 use flamelake_model::top_k::LocalTopK;
 use flamelake_model::{StatusError, TimestampMs};
-use flamelake_pprof::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, ExpectedCut, PprofBuilder};
+use flamelake_pprof::{DOT_NODES_DEFAULT, DOT_SOURCE_NODES, ExpectedTruncation, PprofBuilder};
 use flamelake_runtime::query_memory::Charge;
 
 use super::{Caller, Querier};
@@ -82,14 +82,14 @@ impl Querier {
         let top_k = self.top_k(caller, [side], can_cut.then_some(max_nodes), identity).await?;
         let top_k = top_k.filter(|top_k| top_k.node_count() >= max_nodes);
         if let Some((list, top_k)) = top_k.and_then(|top_k| Some((top_k.to_list()?, top_k))) {
-            let expected = ExpectedCut { total: top_k.total(), least: top_k.cut(), nodes: top_k.node_count() };
+            let expected = ExpectedTruncation { total: top_k.total(), threshold: top_k.cut(), nodes: top_k.node_count() };
             let merged = self.pprof_bytes(caller, checked.clone(), Some(Arc::new(list))).await?;
             let finish = move |(merged, charge)| {
                 let mut builder = render::decode_builder(merged)?;
-                if !builder.has_cut_mark() {
+                if !builder.has_truncation_marker() {
                     return Ok(Some((render::truncate(builder, max_nodes, reader), charge)));
                 }
-                Ok::<_, StatusError>(builder.finish_cut(expected).then_some((builder, charge)))
+                Ok::<_, StatusError>(builder.finish_truncation(expected).then_some((builder, charge)))
             };
             if let Some(cut) = run_blocking(move || finish(merged)).await?? {
                 return Ok(cut);

@@ -101,7 +101,7 @@ impl Querier {
         let demand =
             Demand { floor: if demand.floor == i64::MAX { i64::MAX } else { demand.floor / weight }, ..demand.clone() };
         let answer = self.tree_set(caller, selection, filter, demand).await?;
-        let charge = Charge::of(answer.memory_bytes() + answer.merge_bytes(max_nodes)).await;
+        let charge = Charge::reserve(answer.memory_bytes() + answer.merge_bytes(max_nodes)).await;
         Ok((answer, charge))
     }
 

@@ -166,7 +166,7 @@ async fn a_range_is_silent_only_if_neither_blocks_nor_ingesters_can_have_rows_in
     for (second, is_confirmed, is_silent) in cases {
         let tenant = TenantId::parse("a").unwrap();
         let start_ms = second * 1000;
-        let query = SilenceQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
+        let query = EmptyRangeQuery { tenant, start_ms, end_ms: start_ms + 1000, is_confirmed };
         assert_eq!(querier.is_silent(query).await, is_silent, "after second {second}, confirmed: {is_confirmed}");
     }
 }

@@ -102,9 +102,9 @@ impl Run<'_> {
         let spool = &self.spool;
         let is_logged = |log: &str| spool.has_log(tenant, log);
         let found = if self.has_same_source() {
-            self.request.storage.catalog.find_break(tenant, state, &last.state, &is_logged).await?
+            self.request.storage.catalog.find_discontinuity(tenant, state, &last.state, &is_logged).await?
         } else {
-            state.break_from(&last.state, &is_logged)
+            state.discontinuity_from(&last.state, &is_logged)
         };
         if let Some(why) = found.filter(|_| !self.request.force_replace) {
             bail!("{why}. {ADVICE}");

@@ -196,7 +196,7 @@ impl Run<'_> {
         // Do not reuse blocks if the storage has lost data, because they would hide the loss. After a restore, they would bring back rows
         // that the restore has left out.
         let is_logged = |log: &str| self.spool.has_log(tenant, log);
-        if state.break_from(earlier, &is_logged).is_some() || self.was_restored(tenant) {
+        if state.discontinuity_from(earlier, &is_logged).is_some() || self.was_restored(tenant) {
             return Ok(entries);
         }
         // A log that has neither a watermark nor segments has ended long ago, and its rows have expired or were deleted.

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::bail;
 use flamelake_block::meta::{BlockMeta, LogRange, Period, Ulid};
-use flamelake_block::reader::{BlockReader, Needs};
+use flamelake_block::reader::{BlockReader, ReadRequirements};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{HOUR_MS, Labels, TimeRange, TimestampNs, hourly};
 use futures::stream::{self, StreamExt as _};
@@ -54,7 +54,7 @@ impl<'a> Census<'a> {
     pub(super) async fn new(transfer: &'a Transfer<'a>, mut damaged: BTreeSet<Ulid>) -> anyhow::Result<Self> {
         let storage = transfer.run.request.storage;
         let target = &transfer.target.tenant;
-        let mut state = storage.catalog.load_listed(target).await?.as_ref().clone();
+        let mut state = storage.catalog.load_with_listing(target).await?.as_ref().clone();
         damaged.extend(storage.catalog.incomplete_blocks(target, &state).await?);
         let logged = transfer.run.build_logged_blocks(&transfer.run.storage_logs, target, &mut state).await?;
         let retention_ns = transfer.settings.retention().and_then(|retention| i64::try_from(retention.as_nanos()).ok());
@@ -215,7 +215,7 @@ impl<'a> Census<'a> {
         for (series, rows) in read_rows(block, window, &|_| true).await? {
             let list_ranges = |is_chosen: fn(&Delete) -> bool| -> Vec<TimeRange> {
                 let deletes = plan.deletes.iter().filter(|delete| is_chosen(delete) && delete.reaches(&block.meta));
-                deletes.filter_map(|delete| delete.predicate.range_of(&block.meta, &series)).collect()
+                deletes.filter_map(|delete| delete.predicate.deleted_range(&block.meta, &series)).collect()
             };
             let applied = list_ranges(Delete::is_applied);
             let named = list_ranges(|delete| delete.is_named);
@@ -244,12 +244,12 @@ async fn read_rows(
     let partitions =
         reader.meta().partitions.iter().filter(|partition| window.services.contains(&partition.service_name));
     let parts = Vec::from_iter(partitions.map(|partition| partition.part));
-    let needs = Needs { profiles: true, ..Needs::default() };
+    let needs = ReadRequirements { profiles: true, ..Needs::default() };
     let from = TimestampNs(window.period.first_ns);
     let to = TimestampNs(window.period.last_ns);
 
     let mut found = Vec::new();
-    for run in reader.runs_to_read_ahead(&parts, needs)? {
+    for run in reader.split_for_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {
             let entries = reader.series(part).await?;

@@ -46,7 +46,7 @@ impl Delete {
 
     /// Whether the block may contain rows that were pushed before the delete.
     pub(super) fn reaches(&self, block: &BlockMeta) -> bool {
-        self.fence.as_ref().is_none_or(|fence| fence.holds(&block.log_ranges))
+        self.fence.as_ref().is_none_or(|fence| fence.includes_any_of(&block.log_ranges))
     }
 
     pub(super) fn describe(&self) -> String {

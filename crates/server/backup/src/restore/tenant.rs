@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 
 use flamelake_admin::{DirectoryCopy, RestoreAdmission, TargetDirectory, TenantSettings};
-use flamelake_catalog::delete_objects::{UNDONE, Undone, encode};
+use flamelake_catalog::delete_objects::{UNDONE, UndoRecord, encode};
 use flamelake_model::{TenantId, TenantLife};
 
 use super::census::Census;
@@ -254,7 +254,7 @@ impl Transfer<'_> {
         for delete in deletes.iter().filter(|delete| !delete.is_applied()) {
             let key = delete_key(&self.target.tenant, delete.id, UNDONE);
             if storage.bucket.head(&key).await?.is_none() {
-                let undone = Undone::new(storage.now_ms(), snapshot.at_ms);
+                let undone = UndoRecord::new(storage.now_ms(), snapshot.at_ms);
                 put(&storage.bucket, &key, encode(&undone).into(), *report).await?;
             }
         }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use flamelake_admin::{Admin, Directory};
 use flamelake_api::roles::inquiry::Topic;
 use flamelake_cluster::RingMembers;
-use flamelake_compactor::{Compactor, CompactorDeps, Ownership, Seat, compactor_service, delete_routes, status_routes};
+use flamelake_compactor::{Compactor, CompactorDeps, Ownership, CompactorPosition, compactor_service, delete_routes, status_routes};
 use flamelake_findings::FindingStore;
 use flamelake_model::TenantId;
 use flamelake_ring::Role;
@@ -34,9 +34,9 @@ pub(super) fn build(deps: &Deps<'_>, store: &Store, local: &LocalRoles, admin: A
             registry: deps.registry.clone(),
         },
     );
-    let compactor = compactor.keeping_below(retention_size::bytes_for_tenants(deps.settings));
+    let compactor = compactor.with_size_limit(retention_size::bytes_for_tenants(deps.settings));
     let findings = FindingStore::new(store.bucket.clone(), Arc::clone(deps.clock));
-    let compactor = Arc::new(compactor.erasing(Arc::new(findings)).erasing(admin));
+    let compactor = Arc::new(compactor.with_derived_data(Arc::new(findings)).with_derived_data(admin));
     deps.inquiries.register(Topic::StoredBytes, &compactor);
     let contribution = Contribution {
         operators: App::new().plain(status_routes(Arc::clone(&compactor))),
@@ -67,12 +67,12 @@ impl Ownership for OwnedTenants {
         !self.directory.may_compact(tenant)
     }
 
-    fn seat(&self) -> Option<Seat> {
+    fn seat(&self) -> Option<CompactorPosition> {
         self.members
             .as_ref()?
-            .compactor_seat()
+            .compactor_position()
             .filter(|(_, count)| *count > 1)
-            .map(|(index, count)| Seat { index, count })
+            .map(|(index, count)| CompactorPosition { index, count })
     }
 
     fn is_ready(&self) -> bool {

@@ -4,12 +4,12 @@ use std::collections::{BTreeMap, HashSet};
 use std::ops::RangeInclusive;
 
 use flamelake_block::meta::BlockMeta;
-use flamelake_block::reader::{BlockReader, Needs, ReadError};
+use flamelake_block::reader::{BlockReader, ReadRequirements, ReadError};
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Coded as _, DAY_MS, ErrorCode, ProfileId, StatusError, TenantId, TimestampMs, TimestampNs};
 use flamelake_object_storage::{Bucket, StorageError};
-use flamelake_runtime::{pause, with_causes};
+use flamelake_runtime::{pause, format_error_chain};
 use tracing::warn;
 
 use crate::changes::to_status;
@@ -98,7 +98,7 @@ impl BlockCounter<'_> {
                         Err(error) => {
                             return Err(StatusError::unavailable(format!(
                                 "count the profiles of {tenant}: {}",
-                                with_causes(&error)
+                                format_error_chain(&error)
                             )));
                         }
                     }
@@ -172,8 +172,8 @@ pub(super) async fn read_ids(
     let mut reader = BlockReader::open(bucket.clone(), tenant, block.ulid).await?;
     let parts = reader.meta().partitions.iter().filter(|part| part.min_time_ns <= to.0 && from.0 <= part.max_time_ns);
     let parts = Vec::from_iter(parts.map(|partition| partition.part));
-    let needs = Needs { profiles: true, ..Needs::default() };
-    for run in reader.runs_to_read_ahead(&parts, needs)? {
+    let needs = ReadRequirements { profiles: true, ..Needs::default() };
+    for run in reader.split_for_read_ahead(&parts, needs)? {
         let _ahead = reader.read_ahead(run, needs).await?;
         for &part in run {
             let partition = &reader.meta().partitions[usize::from(part)];

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 use flamelake_api::roles::inquiry::{from_json, to_json};
-use flamelake_api::roles::meter::MeteredDay;
+use flamelake_api::roles::meter::DailyUsage;
 use flamelake_model::{StatusError, TenantId};
 use futures::future::try_join_all;
 use tracing::warn;
@@ -22,7 +22,7 @@ const FOLDER: &str = "admin/meters/";
 const KEPT_DAYS: i64 = 7;
 const READS_AT_ONCE: usize = 8;
 
-pub(crate) type Meters = BTreeMap<i64, MeteredDay>;
+pub(crate) type Meters = BTreeMap<i64, DailyUsage>;
 
 fn key(day: i64, run_id: &str) -> String {
     format!("{FOLDER}{day}-{run_id}.json")
@@ -85,9 +85,9 @@ impl Admin {
         Ok(all)
     }
 
-    async fn add_up_saved(&self, day: i64, objects: Vec<(String, i64)>) -> Result<Arc<MeteredDay>, StatusError> {
+    async fn add_up_saved(&self, day: i64, objects: Vec<(String, i64)>) -> Result<Arc<DailyUsage>, StatusError> {
         let mut sums = self.meter_sums.lock().await;
-        let mut sum = MeteredDay::default();
+        let mut sum = DailyUsage::default();
         if sums.get(&day).is_none_or(|known| known.0 != objects) {
             for some in objects.chunks(READS_AT_ONCE) {
                 for (bytes, (key, _)) in try_join_all(some.iter().map(|object| self.bucket.get(&object.0)))

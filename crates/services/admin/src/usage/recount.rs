@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use async_trait::async_trait;
-use flamelake_api::roles::{DerivedData, LeavingBlock};
+use flamelake_api::roles::{DerivedData, BlockUnderRemoval};
 use flamelake_block::meta::Ulid;
 use flamelake_catalog::CatalogState;
 use flamelake_model::selector::Selector;
@@ -32,8 +32,8 @@ struct Count<'a> {
 #[derive(Clone, Copy, Debug)]
 enum Occasion<'a> {
     Routine,
-    BeforeRemoval(&'a [LeavingBlock]),
-    AfterRemoval(&'a [LeavingBlock]),
+    BeforeRemoval(&'a [BlockUnderRemoval]),
+    AfterRemoval(&'a [BlockUnderRemoval]),
 }
 
 impl Admin {
@@ -51,7 +51,7 @@ impl Admin {
 
     async fn flush(&self, tenant: &TenantId) -> Result<(), StatusError> {
         self.deps.ingesters.confirm().await.map_err(|(_, error)| error)?;
-        let ingesters = self.deps.ingesters.all_for_admin();
+        let ingesters = self.deps.ingesters.all_ingesters();
         try_join_all(ingesters.iter().map(|member| member.api.flush(Some(tenant.clone())))).await?;
         Ok(())
     }
@@ -76,7 +76,7 @@ impl Admin {
     async fn count_leaving(
         &self,
         tenant: &TenantId,
-        blocks: &[LeavingBlock],
+        blocks: &[BlockUnderRemoval],
         occasion: Occasion<'_>,
     ) -> Result<(), StatusError> {
         let days =
@@ -94,7 +94,7 @@ impl Admin {
     }
 
     async fn list_active_months(&self, tenant: &TenantId, meters: &Meters) -> Result<BTreeSet<Month>, StatusError> {
-        let state = self.deps.catalog.load_unlisted(tenant).await.map_err(to_status)?;
+        let state = self.deps.catalog.load_without_listing(tenant).await.map_err(to_status)?;
         let life = self.deps.directory.life_of(tenant).to_string();
         let days_of_blocks = state.blocks.values().filter(|block| !block.is_hourly).flat_map(|block| days_of(block));
         let days_of_meters = meters.iter().filter(|(_, all)| all.0.contains_key(&life)).map(|(day, _)| *day);
@@ -112,7 +112,7 @@ impl Admin {
         for month in months {
             let update = |before: Statement| async move {
                 // The catalog is read after the statement, so that a statement never goes back to an older version of the catalog.
-                let state = self.deps.catalog.load_unlisted(tenant).await.map_err(to_status)?;
+                let state = self.deps.catalog.load_without_listing(tenant).await.map_err(to_status)?;
                 if self.deps.directory.life_of(tenant) != *life {
                     let why = format!("the tenant {tenant} was recreated while its usage was being counted: try again");
                     return Err(StatusError::unavailable(why));
@@ -178,11 +178,11 @@ impl Occasion<'_> {
 /// failure is only reported.
 #[async_trait]
 impl DerivedData for Admin {
-    async fn before_removal(&self, tenant: &TenantId, blocks: &[LeavingBlock]) {
+    async fn before_removal(&self, tenant: &TenantId, blocks: &[BlockUnderRemoval]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::BeforeRemoval(blocks)).await);
     }
 
-    async fn after_removal(&self, tenant: &TenantId, blocks: &[LeavingBlock]) {
+    async fn after_removal(&self, tenant: &TenantId, blocks: &[BlockUnderRemoval]) {
         self.record_outcome("usage", self.count_leaving(tenant, blocks, Occasion::AfterRemoval(blocks)).await);
     }
 

@@ -10,7 +10,7 @@ use flamelake_block::meta::BlockMeta;
 use flamelake_catalog::{CatalogState, CatalogStore};
 use flamelake_model::{DAY_MS, StatusError, TenantId, TenantLife, TimestampMs};
 use flamelake_object_storage::Bucket;
-use flamelake_runtime::{boxed, with_causes};
+use flamelake_runtime::{boxed, format_error_chain};
 
 use super::blocks::{BlockCounter, days_of, list_blocks_of_day, read_ids};
 use super::statement::{DayUsage, Month, Statement, to_date};
@@ -48,7 +48,7 @@ impl RestoreCredit {
         for day in days_of(block) {
             let times = [TimestampMs(day * DAY_MS).to_ns(), TimestampMs((day + 1) * DAY_MS - 1).last_ns()];
             let failed = |error| {
-                StatusError::unavailable(format!("count the profiles of a restored block: {}", with_causes(&error)))
+                StatusError::unavailable(format!("count the profiles of a restored block: {}", format_error_chain(&error)))
             };
             let mut gained = read_ids(bucket, owner, block, times).await.map_err(failed)?;
             gained.retain(|_, ids| !ids.is_empty());

@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use flamelake_api::roles::SilenceQuery;
+use flamelake_api::roles::EmptyRangeQuery;
 use flamelake_model::TenantId;
 use flamelake_model::recording_rule::is_static_id;
 
@@ -54,7 +54,7 @@ impl Ruler {
             // out to have profiles.
             let age_ms = end_ms - silence.confirmed_ms;
             let is_confirmed = age_ms >= PRESUMED_MS_MAX || age_ms + interval_ms >= self.schedule.catch_up_ms / 2;
-            let query = SilenceQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
+            let query = EmptyRangeQuery { tenant: tenant.clone(), start_ms: silence.confirmed_ms, end_ms, is_confirmed };
             if !self.is_silent(query).await {
                 return None;
             }
@@ -73,7 +73,7 @@ impl Ruler {
         Some(pause)
     }
 
-    async fn is_silent(&self, query: SilenceQuery) -> bool {
+    async fn is_silent(&self, query: EmptyRangeQuery) -> bool {
         let _turn = self.turns.acquire().await;
         tokio::select! {
             biased;

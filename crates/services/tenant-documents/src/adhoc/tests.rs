@@ -16,7 +16,7 @@ use super::*;
 
 /// Decodes a flame graph document as the server does.
 fn flame_graph(file: &Bytes) -> Result<Vec<AdHocPprof>, String> {
-    let limits = DecodeLimits::of_bytes(1 << 30);
+    let limits = DecodeLimits::with_size_limit(1 << 30);
     let app = AppName::parse("adhoc").unwrap();
     let source = RequestParams {
         app,

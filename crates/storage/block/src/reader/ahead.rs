@@ -47,7 +47,7 @@ pub enum SampleNeeds {
 
 /// Maximum number of bytes that are prefetched at once, not counting small files. The limit on concurrent block reads
 /// assumes that each block uses this amount of memory.
-pub const AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
+pub const READ_AHEAD_BYTES_MAX: u64 = 32 * 1024 * 1024;
 
 /// Approximate memory of a series with a dozen labels.
 const SERIES_BYTES: usize = 1024;
@@ -110,7 +110,7 @@ impl ReadRequirements {
 impl BlockReader {
     /// Splits a list of partitions into consecutive groups that are each small enough to be prefetched at once. Usually
     /// there is only one group.
-    pub fn runs_to_read_ahead<'p>(
+    pub fn split_for_read_ahead<'p>(
         &self,
         parts: &'p [u16],
         needs: ReadRequirements,
@@ -119,8 +119,8 @@ impl BlockReader {
         let mut start = 0;
         let mut bytes = 0_u64;
         for (at, part) in parts.iter().enumerate() {
-            let more = self.bytes_ahead(*part, needs)?;
-            if at > start && bytes.saturating_add(more) > AHEAD_BYTES_MAX {
+            let more = self.estimate_read_ahead_bytes(*part, needs)?;
+            if at > start && bytes.saturating_add(more) > READ_AHEAD_BYTES_MAX {
                 runs.push(&parts[start..at]);
                 start = at;
                 bytes = 0;
@@ -132,7 +132,7 @@ impl BlockReader {
     }
 
     /// Estimates how many bytes are prefetched for a partition, not counting small files and cached data.
-    pub fn bytes_ahead(&self, part: u16, needs: ReadRequirements) -> Result<u64, ReadError> {
+    pub fn estimate_read_ahead_bytes(&self, part: u16, needs: ReadRequirements) -> Result<u64, ReadError> {
         let mut bytes = 0_u64;
         for (table, file, _) in self.tables.iter().filter(|(_, file, _)| !file.is_small()) {
             let has_sums = *table == Table::Samples && needs.samples == Some(SampleNeeds::Summed);
@@ -220,7 +220,7 @@ impl BlockReader {
     pub async fn load_index(&self) -> Result<(), ReadError> {
         let parts: Vec<u16> = self.meta().partitions.iter().map(|partition| partition.part).collect();
         let needs = ReadRequirements { profiles: true, ..ReadRequirements::default() };
-        for run in self.runs_to_read_ahead(&parts, needs)? {
+        for run in self.split_for_read_ahead(&parts, needs)? {
             let _ahead = self.read_ahead(run, needs).await?;
             for part in run {
                 self.index(*part).await?;
@@ -244,7 +244,7 @@ impl BlockReader {
             bytes = (rows.end - rows.start).saturating_mul(PROFILE_BYTES).saturating_add(bytes);
         }
         let mut wanted =
-            self.table_rows(&parts, if bytes > AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
+            self.table_rows(&parts, if bytes > READ_AHEAD_BYTES_MAX / 4 { ReadRequirements::default() } else { index })?;
         wanted.retain(|rows| [Table::Series, Table::Profiles, Table::Rollups, Table::Pushes].contains(&rows.table));
         self.fetch_all_ahead(wanted).await
     }

@@ -58,7 +58,7 @@ impl Bucket {
 mod tests {
     use std::sync::Arc;
 
-    use flamelake_runtime::with_causes;
+    use flamelake_runtime::format_error_chain;
     use object_store::memory::InMemory;
 
     use super::*;
@@ -75,7 +75,7 @@ mod tests {
         faults.next(Operation::Create, usize::MAX, Fault::Conflict);
         assert_eq!(bucket.put_if_absent("a", "second".into()).await.unwrap(), PutOutcome::AlreadyExists);
         assert_eq!(bucket.get("a").await.unwrap(), "first");
-        let error = with_causes(&bucket.put_if_absent("b", "never".into()).await.unwrap_err());
+        let error = format_error_chain(&bucket.put_if_absent("b", "never".into()).await.unwrap_err());
         assert!(error.contains("but does not have the object"), "{error}");
     }
 }

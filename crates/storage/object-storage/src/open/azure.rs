@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use object_store::RetryConfig;
 use object_store::azure::{MicrosoftAzure, MicrosoftAzureBuilder};
 
@@ -32,5 +32,5 @@ pub(super) fn open(
             .with_endpoint(endpoint::without_trailing_slash(&url).to_owned())
             .with_allow_http(url.scheme() == "http");
     }
-    builder.build().map_err(|error| unusable(with_causes(&error)))
+    builder.build().map_err(|error| unusable(format_error_chain(&error)))
 }

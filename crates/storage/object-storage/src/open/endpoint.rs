@@ -10,7 +10,7 @@ use crate::StorageError;
 /// `default_scheme`.
 pub(super) fn parse(key: &str, text: &str, default_scheme: &str) -> Result<Url, StorageError> {
     let wrong = |why: &str| {
-        let text = flamelake_config::without_passwords(text);
+        let text = flamelake_config::mask_url_credentials(text);
         unusable(format!("{key} is {text:?}: {why}; write it as host, host:port or https://host:port"))
     };
     let whole = if text.contains("://") { text.to_owned() } else { format!("{default_scheme}://{text}") };

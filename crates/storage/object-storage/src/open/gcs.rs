@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use flamelake_config::Secret;
 use flamelake_runtime::clock::SharedClock;
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use object_store::RetryConfig;
 use object_store::gcp::{GoogleCloudStorage, GoogleCloudStorageBuilder, GoogleConfigKey};
 
@@ -31,7 +31,7 @@ pub(super) fn open(
             GcsConfig { service_account: Secret::default(), endpoint: base_url.unwrap_or_default(), ..config.clone() };
         builder = self::builder(&config, timeout, &[])?.with_credentials(Arc::new(federation));
     }
-    builder.with_retry(retry).build().map_err(|error| unusable(with_causes(&error)))
+    builder.with_retry(retry).build().map_err(|error| unusable(format_error_chain(&error)))
 }
 
 /// Returns the credentials that the client would use.

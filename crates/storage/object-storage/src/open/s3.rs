@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum, S3ConditionalPut};
 use object_store::{Certificate, ClientOptions, RetryConfig};
 use url::Url;
@@ -70,7 +70,7 @@ impl Clients {
         }
         let client = |style| {
             let builder = builder(&self.config, style, self.timeout, &environment)?;
-            builder.with_retry(retry.clone()).build().map_err(|error| unusable(with_causes(&error)))
+            builder.with_retry(retry.clone()).build().map_err(|error| unusable(format_error_chain(&error)))
         };
         if let Some(style) = known_style(&self.config, endpoint_of(&self.config, &environment)?.as_ref()) {
             return Ok(Arc::new(client(style)?));

@@ -1,7 +1,7 @@
 //! Tests that the short ways to an export give the same profile as merging everything first.
 
 use flamelake_model::top_k::{Demand, GlobalTopK, Verdict};
-use flamelake_pprof::{ExpectedCut, PprofBuilder, PprofMeta, finish_encoded};
+use flamelake_pprof::{ExpectedTruncation, PprofBuilder, PprofMeta, finish_encoded};
 
 use super::*;
 
@@ -67,8 +67,8 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     }
 }
 
-fn expected(top_k: &GlobalTopK<1>) -> ExpectedCut {
-    ExpectedCut { total: top_k.total(), least: top_k.cut(), nodes: top_k.node_count() }
+fn expected(top_k: &GlobalTopK<1>) -> ExpectedTruncation {
+    ExpectedTruncation { total: top_k.total(), threshold: top_k.cut(), nodes: top_k.node_count() }
 }
 
 proptest! {
@@ -84,7 +84,7 @@ proptest! {
         let mut whole = sum(sources.iter().map(|source| export(source, &filter, None)));
         whole.truncate(max_nodes);
         let mut cut = sum(sources.iter().enumerate().map(|(at, source)| export(source, &filter, Some(&top_k).filter(|_| at >= old))));
-        prop_assert!(cut.finish_cut(expected(&top_k)));
+        prop_assert!(cut.finish_truncation(expected(&top_k)));
         prop_assert_eq!(pprof_meaning(&cut.encode(None)), pprof_meaning(&whole.encode(None)));
     }
 
@@ -96,7 +96,7 @@ proptest! {
         let after = sources(&stacks);
         // A flame graph leaves a negative value out, and a positive one arrives between the rounds.
         let top_k = top_k(if is_negative { &after } else { &before }, &filter, 3);
-        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).finish_cut(expected(&top_k)));
+        prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).finish_truncation(expected(&top_k)));
     }
 
     #[test]

@@ -36,7 +36,7 @@ impl SymbolTable {
     /// Like [`absorb`](Self::absorb), but interns only the stacks in `values`, and replaces their ids with ids of this
     /// table. Code that is unchanged in a new build keeps its ids, because build ids, memory ranges and the addresses
     /// of symbolised locations are dropped.
-    pub fn absorb_code(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
+    pub fn absorb_ignoring_builds(&mut self, source: &dyn SymbolSource, values: &mut [(u32, i64)]) {
         // Mark the stacks in `values` and their ancestors as `UNKNOWN`. Only those are interned.
         let mut ids = vec![ROOT; source.stack_count() as usize];
         values.iter().for_each(|(stack, _)| ids[*stack as usize] = UNKNOWN);

@@ -4,7 +4,7 @@ use super::observations::{Observations, ProcessCost};
 use super::outcome::count_profiles_factor;
 use super::table::{OWN, Row, Table};
 use super::work::{Estimate, Work, WorkSource};
-use crate::amount::count_nouns;
+use crate::amount::format_count_with_noun;
 use crate::judge::noise::{Variance, WeightedLevels, quantile};
 use crate::judge::significance::{TestResult, adjust_by_holm};
 
@@ -255,7 +255,7 @@ pub(super) fn explain_too_few(sides: [&Observations; 2], table: &Table, same_loa
     let count = |side: usize| table.columns_of(Row::Slice(side)).count();
     let (side, name) = (0..).zip(["baseline", "candidate"]).find(|(side, _)| count(*side) < least)?;
     Some(match sides[side].reading.as_ref().map_or(0, |reading| reading.profiles) {
-        few if few < least as u64 => format!("the {name} has {}, {least} are the fewest", count_nouns(few, "profile")),
+        few if few < least as u64 => format!("the {name} has {}, {least} are the fewest", format_count_with_noun(few, "profile")),
         _ => format!("the {name} has cost at {} different times, {least} are the fewest", count(side)),
     })
 }

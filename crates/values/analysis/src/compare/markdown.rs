@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use flamelake_model::function_series::FunctionValue;
 
 use super::result::{Change, Comparison, SameWork, UntestedFunction};
-use crate::amount::count_nouns;
+use crate::amount::format_count_with_noun;
 use crate::finding::Verdict;
 use crate::markup::{format_code, format_text, format_words};
 
@@ -82,11 +82,11 @@ impl Comparison {
     fn write_footer(&self, quote: fn(&str) -> String) -> String {
         let per = if self.per_profile { " per profile" } else { self.describe_scope() };
         let [before, after] = [&self.baseline, &self.candidate]
-            .map(|side| format!("{}{per} in {}", quote(&side.text), count_nouns(side.profiles, "profile")));
+            .map(|side| format!("{}{per} in {}", quote(&side.text), format_count_with_noun(side.profiles, "profile")));
         format!(
             "{before} before, {after} after. Chance of any false alarm: at most {} %. {} could not be judged.\n",
             format_number((1.0 - self.confidence) * 100.0),
-            count_nouns(self.unjudged_count, "function")
+            format_count_with_noun(self.unjudged_count, "function")
         )
     }
 }

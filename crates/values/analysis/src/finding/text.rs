@@ -3,7 +3,7 @@
 use chrono::{DateTime, Datelike as _, Timelike as _};
 
 use super::{Checked, Finding, FindingState, Release, Verdict};
-use crate::amount::count_nouns;
+use crate::amount::format_count_with_noun;
 use crate::markup::{format_code, format_words};
 use crate::money::Prices;
 
@@ -27,26 +27,26 @@ impl Checked {
             return "Nothing has been checked yet. The first check comes within 20 minutes of the first profile."
                 .to_owned();
         }
-        let watched = count_nouns(self.services, "service");
+        let watched = format_count_with_noun(self.services, "service");
         format!("Watching {watched}. Regressions: {}. Leaks: {}.", self.describe_releases(), self.describe_leaks())
     }
 
     fn describe_releases(&self) -> String {
-        let mut parts = vec![format!("judged {} in the last seven days", count_nouns(self.releases_judged, "release"))];
+        let mut parts = vec![format!("judged {} in the last seven days", format_count_with_noun(self.releases_judged, "release"))];
         if self.releases_not_judged > 0 {
             parts.push(format!("could not judge {}", self.releases_not_judged));
         }
         parts.extend(describe_too_early(self.releases_too_early, "release", self.releases_ready_ms));
         let unlabelled = self.services.saturating_sub(self.services_with_versions);
         if unlabelled > 0 {
-            parts.push(format!("no version label in {}", count_nouns(unlabelled, "service")));
+            parts.push(format!("no version label in {}", format_count_with_noun(unlabelled, "service")));
         }
         parts.join("; ")
     }
 
     fn describe_leaks(&self) -> String {
         let mut parts = Vec::new();
-        let checked = count_nouns(self.leaks_checked, "service");
+        let checked = format_count_with_noun(self.leaks_checked, "service");
         match self.leaks_only_steep {
             _ if self.leaks_checked == 0 => {}
             0 => parts.push(format!("checked {checked}")),
@@ -55,14 +55,14 @@ impl Checked {
         parts.extend(describe_too_early(self.leaks_too_early, "service", self.leaks_ready_ms));
         let unchecked = self.services_with_memory.saturating_sub(self.leaks_checked + self.leaks_too_early);
         if unchecked > 0 {
-            let services = count_nouns(unchecked, "service");
+            let services = format_count_with_noun(unchecked, "service");
             parts.push(format!(
                 "could not check {services}, whose pods run for less than 90 minutes or could not be read"
             ));
         }
         let without_profiles = self.services.saturating_sub(self.services_with_memory);
         if without_profiles > 0 {
-            parts.push(format!("no profiles of memory or goroutines in {}", count_nouns(without_profiles, "service")));
+            parts.push(format!("no profiles of memory or goroutines in {}", format_count_with_noun(without_profiles, "service")));
         }
         parts.join("; ")
     }
@@ -73,7 +73,7 @@ fn describe_too_early(count: usize, noun: &str, ready_ms: Option<i64>) -> Option
     let date = format!("{}-{:02}-{:02}", ready.year(), ready.month(), ready.day());
     Some(format!(
         "too early for {} until {date} {:02}:{:02} UTC",
-        count_nouns(count, noun),
+        format_count_with_noun(count, noun),
         ready.hour(),
         ready.minute()
     ))

@@ -81,7 +81,7 @@ impl FunctionTable {
     }
 
     /// Lists the `limit` functions with the highest own cost, each with its costliest line.
-    pub fn placed_functions(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
+    pub fn list_placed_functions(&self, limit: usize, value_unit: &str) -> Vec<PlacedFunction> {
         let own_cost = |lines: &Lines<'_>| lines.values().map(|line| line.costs.own.value).sum::<f64>();
         let mut functions =
             Vec::from_iter(self.by_function().into_iter().map(|(name, lines)| (own_cost(&lines), name, lines)));

@@ -3,7 +3,7 @@
 use std::fmt::Write as _;
 
 use super::{BenchmarkReport, GateReport};
-use crate::amount::count_nouns;
+use crate::amount::format_count_with_noun;
 use crate::compare::GateOutcome;
 use crate::markup::{format_code, format_text};
 use crate::percent::{format_change, format_percent};
@@ -29,7 +29,7 @@ impl GateReport {
             return outcome;
         }
         let count = |outcome: &str| self.benchmarks.iter().filter(|it| it.outcome == outcome).count();
-        let all = count_nouns(self.benchmarks.len(), "benchmark");
+        let all = format_count_with_noun(self.benchmarks.len(), "benchmark");
         let name = quote(&worst.name);
         match worst.comparison.decide(self.bound) {
             GateOutcome::Slower(_) => format!("{} of {all} got slower. {name}: {outcome}", count("slower")),
@@ -47,7 +47,7 @@ impl GateReport {
     /// Returns one sentence each for the files that were read, and for the added, removed and skipped benchmarks.
     pub fn list_facts(&self, quote: impl Fn(&str) -> String) -> Vec<String> {
         let [old, new] = self.files;
-        let mut facts = vec![format!("Read {} of the old build, and {new} of the new one.", count_nouns(old, "run"))];
+        let mut facts = vec![format!("Read {} of the old build, and {new} of the new one.", format_count_with_noun(old, "run"))];
         let list = |names: &mut dyn ExactSizeIterator<Item = String>| {
             let more = names.len().saturating_sub(NAMES_MAX);
             let shown = Vec::from_iter(names.take(NAMES_MAX)).join(", ");

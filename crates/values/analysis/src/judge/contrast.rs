@@ -21,7 +21,7 @@ use super::own_code::OwnCode;
 use super::replaced::Replacements;
 use super::runtime_work::{COLLECTOR, RuntimeWork};
 use super::subject::Subject;
-use crate::amount::count_nouns;
+use crate::amount::format_count_with_noun;
 use crate::percent::format_change;
 
 /// Minimum number of samples on each side. `DEGREES_OF_FREEDOM_MIN` is the minimum number of slices in the history that can be
@@ -222,9 +222,9 @@ impl<'a> Contrast<'a> {
         // code does not, so search again with a lower minimum.
         if let Some(runtime) = leads.first().filter(|lead| lead.is_side_effect()) {
             let least_of_cause = least.min(OWN_CODE_SHARE_MIN * runtime.measured.growth.excess());
-            let with_causes = self.choose_leads(self.list_suspects(bar, least_of_cause));
-            if with_causes.first().is_some_and(|lead| lead.is_own) {
-                return Ok(with_causes);
+            let format_error_chain = self.choose_leads(self.list_suspects(bar, least_of_cause));
+            if format_error_chain.first().is_some_and(|lead| lead.is_own) {
+                return Ok(format_error_chain);
             }
         }
         Ok(leads)
@@ -315,7 +315,7 @@ impl<'a> Contrast<'a> {
             ),
             false => String::new(),
         };
-        let pods = count_nouns(candidate.usage.processes.round().max(1.0), "pod");
+        let pods = format_count_with_noun(candidate.usage.processes.round().max(1.0), "pod");
         format!("{measured}{estimated} That leaves +{} per pod, with {pods}.", format(after - expected))
     }
 

@@ -40,7 +40,7 @@ pub struct Level {
 }
 
 /// Returns the smallest difference that is worth reporting to an on-call engineer, in the given unit of a reading.
-pub fn least_difference(unit: &str) -> f64 {
+pub fn min_notable_difference(unit: &str) -> f64 {
     match unit {
         "cores" => 0.01,
         "seconds/s" => 0.1,
@@ -67,7 +67,7 @@ impl Level {
     /// Lists the deviations from this level, the largest first. Each point consists of the start of a step and its
     /// value.
     pub fn find_deviations(self, points: &[(i64, f64)], step_ms: i64, unit: &str) -> Vec<Deviation> {
-        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(least_difference(unit));
+        let margin = (PART_MIN * self.value).max(SPREADS_MIN * self.spread).max(min_notable_difference(unit));
         let side = |value: f64| ((value - self.value).abs() > margin).then_some(value > self.value);
         let mut found = Vec::new();
         for run in points.chunk_by(|one, next| side(one.1) == side(next.1)) {
@@ -90,7 +90,7 @@ pub fn find_growth(values: &[f64], unit: &str) -> Option<[f64; 2]> {
     let count = Some(values.len()).filter(|count| *count >= 2 * VALUES_MIN)?;
     let quarters = [0, 1, 2, 3].map(|at| median(&values[at * count / 4..(at + 1) * count / 4]));
     let growth = quarters[3] - quarters[0];
-    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(least_difference(unit));
+    let is_large = growth >= (GROWTH_MIN * quarters[0]).max(min_notable_difference(unit));
     let is_steady = quarters.windows(2).all(|pair| pair[1] - pair[0] >= growth / 10.0);
     (is_large && is_steady).then_some([quarters[0], quarters[3]])
 }

@@ -23,7 +23,7 @@ pub const ENDPOINT_LABELS: [&str; 9] = [
 
 /// A stack filter that keeps only own code that runs within a request, which is recognised by the dispatch frames of
 /// common servers.
-pub const IN_REQUESTS: &str =
+pub const REQUEST_STACKS_FILTER: &str =
     r"own focus=(?i)servehttp|grpc.*handle|fasthttp|servlet|wsgi_app|get_response|aspnetcore|rack/";
 
 /// The category of a kind of measurement. An overview lists the topics in this order.

@@ -72,10 +72,10 @@ impl<'a> Profiles<'a> {
         mut context: Context,
         values: [i64; 2],
     ) -> Result<(), FormatError> {
-        if !self.limits.names_threads {
+        if !self.limits.add_thread_names {
             context.thread = 0;
         }
-        if context.class.is_some() && !self.limits.names_classes && self.source.is_from_agent() {
+        if context.class.is_some() && !self.limits.add_allocated_classes && self.source.is_from_agent() {
             context.class = None;
         }
         let count = self.chunk.len();
@@ -172,7 +172,7 @@ impl<'a> Profiles<'a> {
                 locations.push(location);
             }
             let mut labels = Vec::new();
-            let thread = limits.names_threads.then(|| pools.thread_name(context.thread)).flatten().map(pool_name);
+            let thread = limits.add_thread_names.then(|| pools.thread_name(context.thread)).flatten().map(pool_name);
             for (key, value) in
                 self.labels.labels_for(context).into_iter().chain(thread.map(|name| ("thread_name".to_owned(), name)))
             {

@@ -248,9 +248,9 @@ fn an_allocation_ends_in_its_class() {
     };
     let classes = ["[J", "[J", "[[Ljava/lang/String;", "shop/Cart"];
     let recording = classes.into_iter().fold(Chunk::default(), allocate).bytes();
-    let read = |spy: &str, names_classes| {
+    let read = |spy: &str, add_allocated_classes| {
         let source = RequestParams { spy: spy.to_owned(), ..source("a") };
-        summary(&series(&recording, None, &source, DecodeLimits { names_classes, ..limits() }).unwrap()[0])
+        summary(&series(&recording, None, &source, DecodeLimits { add_allocated_classes, ..limits() }).unwrap()[0])
     };
     for named in [read("unknown", false), read("javaspy", true)] {
         assert_eq!((named.samples, named.totals["memory:alloc_sample_bytes:bytes"]), (3, 32));
@@ -279,8 +279,8 @@ fn a_pool_of_threads_is_one_label_if_the_tenant_wants_it() {
         .into_iter()
         .fold(Chunk::default(), sample)
         .bytes();
-    let read = |names_threads| {
-        summary(&series(&recording, None, &source("a"), DecodeLimits { names_threads, ..limits() }).unwrap()[0])
+    let read = |add_thread_names| {
+        summary(&series(&recording, None, &source("a"), DecodeLimits { add_thread_names, ..limits() }).unwrap()[0])
     };
     let named = read(true);
     let plain = read(false);

@@ -138,7 +138,7 @@ impl<'a> StoredRuns<'a> {
             ..ReadingsRequest::new(profile_type, r#"{build="candidate"}"#, self.queries.range)
         };
         let report = self.queries.client().readings(&request).await?;
-        Ok(OwnCode::of(report.functions.iter().map(|row| row.function.as_str())))
+        Ok(OwnCode::from_names(report.functions.iter().map(|row| row.function.as_str())))
     }
 
     async fn read_run(&self, profile_type: &str, side: usize, number: usize, stacks: &str) -> anyhow::Result<Report> {

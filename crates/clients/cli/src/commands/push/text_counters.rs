@@ -26,7 +26,7 @@ pub(crate) fn convert(format: Format, plain: &Bytes, bytes_max: usize) -> Option
         sample_rate: 0,
         spy: String::new(),
     };
-    let mut decoded = decode(plain, "", Some(format), &source, DecodeLimits::of_bytes(bytes_max)).ok()?;
+    let mut decoded = decode(plain, "", Some(format), &source, DecodeLimits::with_size_limit(bytes_max)).ok()?;
     let mut series = decoded.series.pop().filter(|_| decoded.skipped.is_empty())?;
     let pprof = series.profiles.pop()?.content.into_pprof();
     Some((series, pprof))

@@ -6,7 +6,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, bail};
 use bytes::Bytes;
 use flamelake_client::{CallError, Client};
-use flamelake_formats::{Format, is_compressed, is_type_suffix, quoted_value};
+use flamelake_formats::{Format, is_compressed, is_type_suffix, quote_label_value};
 use flamelake_runtime::clock::SystemClock;
 use flamelake_wire::pushes::IngestResponse;
 use flate2::Compression;
@@ -100,15 +100,15 @@ fn ingest_path(push: &Push, format: Format) -> anyhow::Result<String> {
         if label == "__name__" {
             bail!(
                 "the label __name__ is only for pprof files: use --kind to specify what a {} file measures",
-                format.word()
+                format.name()
             );
         }
-        labels.push(format!("{label}={}", quoted_value(value)));
+        labels.push(format!("{label}={}", quote_label_value(value)));
     }
     let name = format!("{name}{{{}}}", labels.join(","));
     let rate = push.sample_rate.to_string();
     let mut query = Serializer::new(String::new());
-    query.append_pair("name", &name).append_pair("format", format.word()).append_pair("sampleRate", &rate);
+    query.append_pair("name", &name).append_pair("format", format.name()).append_pair("sampleRate", &rate);
     query.append_pair("spyName", "flamelake-push");
     if let Some(duration) = push.duration {
         let until_ms = SystemClock::shared().unix_nanos() / 1_000_000;
@@ -134,7 +134,7 @@ pub(super) fn kind(push: &Push, format: Format) -> anyhow::Result<Option<&str>> 
         bail!(
             "--kind {unknown:?} is unknown: {} files measure cpu, wall, inuse_space, alloc_space, mutex_duration, block_duration or \
              another kind of docs/ingest.md",
-            format.word()
+            format.name()
         );
     }
     Ok(kind)

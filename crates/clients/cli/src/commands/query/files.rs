@@ -8,7 +8,7 @@ use bytes::Bytes;
 use flamelake_analysis::kind::{resolve_kind, supersedes, warn_of_allocations};
 use flamelake_analysis::reading::Measure;
 use flamelake_analysis::type_name::{is_cpu, is_state};
-use flamelake_api::go_pgo_refusal;
+use flamelake_api::go_pgo_rejection_reason;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::types::v1::{GoPgo, StackTraceSelector};
 use flamelake_client::CallError;
@@ -59,7 +59,7 @@ pub(super) async fn go_pgo(queries: &QueryClient, output: &Path, keep_locations:
     let profile = queries.merged(&cpu_type(queries).await?, selector).await?;
     show_warnings(queries.client());
     ensure!(!profile.is_empty(), Exit::Empty(explain_empty(queries).await));
-    let refusal = go_pgo_refusal(&Profile::decode(&profile[..]).context("cannot read the server's profile")?);
+    let refusal = go_pgo_rejection_reason(&Profile::decode(&profile[..]).context("cannot read the server's profile")?);
     match refusal {
         Some(why) => bail!(why),
         None => save(output, &pack(&profile)?),

@@ -13,7 +13,7 @@ use anyhow::anyhow;
 use flamelake_api::google::v1::Profile;
 use flamelake_api::push::v1::PushRequest;
 use flamelake_client::{CallError, Client, push};
-use flamelake_config::without_passwords;
+use flamelake_config::mask_url_credentials;
 use flamelake_model::label_name;
 use flamelake_runtime::clock::SharedClock;
 use flate2::Compression;
@@ -233,7 +233,7 @@ fn is_denied(outcome: &Outcome) -> bool {
 }
 
 fn describe(outcome: &Outcome) -> String {
-    outcome.as_ref().err().map(|error| without_passwords(&format!("{error:#}"))).unwrap_or_default()
+    outcome.as_ref().err().map(|error| mask_url_credentials(&format!("{error:#}"))).unwrap_or_default()
 }
 
 #[cfg(test)]

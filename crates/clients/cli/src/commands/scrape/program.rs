@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use flamelake_api::google::v1::Profile;
 use flamelake_config::format_duration;
-use flamelake_formats::{Format, unpacked};
+use flamelake_formats::{Format, decompress};
 use flamelake_model::label_name;
 use flamelake_runtime::clock::{SharedClock, SystemClock};
 use futures::future::join_all;
@@ -261,12 +261,12 @@ async fn fetch_path(endpoint: &Endpoint, path: &str, seconds: Option<u64>) -> Fe
     let began_ns = clock.unix_nanos();
     let body = endpoint.fetch(path, seconds, false).await?;
     let damaged = |error: String| FetchError::Failed(format!("sent a damaged profile: {error}"));
-    let plain = unpacked(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
-    let plain = match Format::of(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
+    let plain = decompress(&body, RESPONSE_BYTES_MAX).map_err(|error| damaged(error.to_string()))?;
+    let plain = match Format::detect(&plain).map_err(|other| FetchError::Missing(other.to_string()))? {
         Format::Pprof => plain,
         other => match convert(other, &plain, RESPONSE_BYTES_MAX) {
             Some((_, pprof)) => pprof,
-            None => return Err(FetchError::Missing(format!("the answer is {}, not pprof", other.word()))),
+            None => return Err(FetchError::Missing(format!("the answer is {}, not pprof", other.name()))),
         },
     };
     let mut profile = Profile::decode(plain).map_err(|error| damaged(error.to_string()))?;

@@ -65,7 +65,7 @@ impl Store {
         for shard in sources[0].shard.split(split_bits) {
             let mut services = BTreeMap::new();
             for part in sources.iter().flat_map(|source| &source.partitions) {
-                if shard.contains(Shard::of_service(&part.service_name)) {
+                if shard.contains(Shard::for_service(&part.service_name)) {
                     *services.entry(part.service_name.clone()).or_default() += part.samples;
                 }
             }

@@ -264,7 +264,7 @@ fn running_maxima(pairs: impl Iterator<Item = (i64, i64)>) -> Vec<(i64, i64)> {
 
 #[cfg(test)]
 mod tests {
-    use flamelake_analysis::reading::{self, Readings, Scope};
+    use flamelake_analysis::reading::{self, ReadingScope, Readings};
     use flamelake_model::coverage::{Coverage, GroupSums, ProcessCoverage, PushSummary};
     use flamelake_model::process::SampleLabels;
     use flamelake_model::{Labels, ProfileType, TimeRange, TimestampMs};
@@ -284,7 +284,7 @@ mod tests {
     }
 
     fn read_coverage(processes: &[ProcessCoverage]) -> Readings {
-        let scope = Scope {
+        let scope = ReadingScope {
             profile_type: ProfileType::parse("a:b:c:d:e").unwrap(),
             steps: reading::Steps::new(TimeRange::new(TimestampMs(0), TimestampMs(LATER * 1000)).unwrap(), None),
             group_by: Vec::new(),

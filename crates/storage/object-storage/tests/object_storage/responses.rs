@@ -1,6 +1,5 @@
 //! Checks how a bucket handles S3 responses that none of the real test stores sends. The responses go through the real
 //! client, whose error texts this crate parses.
-#![allow(missing_docs)]
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -9,7 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use flamelake_config::Secret;
 use flamelake_object_storage::{Bucket, BucketDeps, S3Config, StorageConfig, StorageError};
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use flamelake_testkit::FakeClock;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
@@ -86,14 +85,14 @@ async fn requests_that_a_store_does_not_have_come_with_a_remedy() {
 async fn a_web_server_is_not_taken_for_a_bucket_without_the_object() {
     let page: &'static str = "<p>Not here.</p>\n".repeat(1000).leak();
     let bucket = responding(move |_| ("404 Not Found", page)).await;
-    let text = with_causes(&bucket.probe_put_if_absent().await.unwrap_err());
+    let text = format_error_chain(&bucket.probe_put_if_absent().await.unwrap_err());
     assert!(text.contains("check the endpoint") && text.len() < 1000, "{text}");
 }
 
 #[tokio::test]
 async fn patience_with_status_429_ends_at_the_timeout() {
     let bucket = responding(|_| ("429 Too Many Requests", "")).await;
-    let text = with_causes(&bucket.put("a", Bytes::new()).await.unwrap_err());
+    let text = format_error_chain(&bucket.put("a", Bytes::new()).await.unwrap_err());
     assert!(text.contains("limits the rate of requests") && text.ends_with("/b/a: 429 Too Many Requests)"), "{text}");
 }
 
@@ -147,7 +146,7 @@ async fn an_external_account_is_exchanged_for_a_token_of_google() {
     assert_eq!(exchanges.load(Ordering::Relaxed), 1);
     std::fs::write(&file, "revoked").unwrap();
     clock.advance(Duration::from_secs(301));
-    let error = with_causes(&bucket.put("direct", Bytes::new()).await.unwrap_err());
+    let error = format_error_chain(&bucket.put("direct", Bytes::new()).await.unwrap_err());
     assert!(error.contains("refused to issue a token") && error.contains("invalid_grant"), "{error}");
 
     let format = json!({"type": "json", "subject_token_field_name": "id"});

@@ -1,5 +1,4 @@
 //! Tests of the log on a disk: the conformance suite, and failures that are specific to disks.
-#![allow(missing_docs)]
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;

@@ -282,7 +282,7 @@ async fn tenants_have_their_own_blocks_even_under_one_name() {
     world.store(&tenant("b"), &of_a).await;
     let answer = world.run_query("b", &[1]).await.unwrap();
     assert!(matches!(&answer.result, PartialResult::Tree(tree) if tree.is_empty()), "{:?}", answer.result);
-    assert!(answer.stats.excluded[0].contains("it is of block"), "{:?}", answer.stats);
+    assert!(answer.stats.excluded[0].contains("the metadata belongs to block"), "{:?}", answer.stats);
     world.store(&tenant("b"), &block(&tenant("b"), 1, "main;own 2")).await;
     let PartialResult::Tree(tree) = world.run_query("b", &[1]).await.unwrap().result else { panic!("not a tree") };
     assert_eq!(tree.total(), 2);

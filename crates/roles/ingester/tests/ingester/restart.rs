@@ -1,5 +1,4 @@
 //! Tests that an ingester continues after peers have sealed or recovered its log, and after commits are lost.
-#![allow(missing_docs)]
 
 mod process;
 mod sealed;

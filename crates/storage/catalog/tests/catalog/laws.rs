@@ -1,5 +1,4 @@
 //! Property tests: under any interleaving and any lost responses, each row of the log is in exactly one live block.
-#![allow(missing_docs)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -1,5 +1,4 @@
 //! Runs the conformance suite on the local backends, and tests the bucket's guarantees under injected faults.
-#![allow(missing_docs)]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
 //! Tests that an ingester returns the same results over gRPC as in memory, and that calls are cancelled with their caller.
-#![allow(missing_docs)]
 
 use std::net::SocketAddr;
 use std::sync::Arc;

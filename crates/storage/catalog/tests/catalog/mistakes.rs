@@ -1,5 +1,4 @@
 //! Promise P9: however much of a catalog is lost, and however wrong the clock is, the sweeper never destroys the only copy of a row.
-#![allow(missing_docs)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -396,7 +395,7 @@ async fn empty_folders_are_no_blocks() {
 async fn a_repair_says_that_marks_were_lost() {
     let mut installation = Installation::after_days(2).await;
     let mark = installation.catalog.new_mark(LOG);
-    installation.commit(Commit::of_marks(std::slice::from_ref(&mark), &[])).await;
+    installation.commit(Commit::for_marks(std::slice::from_ref(&mark), &[])).await;
     for _ in 0..4 {
         installation.flush().await;
     }
@@ -414,7 +413,7 @@ async fn a_reader_notices_that_another_commit_has_taken_its_version() {
     for has_later_commit in [false, true] {
         let installation = Installation::new();
         installation.flush().await;
-        let [lost, kept] = ["lost/1", "kept/1"].map(|log| Commit::of_marks(&[installation.catalog.new_mark(log)], &[]));
+        let [lost, kept] = ["lost/1", "kept/1"].map(|log| Commit::for_marks(&[installation.catalog.new_mark(log)], &[]));
         installation.commit(lost).await;
         installation.lose("tenants/t/catalog/", |key| key.ends_with("02.json")).await;
         let other = open(&installation.bucket, &installation.clock);

@@ -15,7 +15,7 @@ use object_store::ObjectStoreExt as _;
 use object_store::memory::InMemory;
 use parking_lot::Mutex;
 
-use crate::process::{Process, logs, logs_by};
+use crate::restart::process::{Process, logs, logs_by};
 
 async fn seal_from_outside(bucket: &Bucket) {
     let store = logs(bucket);

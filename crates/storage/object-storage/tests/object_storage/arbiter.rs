@@ -1,5 +1,4 @@
 //! Tests put-if-absent on stores that overwrite: the conformance suite, a crash or suspension at every step, and races on a real store.
-#![allow(missing_docs)]
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;

@@ -3,7 +3,7 @@
 use flamelake_api::roles::IngesterAdminApi as _;
 use flamelake_object_storage::Bucket;
 
-use crate::process::Process;
+use crate::restart::process::Process;
 
 #[tokio::test]
 async fn blocks_of_lost_commits_are_committed_again() {

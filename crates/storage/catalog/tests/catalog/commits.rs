@@ -1,5 +1,4 @@
 //! Tests each rule of the catalog separately.
-#![allow(missing_docs)]
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

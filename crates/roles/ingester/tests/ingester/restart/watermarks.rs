@@ -14,7 +14,7 @@ use flamelake_testkit::FakeClock;
 use object_store::memory::InMemory;
 use prometheus::Registry;
 
-use crate::process::{Process, logs_by, tenant};
+use crate::restart::process::{Process, logs_by, tenant};
 
 /// Returns two handles of one bucket. On the second handle, the first `operation` on a key that contains `key_part` takes 10 seconds.
 fn plain_and_slow(operation: Operation, key_part: &str) -> (Bucket, Bucket) {

@@ -1,5 +1,4 @@
 //! A real S3 server passes the suite, and its creates are atomic.
-#![allow(missing_docs)]
 
 use bytes::Bytes;
 use flamelake_config::Secret;

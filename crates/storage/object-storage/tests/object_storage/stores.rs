@@ -1,11 +1,10 @@
 //! Runs the conformance suite on third-party object stores, and checks that a wrong setting causes an error that names
 //! the setting.
-#![allow(missing_docs)]
 
 use bytes::Bytes;
 use flamelake_config::{Flags, Secret, Section as _, Values};
 use flamelake_object_storage::{Bucket, BucketDeps, S3Config, StorageConfig, StorageError, suite};
-use flamelake_runtime::with_causes;
+use flamelake_runtime::format_error_chain;
 use flamelake_testkit::certificates::Authority;
 use flamelake_testkit::s3_server::{ACCESS_KEY, BUCKET, S3Server, SECRET_KEY};
 use flamelake_testkit::stores::{Store, StoreKind};
@@ -21,7 +20,7 @@ fn open(store: &Store, more: &[&str]) -> Bucket {
 
 /// Checks that the startup probe fails with one short line that contains `advice`, and contains `cause` exactly once.
 async fn check_refused(bucket: Bucket, advice: &str, cause: &str) {
-    let text = with_causes(&bucket.probe_put_if_absent().await.unwrap_err());
+    let text = format_error_chain(&bucket.probe_put_if_absent().await.unwrap_err());
     assert!(text.contains(advice) && text.matches(cause).count() == 1, "{text}");
     assert!(text.len() < 600 && !text.contains(['<', '\n']), "{text}");
 }
@@ -29,7 +28,7 @@ async fn check_refused(bucket: Bucket, advice: &str, cause: &str) {
 async fn check_missing_bucket(bucket: Bucket, code: &str) {
     let error = bucket.get("a").await.unwrap_err();
     assert!(matches!(error, StorageError::Other { .. }), "a missing bucket is not a missing object: {error}");
-    assert!(with_causes(&bucket.list("a/").await.unwrap_err()).contains("the bucket does not exist"));
+    assert!(format_error_chain(&bucket.list("a/").await.unwrap_err()).contains("the bucket does not exist"));
     check_refused(bucket, "the bucket does not exist", code).await;
 }
 

@@ -9,7 +9,7 @@ use std::time::Duration;
 use flamelake_api::roles::{StoreGatewayApi as _, StoreGatewayQuery};
 use flamelake_block::meta::Ulid;
 use flamelake_block::partition::PartitionRows;
-use flamelake_block::reader::{AHEAD_BYTES_MAX, BlockReader};
+use flamelake_block::reader::{READ_AHEAD_BYTES_MAX, BlockReader};
 use flamelake_block::writer::{BlockIdentity, BlockWriter, FinishedBlock, block_folder};
 use flamelake_config::ByteSize;
 use flamelake_model::function_series::FunctionRegex;
@@ -420,8 +420,8 @@ async fn scattered_samples_are_fetched_in_steps_of_limited_size() {
         }
     };
     read.dedup();
-    assert!(world.bytes_read() > AHEAD_BYTES_MAX / 4 * 5, "{read:?}");
-    assert!(read.windows(2).all(|pair| pair[1] - pair[0] <= AHEAD_BYTES_MAX), "{read:?}");
+    assert!(world.bytes_read() > READ_AHEAD_BYTES_MAX / 4 * 5, "{read:?}");
+    assert!(read.windows(2).all(|pair| pair[1] - pair[0] <= READ_AHEAD_BYTES_MAX), "{read:?}");
     assert_eq!(stacks(&answer).values().sum::<i64>(), total(shape, minutes));
 }
 
@@ -468,7 +468,7 @@ async fn with_little_memory_left_fewer_blocks_are_read_at_once() {
         queries((0, 360)).into_iter().find(|(_, query)| matches!(query, PartialQuery::Tree { .. })).unwrap();
     let (whole, at_once) = world.run_query(&world.gateway(StoreGatewayConfig::default()), &query).await;
     for (used_mib, turns) in [(50, 1), (130, 2), (190, 4), (250, 4)] {
-        let memory = MemoryPressure::of(200 << 20, move || Some(used_mib << 20));
+        let memory = MemoryPressure::with_probe(200 << 20, move || Some(used_mib << 20));
         let (answer, cost) = world.run_query(&world.gateway_with(StoreGatewayConfig::default(), memory), &query).await;
         assert_eq!((stacks(&answer), cost.rounds), (stacks(&whole), turns * at_once.rounds), "{used_mib} MiB used");
     }

@@ -1,5 +1,4 @@
 //! Tests of the log in a bucket: the conformance suite, and failures that are specific to object stores.
-#![allow(missing_docs)]
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -68,7 +67,7 @@ async fn sealing_ends_with_the_name_that_the_store_contradicts_itself_about() {
     faults.next(Operation::Create, usize::MAX, Fault::Conflict);
     let error = epochs[0].seal().await.unwrap_err();
     let expected = format!("log/{}/{:020}", epochs[0].log_name(), 3);
-    let error = flamelake_runtime::with_causes(&error);
+    let error = flamelake_runtime::format_error_chain(&error);
     assert!(error.contains(&expected) && error.contains("but does not have the object"), "{error}");
     faults.clear();
     assert_eq!(epochs[0].seal().await.unwrap(), 2, "and goes on once the store agrees with itself");

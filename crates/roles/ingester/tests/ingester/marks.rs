@@ -1,6 +1,5 @@
 //! Tests the invariant of catalog marks: a log with acknowledged rows above its watermark has an open mark, and unneeded marks are closed
 //! in time.
-#![allow(missing_docs)]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,6 +1,5 @@
 //! Tests that one ingester can answer queries from the log of another, whether that ingester is dead, alive, flushing or restarted. Every
 //! row above the watermarks must be counted once.
-#![allow(missing_docs)]
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,5 +1,4 @@
 //! Queries and answers between roles survive encoding and decoding, also when an answer is split into chunks.
-#![allow(missing_docs)]
 
 use std::collections::BTreeSet;
 

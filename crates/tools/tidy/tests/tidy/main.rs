@@ -1,0 +1,6 @@
+//! The tests that check the conventions of the repository. They share one test binary, because each binary must be linked.
+
+mod arrows;
+mod circles;
+mod citations;
+mod files;
