@@ -1,5 +1,5 @@
 # Written from values.yaml by `make docs`.
-defaultsOf: 0.3.0
+defaultsOf: 0.4.0
 nameOverride: ""
 fullnameOverride: ""
 architecture:
