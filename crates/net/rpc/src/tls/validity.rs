@@ -112,9 +112,8 @@ mod tests {
     fn openssl_date(file: &std::path::Path, which: &str) -> i64 {
         let output = Command::new("openssl").args(["x509", "-noout", which, "-in"]).arg(file).output().unwrap();
         let text = String::from_utf8(output.stdout).unwrap();
-        let date = text.trim().split_once('=').unwrap().1.to_owned();
-        let seconds = Command::new("date").args(["-u", "+%s", "-d", &date]).output().unwrap();
-        String::from_utf8(seconds.stdout).unwrap().trim().parse().unwrap()
+        let (_, date) = text.trim().split_once('=').unwrap();
+        chrono::NaiveDateTime::parse_from_str(date, "%b %e %H:%M:%S %Y GMT").unwrap().and_utc().timestamp()
     }
 
     #[test]
