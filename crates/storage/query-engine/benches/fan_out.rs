@@ -1,10 +1,10 @@
 //! Compares the cost of merging in the querier with the cost of reading, for 1, 4 and 16 store-gateways with one block of a million samples
 //! each.
 //!
-//! It measures the CPU time of one thread that does everything in turn: reading each block, encoding and decoding each partial tree, and
-//! merging.
-#![expect(clippy::print_stdout, reason = "a table is what it is for")]
-#![expect(clippy::disallowed_methods, reason = "it measures")]
+//! It measures the CPU time of one thread that runs all steps in sequence: reading each block, encoding and decoding each partial tree, and
+//! merging the trees.
+#![expect(clippy::print_stdout, reason = "the benchmark prints its results as a table")]
+#![expect(clippy::disallowed_methods, reason = "the benchmark measures real time")]
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,7 +28,7 @@ use rand::{Rng, SeedableRng};
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const SERIES: usize = 50;
 const PROFILES: usize = 200;
-/// Samples per profile, which gives a million per block.
+/// Samples per profile. With `SERIES` and `PROFILES`, this gives a million samples per block.
 const SAMPLES: usize = 100;
 const STACKS: usize = 10_000;
 const RUNS: usize = 5;
@@ -60,7 +60,7 @@ fn block(runtime: &tokio::runtime::Runtime, number: u64) -> BlockReader {
         let key = format!("{}{name}", block_folder(&tenant, ulid));
         runtime.block_on(bucket.put(&key, bytes)).expect("memory does not fail");
     }
-    runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block is whole")
+    runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block was just written")
 }
 
 fn series(pod: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
@@ -130,6 +130,6 @@ fn run_once(runtime: &tokio::runtime::Runtime, query: &PartialQuery, blocks: &[B
 
 fn round_trip(answer: PartialAnswer) -> PartialAnswer {
     let PartialResult::Tree(tree) = answer.result else { return answer };
-    let tree = Tree::decode(&tree.encode()).expect("written by us");
+    let tree = Tree::decode(&tree.encode()).expect("the tree was just encoded");
     PartialAnswer { result: PartialResult::Tree(tree), ..answer }
 }

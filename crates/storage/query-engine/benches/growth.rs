@@ -54,7 +54,7 @@ fn reader(runtime: &tokio::runtime::Runtime, factor: usize) -> BlockReader {
         let key = format!("{}{name}", block_folder(&tenant, ulid));
         runtime.block_on(bucket.put(&key, bytes)).expect("memory does not fail");
     }
-    runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block is whole")
+    runtime.block_on(BlockReader::open(bucket, &tenant, ulid)).expect("the block was just written")
 }
 
 fn series(pod: usize, profiles: usize, stacks: &[u32], random: &mut StdRng) -> SeriesRows {
@@ -98,7 +98,7 @@ fn time_series(call_site: &[&str]) -> PartialQuery {
     })
 }
 
-/// A query for all functions, with sixty points each.
+/// Builds a query for the time series of all functions, with sixty points each.
 fn function_series() -> PartialQuery {
     PartialQuery::FunctionSeries(FunctionSeriesQuery {
         selection: selection(),

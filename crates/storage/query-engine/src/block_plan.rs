@@ -1,10 +1,12 @@
-//! Plans what a query will read of a block before it reads anything. A block in a remote store can then be fetched in a few round trips,
-//! and its partitions can be summed in parallel.
+//! Plans which parts of a block a query needs, before any of them is read. With the plan, a block in a remote store can be fetched in a few
+//! round trips, and its partitions can be summed in parallel.
 
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use flamelake_block::reader::{READ_AHEAD_BYTES_MAX, BlockReader, ReadRequirements, ReadAhead, SampleNeeds, SamplePlan};
+use flamelake_block::reader::{
+    BlockReader, READ_AHEAD_BYTES_MAX, ReadAhead, ReadRequirements, SampleNeeds, SamplePlan,
+};
 use flamelake_block::sums::UsableSums;
 use flamelake_model::TimestampNs;
 use flamelake_model::heatmap::DotKind;
@@ -20,16 +22,16 @@ use crate::block_source::partition_info;
 use crate::id_filter::ID_COLUMNS;
 use crate::labels::needs_series;
 use crate::sample_filter::RowFilter;
-use crate::select::{SeriesFilter, reads_rollups, select};
+use crate::select::{SeriesFilter, reads_rollups, select_series};
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
-/// A series, a profile or a function takes roughly as long to read as this many samples.
+/// The cost of reading one series, profile or function row, relative to the cost of reading one sample.
 const ROW_WORK: u64 = 16;
 
 /// The partitions and tables of a block that one query reads.
 #[derive(Debug)]
 pub struct BlockPlan {
-    /// Partitions that may hold rows of the answer, ascending.
+    /// The numbers of the partitions that may contain matching rows, in ascending order.
     parts: Vec<u16>,
     needs: ReadRequirements,
     /// The prefetched series, profiles and rollups, if labels were needed to find the matching partitions.
@@ -37,7 +39,8 @@ pub struct BlockPlan {
 }
 
 impl BlockPlan {
-    /// Plans a query on the partitions that `source` has of the block. Returns `None` if `block.json` is enough to answer it.
+    /// Plans a query on those partitions of the block that `source` includes. Returns `None` if the query can be answered from `block.json`
+    /// alone.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -49,8 +52,9 @@ impl BlockPlan {
     ) -> Result<Option<Self>, SourceError> {
         let Some((mut needs, filter)) = needs(query) else { return Ok(None) };
         let mut admitted = source.partitions();
-        admitted.retain(|partition| filter.admits(partition));
-        // Addresses get their names by location. A search for functions also lists those that have no name.
+        admitted.retain(|partition| filter.may_match_partition(partition));
+        // Two cases need the table of locations: uploaded debug information resolves addresses per location, and a function search also
+        // lists the addresses that have no function name.
         let lists_addresses = needs.functions && admitted.iter().any(|it| !it.native_build_ids.is_empty());
         if lists_addresses || (has_symbols(needs) && has_uploaded_names(source, &admitted).await?) {
             needs.symbols = Some(SymbolDetail::Locations);
@@ -60,16 +64,17 @@ impl BlockPlan {
         let mut index = None;
         if !filter.selects_only_by_service() && needs != ReadRequirements::default() {
             index = Some(reader.read_index_ahead(&parts, needs).boxed().await?);
-            let selected = select(&PartitionSubset::new(reader, &parts), &filter).await?;
+            let selected = select_series(&PartitionSubset::new(reader, &parts), &filter).await?;
             parts = selected.iter().filter_map(|partition| u16::try_from(partition.part).ok()).collect();
         }
         Ok(Some(Self { parts, needs, index }))
     }
 
-    /// Estimates the work of the query in one partition, as a number of samples that take as long to add up.
-    pub fn work(&self, reader: &BlockReader, part: u16) -> u64 {
+    /// Estimates the cost of running the query on one partition. The unit is the time that it takes to add up one sample.
+    pub fn estimate_work(&self, reader: &BlockReader, part: u16) -> u64 {
         let Some(partition) = reader.meta().partitions.get(usize::from(part)) else { return 0 };
-        // Each core's share fetches its samples with a separate request, which pays off only for many samples. So count nothing else.
+        // Each parallel task fetches its samples with a separate request, which pays off only if there are many samples. A query that reads
+        // samples is therefore weighed by its samples alone.
         if self.needs.samples.is_some() {
             return partition.samples;
         }
@@ -81,15 +86,16 @@ impl BlockPlan {
         rows.saturating_mul(ROW_WORK)
     }
 
-    /// Splits the plan's partitions into runs that can each be prefetched at once.
+    /// Splits the planned partitions into batches that are each small enough to be prefetched at once.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
-    pub fn runs(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
+    pub fn prefetch_batches(&self, reader: &BlockReader) -> Result<Vec<&[u16]>, SourceError> {
         Ok(reader.split_for_read_ahead(&self.parts, self.needs)?)
     }
 
-    /// Prefetches what one run is known to need. The bytes stay in memory while the result is held.
+    /// Prefetches the tables that the query needs from the partitions `parts`, and their samples if possible. The fetched bytes stay in
+    /// memory until the result is dropped.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -104,9 +110,10 @@ impl BlockPlan {
         if self.index.is_none() && !reader.has_index(parts) {
             return Ok(([tables.await?, ReadAhead::default()], SamplePlan::default()));
         }
-        // The profiles are available, so the samples can be located too. If they are too large, the caller fetches them in steps.
+        // The profile rows are available, so the byte ranges of the samples can be computed now. If the samples are too large to prefetch,
+        // the caller fetches them in several steps.
         let samples = async {
-            let plan = self.samples(reader, query, parts).await?;
+            let plan = self.locate_samples(reader, query, parts).await?;
             let fits = plan.prefix_that_fits(reader, parts, READ_AHEAD_BYTES_MAX).boxed().await? == parts;
             let ahead = if fits { plan.fetch(reader, parts).boxed().await? } else { ReadAhead::default() };
             Ok((ahead, plan))
@@ -115,12 +122,12 @@ impl BlockPlan {
         Ok(([tables, samples], plan))
     }
 
-    /// Finds the samples that the query needs and that are not in memory.
+    /// Locates the samples that the query needs from the partitions `parts` and that still have to be fetched.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     #[boxed]
-    pub async fn samples(
+    pub async fn locate_samples(
         &self,
         reader: &BlockReader,
         query: &PartialQuery,
@@ -134,7 +141,7 @@ impl BlockPlan {
         if sums.is_none() && !reader.lacks_samples(parts, samples)? {
             return Ok(SamplePlan::default());
         }
-        let selected = select(&PartitionSubset::new(reader, parts), &filter).await?;
+        let selected = select_series(&PartitionSubset::new(reader, parts), &filter).await?;
         let wanted: Vec<(u16, &[u32])> =
             selected.iter().map(|partition| (partition.part as u16, &*partition.series)).collect();
         if let Some(UsableSums::Stacks(cells)) = sums {
@@ -155,7 +162,7 @@ fn has_symbols(needs: ReadRequirements) -> bool {
 
 async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionInfo]) -> Result<bool, SourceError> {
     for partition in partitions.iter().filter(|partition| !partition.native_build_ids.is_empty()) {
-        if source.names_version(partition.part).await?.is_some() {
+        if source.debug_info_version(partition.part).await?.is_some() {
             return Ok(true);
         }
     }
@@ -164,7 +171,7 @@ async fn has_uploaded_names(source: &dyn ProfileSource, partitions: &[PartitionI
 
 /// Returns the tables that a query reads, and its series filter. Returns `None` if `block.json` is enough.
 fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
-    // A filter of stacks also tests files and binaries.
+    // A stack filter can also match on source files and binaries, which only the locations have.
     let functions = Some(if query.stacks().is_some() { SymbolDetail::Locations } else { SymbolDetail::Functions });
     let needs = match query {
         PartialQuery::TimeSpan(_) => return None,
@@ -175,34 +182,46 @@ fn needs(query: &PartialQuery) -> Option<(ReadRequirements, SeriesFilter<'_>)> {
             return needs_series(query).then(|| (ReadRequirements::default(), filter));
         }
         PartialQuery::Functions(index_query) => {
-            let needs = ReadRequirements { functions: true, ..Needs::default() };
+            let needs = ReadRequirements { functions: true, ..ReadRequirements::default() };
             return Some((needs, SeriesFilter::for_labels(query, &index_query.selection)));
         }
         PartialQuery::Tree { filter, .. }
         | PartialQuery::TreeSet { filter, .. }
-        | PartialQuery::FunctionSums { filter, .. } => {
-            ReadRequirements { profiles: true, symbols: functions, samples: Some(samples(filter)), ..Needs::default() }
-        }
+        | PartialQuery::FunctionSums { filter, .. } => ReadRequirements {
+            profiles: true,
+            symbols: functions,
+            samples: Some(samples(filter)),
+            ..ReadRequirements::default()
+        },
         PartialQuery::Pprof { filter, .. } => {
             let symbols = Some(SymbolDetail::Locations);
-            ReadRequirements { profiles: true, symbols, samples: Some(samples(filter)), ..Needs::default() }
+            ReadRequirements { profiles: true, symbols, samples: Some(samples(filter)), ..ReadRequirements::default() }
         }
-        PartialQuery::Coverage(_) => ReadRequirements { profiles: true, ..Needs::default() },
+        PartialQuery::Coverage(_) => ReadRequirements { profiles: true, ..ReadRequirements::default() },
         PartialQuery::TimeSeries(series) if !series.filter.drops_stacks() => {
-            ReadRequirements { profiles: true, ..Needs::default() }
+            ReadRequirements { profiles: true, ..ReadRequirements::default() }
         }
         PartialQuery::TimeSeries(_) => {
             let samples = Some(SampleNeeds::Each(SampleColumns::default()));
-            ReadRequirements { profiles: true, symbols: functions, samples, ..Needs::default() }
+            ReadRequirements { profiles: true, symbols: functions, samples, ..ReadRequirements::default() }
         }
         PartialQuery::FunctionSeries(series) => {
             let columns = RowFilter::new(&series.filter).columns();
             let samples = if reads_rollups(series) { SampleNeeds::Summed } else { SampleNeeds::Each(columns) };
-            ReadRequirements { profiles: true, symbols: functions, samples: Some(samples), ..Needs::default() }
+            ReadRequirements {
+                profiles: true,
+                symbols: functions,
+                samples: Some(samples),
+                ..ReadRequirements::default()
+            }
         }
         PartialQuery::Heatmap(heatmap) => {
             let ids = SampleNeeds::Each(SampleColumns { spans: true, traces: true });
-            ReadRequirements { profiles: true, samples: (heatmap.kind == DotKind::Span).then_some(ids), ..Needs::default() }
+            ReadRequirements {
+                profiles: true,
+                samples: (heatmap.kind == DotKind::Span).then_some(ids),
+                ..ReadRequirements::default()
+            }
         }
     };
     let selects_ids = !IdMatcher::all_of(&query.selection().selector).is_empty();
@@ -216,7 +235,7 @@ fn samples(filter: &SampleFilter) -> SampleNeeds {
     if rows.accepts_all() { SampleNeeds::Summed } else { SampleNeeds::Each(rows.columns()) }
 }
 
-/// A view of a block that has only some of its partitions.
+/// A view of a block that exposes only a subset of the block's partitions.
 pub struct PartitionSubset<'a> {
     block: &'a BlockReader,
     parts: &'a [u16],
@@ -224,12 +243,12 @@ pub struct PartitionSubset<'a> {
 
 impl std::fmt::Debug for PartitionSubset<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("SomePartitions").field("of", &self.source().name()).field("parts", &self.parts).finish()
+        f.debug_struct("PartitionSubset").field("block", &self.source().name()).field("parts", &self.parts).finish()
     }
 }
 
 impl<'a> PartitionSubset<'a> {
-    /// `parts` must be ascending.
+    /// Creates a view of the partitions `parts`, which must be in ascending order.
     pub fn new(block: &'a BlockReader, parts: &'a [u16]) -> Self {
         Self { block, parts }
     }

@@ -10,7 +10,7 @@ use flamelake_model::{Coded, ErrorCode, StatusError, TimestampNs};
 use flamelake_symbols::SymbolDetail;
 use flamelake_symbols::SymbolSource;
 
-use crate::{PartitionInfo, ProfileSource, RowsId, SourceError};
+use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
 
 #[async_trait]
 impl ProfileSource for BlockReader {
@@ -77,15 +77,17 @@ impl ProfileSource for BlockReader {
     }
 }
 
-/// Converts a partition number. Blocks use 16 bits (docs/formats/block.md), while a head can have more partitions.
+/// Converts a partition number to the 16 bits that blocks use (docs/formats/block.md). The engine uses 32 bits, because an ingester's head
+/// can have more partitions.
 fn block_part(part: u32) -> Result<u16, SourceError> {
-    u16::try_from(part).map_err(|_| StatusError::internal(format!("no partition {part} in a block")).into())
+    u16::try_from(part)
+        .map_err(|_| StatusError::internal(format!("partition number {part} is out of range for a block")).into())
 }
 
 pub(crate) fn partition_info(block: Ulid, partition: &PartitionMeta) -> PartitionInfo {
     PartitionInfo {
         part: partition.part.into(),
-        rows_id: Some(RowsId::Block(block, partition.part)),
+        rows_id: Some(PartitionContentId::Block(block, partition.part)),
         service_name: partition.service_name.as_str().into(),
         profile_types: partition.profile_types.iter().map(|id| id.as_str().into()).collect(),
         native_build_ids: partition.native_build_ids.iter().map(|id| id.as_str().into()).collect(),
@@ -101,8 +103,8 @@ impl From<ReadError> for SourceError {
 }
 
 impl From<&ReadError> for SourceError {
-    /// A missing file may have been removed by a compaction, so the query is planned again. A damaged file excludes its block from the
-    /// answer. Any other storage error is passed on, and the caller can retry.
+    /// Classifies a read error. A missing file may have been removed by a compaction, so the query is planned again. A damaged file
+    /// excludes its block from the query result. Any other storage error is passed on, and the caller can retry.
     fn from(error: &ReadError) -> Self {
         match error {
             ReadError::Damaged { file, block, reason } => {

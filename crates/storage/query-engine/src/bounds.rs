@@ -1,39 +1,41 @@
-//! Checks the size limits of answers while a source is being read, so that an oversized query fails early.
+//! Checks the size limits of query results while a source is being read, so that an oversized query fails early.
 
 use flamelake_model::merge::Bounds;
 
 use crate::SourceError;
 
-pub(crate) fn of_process() -> Bounds {
+/// Returns the size limits for query results, scaled to the memory limit of this process.
+pub(crate) fn process_bounds() -> Bounds {
     Bounds::of_memory(flamelake_runtime::memory::limit())
 }
 
-/// See [`Bounds::labels`].
-pub(crate) fn check_strings(count: usize) -> Result<(), SourceError> {
-    Ok(of_process().check_labels(count)?)
+/// Fails if a result has more label names or values than [`Bounds::labels`] allows.
+pub(crate) fn check_label_strings(count: usize) -> Result<(), SourceError> {
+    Ok(process_bounds().check_labels(count)?)
 }
 
-/// See [`Bounds::labels`]. Label sets share that limit, because label values are sometimes read as sets with one label.
+/// Fails if a result has more label sets than [`Bounds::labels`] allows. Sets and values share one limit, because label values are
+/// sometimes read as sets with one label.
 pub(crate) fn check_label_sets(count: usize) -> Result<(), SourceError> {
-    check_strings(count)
+    check_label_strings(count)
 }
 
-/// See [`Bounds::points`].
+/// Fails if a result has more time series points than [`Bounds::points`] allows.
 pub(crate) fn check_points(count: usize) -> Result<(), SourceError> {
-    Ok(of_process().check_points(count)?)
+    Ok(process_bounds().check_points(count)?)
 }
 
-/// See [`Bounds::exemplars`].
+/// Fails if a result has more exemplar candidates than [`Bounds::exemplars`] allows.
 pub(crate) fn check_exemplar_candidates(count: usize) -> Result<(), SourceError> {
-    Ok(of_process().check_exemplars(count)?)
+    Ok(process_bounds().check_exemplars(count)?)
 }
 
-/// See [`Bounds::function_points`].
+/// Fails if a result has more per-function points than [`Bounds::function_points`] allows.
 pub(crate) fn check_function_points(count: usize) -> Result<(), SourceError> {
-    Ok(of_process().check_function_points(count)?)
+    Ok(process_bounds().check_function_points(count)?)
 }
 
-/// See [`Bounds::dots`].
+/// Fails if a heatmap has more dots than [`Bounds::dots`] allows.
 pub(crate) fn check_dots(count: usize) -> Result<(), SourceError> {
-    Ok(of_process().check_dots(count)?)
+    Ok(process_bounds().check_dots(count)?)
 }

@@ -1,25 +1,25 @@
-//! The call-site filter, which finds the function nodes at or below a path of names.
+//! The call-site filter, which keeps only the stacks that start with a given path of function names.
 //!
 //! The path is resolved once per partition, in one pass over the function tree. After that, testing a stack takes one lookup of its
 //! function node. Names are compared only along the path.
 
 use flamelake_symbols::SymbolSource;
 
-/// Which function nodes belong to the call site.
+/// A call-site filter that has been resolved against the function tree of one partition.
 pub(crate) enum CallSite {
-    /// No filter.
+    /// The query has no call site, so every stack passes.
     Everything,
     /// For each function node, whether it is at or below the call site.
     Below(Vec<bool>),
 }
 
 impl CallSite {
-    /// Resolves a path of names, root first. An empty path matches everything.
+    /// Resolves a call path, given as function names starting at the root. An empty path matches every stack.
     pub(crate) fn resolve(symbols: &dyn SymbolSource, path: &[String]) -> Self {
         if path.is_empty() {
             return Self::Everything;
         }
-        // For each node, how many names of the path it has matched, or -1 if it has left the path.
+        // For each node, the number of leading names of `path` that its call path matches, or -1 after a mismatch.
         let mut matched: Vec<i32> = vec![-1; symbols.function_node_count() as usize];
         if let Some(root) = matched.first_mut() {
             *root = 0;
@@ -37,8 +37,8 @@ impl CallSite {
         Self::Below(matched.into_iter().map(|count| count == whole).collect())
     }
 
-    /// Keeps only the nodes at or below a call of this function.
-    pub(crate) fn through(self, symbols: &dyn SymbolSource, function: Option<&str>) -> Self {
+    /// Narrows the filter to the stacks that contain a call of `function`. With `None`, the filter is unchanged.
+    pub(crate) fn require_function(self, symbols: &dyn SymbolSource, function: Option<&str>) -> Self {
         let Some(function) = function else { return self };
         let names: Vec<u32> = (0..symbols.name_count()).filter(|name| symbols.name(*name) == function).collect();
         let mut below = vec![false; if names.is_empty() { 0 } else { symbols.function_node_count() as usize }];
@@ -57,13 +57,13 @@ impl CallSite {
         }
     }
 
-    /// Whether a stack passes the filter. Without a filter, its function node is not looked up.
+    /// Whether a stack passes the filter. If the query has no call site, this skips the lookup of the stack's function node.
     pub(crate) fn accepts_stack(&self, symbols: &dyn SymbolSource, stack: u32) -> bool {
         matches!(self, Self::Everything) || self.accepts(symbols.function_node(stack))
     }
 
     /// Whether the filter rejects every stack.
-    pub(crate) fn is_empty(&self) -> bool {
+    pub(crate) fn rejects_all(&self) -> bool {
         matches!(self, Self::Below(below) if !below.contains(&true))
     }
 }

@@ -1,14 +1,14 @@
-//! Summarises the pushes of each process without reading samples. It uses the summaries that a block stores, and reads single profiles only
-//! where those do not fit the range or the steps.
+//! Computes coverage: the times at which each profiled process pushed profiles. It reads no samples. It uses the push summaries that a
+//! block stores, and reads individual profiles only where those summaries do not align with the query's range or steps.
 //!
-//! The rows are read twice. The first pass finds the pushes, whose series share a time and an id. The second adds the totals of the
-//! selected series to the push summaries of their process.
+//! The rows are read twice. The first pass identifies the pushes: rows with the same time and profile id belong to one push. The second
+//! pass adds the totals of the selected series to the push summaries of their process.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::hash::BuildHasher as _;
 
-use flamelake_block::sums::{TimeCells, PushPlan, PushRow, PushSectionKind, UsableSums};
+use flamelake_block::sums::{PushPlan, PushRow, PushSectionKind, TimeCells, UsableSums};
 use flamelake_model::coverage::{
     Coverage, CoverageQuery, Group, GroupSums, POOL_LABEL, ProcessCoverage, add_push, find_summary, join_summaries,
 };
@@ -22,14 +22,15 @@ use foldhash::fast::RandomState;
 
 use crate::bounds::check_points;
 use crate::sample_filter::RowFilter;
-use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::{ProfileSource, SourceError};
 
-/// Memory for one entry in the table of pushes, including the spare room of the table.
+/// Estimated memory per entry in the hash table of pushes, including the table's unused capacity.
 const PUSH_BYTES: usize = 24;
 
-/// Returns the pushes of every selected process, or the sample labels that the query has to know first.
-pub(crate) async fn coverage(
+/// Returns the push summaries of every selected process. If it finds sample labels that the query does not list yet, it returns those
+/// labels, and the caller must repeat the query with them.
+pub(crate) async fn query_coverage(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     coverage_query: &CoverageQuery,
@@ -42,13 +43,14 @@ pub(crate) async fn coverage(
     let mut points = 0;
     let mut parts = Vec::new();
     let mut charge = Charge::empty();
-    for partition in select(source, &filter).await? {
+    for partition in select_series(source, &filter).await? {
         let mut scans =
             Scan::plan(source, &partition, coverage_query, &filter, &rows, &mut found.new_sample_labels).await?;
         for scan in &mut scans {
             scan.find_pushes(&mut found.new_sample_labels, stats).await?;
         }
-        // With an unknown sample label, each of its values would count as a process. The query is repeated, so skip the rest.
+        // If a new sample label was found, each of its values would wrongly count as a separate process. The caller then repeats the query,
+        // so the summing is skipped.
         for scan in scans.into_iter().filter(|_| found.new_sample_labels.is_empty()) {
             let part = scan.sum().await?;
             points += part.count_points();
@@ -64,7 +66,8 @@ pub(crate) async fn coverage(
     Ok(found)
 }
 
-/// One scan of a partition: either of its *pools*, in which the block has summed up similar processes, or of its remaining series.
+/// The state of one scan over a partition. Each partition has two scans: one over its *pools* (similar processes whose pushes the block has
+/// already added up), and one over the remaining series.
 #[derive(Clone)]
 struct Scan<'a> {
     source: &'a dyn ProfileSource,
@@ -72,21 +75,23 @@ struct Scan<'a> {
     query: &'a CoverageQuery,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
-    /// Ascending.
+    /// The series that the query selects, in ascending order.
     selected: Vec<u32>,
-    /// The series of the query's type that the selector excludes. One of them may belong to the same push as a selected series.
+    /// The series that have the query's profile type but do not match its selector. They matter because they can belong to the same push as
+    /// a selected series.
     others: Vec<u32>,
-    /// An index into `processes` for each of these series.
+    /// Maps each series in `selected` and `others` to the index of its process in `processes`.
     process_of: HashMap<u32, usize, RandomState>,
     processes: Vec<ProcessCoverage>,
-    /// The block's stored summaries that the query uses. All rows of a run have the same series and the same *owner*, which is the series
-    /// under which their pushes are counted.
+    /// The block's precomputed push summaries that the query uses. All rows of one slice have the same series and the same *owner*, which
+    /// is the series under which their pushes are counted.
     stored: Vec<&'a [PushRow]>,
-    /// The times that the stored summaries do not cover, for which single profiles are read.
+    /// The time ranges that the precomputed summaries do not cover. Individual profiles are read for these ranges.
     gaps: Vec<(TimestampNs, TimestampNs)>,
 }
 
 impl<'a> Scan<'a> {
+    /// Prepares the two scans of a partition: first that of its pools, then that of its remaining series.
     async fn plan(
         source: &'a dyn ProfileSource,
         partition: &'a SelectedPartition,
@@ -95,9 +100,19 @@ impl<'a> Scan<'a> {
         rows: &'a RowFilter,
         new_labels: &mut SampleLabels,
     ) -> Result<[Self; 2], SourceError> {
-        let (selected, others, process_of, processes, stored, gaps) = Default::default();
-        let mut single =
-            Self { source, partition, query, filter, rows, selected, others, process_of, processes, stored, gaps };
+        let mut single = Self {
+            source,
+            partition,
+            query,
+            filter,
+            rows,
+            selected: Vec::new(),
+            others: Vec::new(),
+            process_of: HashMap::default(),
+            processes: Vec::new(),
+            stored: Vec::new(),
+            gaps: Vec::new(),
+        };
         let mut pools = single.clone();
         let mut plan = PushPlan::without_sums();
         if let Some(block) = filter.sums.and(source.sums()) {
@@ -106,11 +121,11 @@ impl<'a> Scan<'a> {
             (of_pools, plan) = single.cells().plan_pushes(&block.meta().partitions[partition.part as usize], may_pool);
             if let Some(of_pools) = of_pools {
                 pools.add_pools(block.pushes(partition.part as u16, (PushSectionKind::Members, 0)).await?, new_labels);
-                pools.follow(of_pools).await?;
+                pools.load_summaries(of_pools).await?;
             }
         }
         single.add_series(&pools);
-        single.follow(plan).await?;
+        single.load_summaries(plan).await?;
         Ok([pools, single])
     }
 
@@ -141,7 +156,8 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// A pool has the labels of its first process. Its sample labels are reported too, because they also hold for other processes.
+    /// Adds each selected pool as one process, with the labels of the pool's first process. Sample labels that are found in a pool are
+    /// added to `new_labels`, because they also apply to processes outside the pool.
     fn add_pools(&mut self, members: &[PushRow], new_labels: &mut SampleLabels) {
         let partition = self.partition;
         for member in members.iter().filter(|member| partition.series.binary_search(&member.series).is_ok()) {
@@ -165,14 +181,16 @@ impl<'a> Scan<'a> {
         self.selected.sort_unstable();
     }
 
-    async fn follow(&mut self, PushPlan { sections, gaps }: PushPlan) -> Result<(), SourceError> {
+    /// Loads the precomputed push summaries that `plan` names, and records the time ranges that they leave uncovered.
+    async fn load_summaries(&mut self, plan: PushPlan) -> Result<(), SourceError> {
+        let PushPlan { sections, gaps } = plan;
         let cells = self.cells();
         let source = self.source;
         let part = self.partition.part;
         self.gaps = gaps.iter().map(|gap| cells.clip(*gap)).collect();
         let Some(block) = source.sums() else { return Ok(()) };
         if !gaps.is_empty() {
-            // The profiles were fetched ahead. Decode them even for no series, or each query would fetch them again.
+            // The profile table was prefetched. Decode it even if no series needs it, or else every query would fetch it again.
             source.profiles(part, &[], self.filter.from, self.filter.to, &mut |_, _| {}).await?;
         }
         for section in sections {
@@ -218,8 +236,8 @@ impl<'a> Scan<'a> {
             }
         }
         let hasher = foldhash::quality::FixedState::default();
-        // The series in which each push was seen first. A retried push that was stored twice occurs twice in that series. It is counted
-        // twice, because its values are also summed twice.
+        // Maps the hash of each push to the first series in which the push was seen. A retried push that was stored twice occurs twice in
+        // that series. It is counted twice, because its values are also summed twice.
         let mut first_series = HashMap::<u64, u32, RandomState>::default();
         for (is_selected, all) in [(true, &self.selected), (false, &self.others)] {
             for some in all.chunks(SERIES_PER_CALL) {
@@ -258,7 +276,7 @@ impl<'a> Scan<'a> {
         Ok(())
     }
 
-    /// Adds the totals of the series that match the whole selector.
+    /// Runs the second pass: adds up the totals of the series that match the whole selector, including its matchers on sample labels.
     async fn sum(mut self) -> Result<Coverage, SourceError> {
         let Self { source, partition, query, filter, rows, .. } = self;
         let labels = |series: u32| &partition.entries[series as usize].labels;
@@ -300,10 +318,10 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// The number of a process, and a group.
+/// The index of a process, and the values of the query's `group_by` labels.
 type Key<'a> = (usize, Vec<Option<&'a str>>);
 
-/// The [`GroupSums`] of some processes while they are added up.
+/// Accumulates the [`GroupSums`] of the processes of one scan.
 #[derive(Default)]
 struct Totals<'a> {
     sums: BTreeMap<Key<'a>, Vec<(u32, i64)>>,
@@ -311,7 +329,8 @@ struct Totals<'a> {
 }
 
 impl<'a> Totals<'a> {
-    /// Adds totals by their time in milliseconds. Most belong to the same push summary as the one before.
+    /// Adds `(time in milliseconds, total)` pairs to the push summaries that contain those times. Consecutive pairs usually fall into the
+    /// same summary, so the last lookup is reused.
     fn add(&mut self, processes: &[ProcessCoverage], key: Key<'a>, totals: impl Iterator<Item = (i64, i64)>) {
         let summaries = &processes[key.0].summaries;
         let sums = self.sums.entry(key).or_default();

@@ -3,16 +3,16 @@
 use flamelake_model::query::{PartialAnswer, PartialQuery, PartialResult, QueryStats, Selection, TimeSpan};
 use flamelake_runtime::boxed;
 
-use crate::id_filter::IdSubset;
-use crate::partition_sum::SumReader;
-use crate::process_filter::ProcessSubset;
+use crate::id_filter::IdFilteredSource;
+use crate::partition_sum::PartitionSumReader;
+use crate::process_filter::ProcessFilteredSource;
 use crate::select::SeriesFilter;
 use crate::tree::TreeReader;
 use crate::{
     ProfileSource, QueryCache, SourceError, coverage, function_series, functions, heatmap, labels, pprof, time_series,
 };
 
-/// Answers a query from one source. Dropping the future cancels the query at its next pause or read.
+/// Runs a query on one source. Dropping the future cancels the query the next time that it yields or reads.
 ///
 /// Fails with [`SourceError::Damaged`] if the source cannot be read, and with `resource_exhausted` if the answer would exceed a limit.
 #[boxed]
@@ -20,56 +20,61 @@ pub async fn execute(source: &dyn ProfileSource, query: &PartialQuery) -> Result
     execute_cached(source, query, &QueryCache::default()).await
 }
 
-/// Like [`execute`], for a role that keeps results between queries.
+/// Like [`execute`], but reuses and stores intermediate results in `cache`.
 #[boxed]
 pub async fn execute_cached(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     cache: &QueryCache,
 ) -> Result<PartialAnswer, SourceError> {
-    // Filters by id and by process wrap the source, so that no kind of query below has to apply them itself.
-    let of_ids = IdSubset::new(source, query);
+    // The id filter and the process filter are views that wrap the source, so the query implementations below need not apply them.
+    let of_ids = IdFilteredSource::new(source, query);
     let source = of_ids.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
-    let subset = query.processes().map(|filter| ProcessSubset { source, filter });
+    let subset = query.processes().map(|filter| ProcessFilteredSource { source, filter });
     let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
     let mut stats = QueryStats::default();
     let result = match query {
-        PartialQuery::LabelNames(selection) => PartialResult::Strings(labels::names(source, query, selection).await?),
+        PartialQuery::LabelNames(selection) => {
+            PartialResult::Strings(labels::query_label_names(source, query, selection).await?)
+        }
         PartialQuery::LabelValues { selection, name } => {
-            PartialResult::Strings(labels::values(source, query, selection, name).await?)
+            PartialResult::Strings(labels::query_label_values(source, query, selection, name).await?)
         }
         PartialQuery::Series { selection, label_names } => {
-            PartialResult::LabelSets(labels::series(source, query, selection, label_names).await?)
+            PartialResult::LabelSets(labels::query_label_sets(source, query, selection, label_names).await?)
         }
         PartialQuery::Tree { filter, .. } => {
-            let reader = TreeReader { sums: SumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::Tree(reader.tree().await?)
+            let reader =
+                TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
+            PartialResult::Tree(reader.read_tree().await?)
         }
         PartialQuery::TreeSet { filter, demand, .. } => {
-            let reader = TreeReader { sums: SumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::TreeSet(Box::new(reader.tree_set(demand).await?))
+            let reader =
+                TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
+            PartialResult::TreeSet(Box::new(reader.read_tree_set(demand).await?))
         }
         PartialQuery::FunctionSums { filter, functions, .. } => {
-            let reader = TreeReader { sums: SumReader::with_filter(source, query, filter, cache), stats: &mut stats };
-            PartialResult::FunctionSums(reader.function_sums(functions).await?)
+            let reader =
+                TreeReader { sums: PartitionSumReader::with_filter(source, query, filter, cache), stats: &mut stats };
+            PartialResult::FunctionSums(reader.read_function_sums(functions).await?)
         }
-        PartialQuery::Pprof { filter, go_pgo, shown, .. } => {
-            PartialResult::Pprof(pprof::pprof(source, query, filter, *go_pgo, shown.as_deref(), &mut stats).await?)
-        }
+        PartialQuery::Pprof { filter, go_pgo, shown, .. } => PartialResult::Pprof(
+            pprof::export_pprof(source, query, filter, *go_pgo, shown.as_deref(), &mut stats).await?,
+        ),
         PartialQuery::TimeSeries(series) => {
-            PartialResult::TimeSeries(time_series::time_series(source, query, series, cache, &mut stats).await?)
+            PartialResult::TimeSeries(time_series::query_time_series(source, query, series, cache, &mut stats).await?)
         }
         PartialQuery::Coverage(pushes) => {
-            PartialResult::Coverage(coverage::coverage(source, query, pushes, &mut stats).await?)
+            PartialResult::Coverage(coverage::query_coverage(source, query, pushes, &mut stats).await?)
         }
         PartialQuery::FunctionSeries(series) => PartialResult::FunctionSeries(
-            function_series::function_series(source, query, series, cache, &mut stats).await?,
+            function_series::query_function_series(source, query, series, cache, &mut stats).await?,
         ),
         PartialQuery::Functions(index_query) => {
-            PartialResult::Functions(functions::functions(source, query, index_query).await?)
+            PartialResult::Functions(functions::search_functions(source, query, index_query).await?)
         }
         PartialQuery::Heatmap(heatmap) => {
-            PartialResult::Heatmap(heatmap::heatmap(source, query, heatmap, &mut stats).await?)
+            PartialResult::Heatmap(heatmap::query_heatmap(source, query, heatmap, &mut stats).await?)
         }
         PartialQuery::TimeSpan(selection) => PartialResult::TimeSpan(time_span(source, query, selection)),
     };
@@ -79,7 +84,7 @@ pub async fn execute_cached(
 /// Computes the time span from the partitions' metadata, without reading any series.
 fn time_span(source: &dyn ProfileSource, query: &PartialQuery, selection: &Selection) -> Option<TimeSpan> {
     let filter = SeriesFilter::for_labels(query, selection);
-    let spans = source.partitions().into_iter().filter(|partition| filter.admits(partition));
+    let spans = source.partitions().into_iter().filter(|partition| filter.may_match_partition(partition));
     spans
         .map(|partition| Some(TimeSpan { min: partition.min_time, max: partition.max_time }))
         .fold(None, TimeSpan::join)

@@ -1,5 +1,5 @@
-//! Totals of functions over time. Samples are summed by bucket and function node, and then each bucket's sums are folded in one walk over
-//! the nodes that it touched. Stacks are never walked per sample.
+//! Computes the self and total value of each function over time. Samples are first summed by time bucket and function node. The sums of
+//! each bucket are then turned into per-function values in one pass over the affected nodes, so no stack is walked per sample.
 //!
 //! A partition is read in slices (see `slices`), so that memory stays bounded for any time range. If the step is long enough for rollups,
 //! each bucket is read separately, because a rollup can be used only if it fits completely in one bucket.
@@ -17,20 +17,21 @@ use flamelake_runtime::query_memory::Charge;
 use flamelake_runtime::{STEPS_BETWEEN_PAUSES, pause};
 use flamelake_symbols::SymbolSource;
 
-use self::cells::Cells;
+use self::cells::FunctionSeriesBuilder;
 use self::slices::{Cell, Slice, Slices};
 use crate::call_site::CallSite;
-use crate::grid::Grid;
-use crate::leaves::Leaves;
-use crate::partition_sum::SumReader;
+use crate::grid::TimeGrid;
+use crate::leaves::LeafMap;
+use crate::partition_sum::PartitionSumReader;
 use crate::sample_filter::RowFilter;
-use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select};
+use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
 use crate::stack_filter::{function_tree, with_trie};
 use crate::stack_sums::{StackSums, read_samples, unknown_stack_error};
 use crate::{ProfileSource, QueryCache, SourceError};
 
-/// Computes the points of every function and group, and each group's totals, from which shares are calculated.
-pub(crate) async fn function_series(
+/// Computes the time series of every selected function in every group. It also returns each group's total over all functions, from which
+/// callers calculate a function's share.
+pub(crate) async fn query_function_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     series_query: &FunctionSeriesQuery,
@@ -38,20 +39,20 @@ pub(crate) async fn function_series(
     stats: &mut QueryStats,
 ) -> Result<FunctionSeries, SourceError> {
     let filter = SeriesFilter::for_values(query);
-    let grid = Grid::new(series_query.selection.range, series_query.step_ms).within(series_query.filter.within);
-    if let Some(sums) = SumReader::new(source, query, cache) {
+    let grid = TimeGrid::new(series_query.selection.range, series_query.step_ms).clip_to(series_query.filter.within);
+    if let Some(sums) = PartitionSumReader::new(source, query, cache) {
         return from_partition_sums(&sums, series_query, grid, stats).await;
     }
     let rows = RowFilter::new(&series_query.filter);
     let by_rollups = reads_rollups(series_query);
     let has_functions = !series_query.functions.is_none();
-    let mut cells = Cells::new(grid);
+    let mut cells = FunctionSeriesBuilder::new(grid);
     let mut charge = Charge::empty();
-    for partition in select(source, &filter).await? {
+    for partition in select_series(source, &filter).await? {
         let symbols = function_tree(source, &partition, &series_query.filter, has_functions, cache).await?;
         let symbols = if has_functions { with_trie(symbols, cache) } else { symbols };
         let site = CallSite::resolve(&*symbols, &series_query.filter.call_site);
-        if site.is_empty() {
+        if site.rejects_all() {
             continue;
         }
         let groups = Groups::of(&partition, &series_query.group_by, &mut cells);
@@ -61,7 +62,7 @@ pub(crate) async fn function_series(
             partition: &partition,
             symbols: &*symbols,
             site,
-            leaves: Leaves::resolve(&*symbols, &series_query.filter.leaf_skips),
+            leaves: LeafMap::resolve(&*symbols, &series_query.filter.leaf_skips),
             filter: &filter,
             rows: &rows,
             grid,
@@ -98,20 +99,20 @@ pub(crate) async fn function_series(
     cells.finish()
 }
 
-/// Answers a query in which each partition belongs to one cell.
+/// Answers a query that has a single time bucket and at most one group per service, using the cached sum of each partition.
 async fn from_partition_sums(
-    sums: &SumReader<'_>,
+    sums: &PartitionSumReader<'_>,
     series_query: &FunctionSeriesQuery,
-    grid: Grid,
+    grid: TimeGrid,
     stats: &mut QueryStats,
 ) -> Result<FunctionSeries, SourceError> {
-    let mut cells = Cells::new(grid);
+    let mut cells = FunctionSeriesBuilder::new(grid);
     let mut charge = Charge::empty();
-    for partition in sums.select().await? {
+    for partition in sums.select_partitions().await? {
         let groups = Groups::of(&partition, &series_query.group_by, &mut cells);
         let Some(group) = groups.get(partition.series[0]) else { continue };
         let cell = Cell { bucket: 0, group };
-        for tree in sums.read(&partition, stats).await? {
+        for tree in sums.read_trees(&partition, stats).await? {
             cells.add_total(cell, tree.sum());
             cells.add_table(cell, &tree.function_sums(&series_query.functions));
         }
@@ -126,10 +127,10 @@ async fn from_partition_sums(
 struct Groups(HashMap<u32, u32, foldhash::fast::RandomState>);
 
 impl Groups {
-    fn of(partition: &SelectedPartition, group_by: &[String], cells: &mut Cells) -> Self {
+    fn of(partition: &SelectedPartition, group_by: &[String], cells: &mut FunctionSeriesBuilder) -> Self {
         let group = |&series: &u32| {
             let labels = &partition.entries[series as usize].labels;
-            (series, cells.group(group_by.iter().map(|name| labels.get(name).map(str::to_owned)).collect()))
+            (series, cells.intern_group(group_by.iter().map(|name| labels.get(name).map(str::to_owned)).collect()))
         };
         Self(partition.series.iter().map(group).collect())
     }
@@ -145,16 +146,16 @@ struct SliceReader<'a> {
     partition: &'a SelectedPartition,
     symbols: &'a dyn SymbolSource,
     site: CallSite,
-    leaves: Leaves,
+    leaves: LeafMap,
     filter: &'a SeriesFilter<'a>,
     rows: &'a RowFilter,
-    grid: Grid,
+    grid: TimeGrid,
     groups: Groups,
     by_rollups: bool,
 }
 
 impl SliceReader<'_> {
-    /// Returns the sums by stack for each cell of the slice, in order.
+    /// Reads the samples of a slice, and returns their sums by stack for each cell, in the order of `slice.cells`.
     async fn sum(&self, slice: &Slice, stats: &mut QueryStats) -> Result<Vec<StackSums>, SourceError> {
         let stacks = self.symbols.stack_count();
         let mut sums: Vec<StackSums> = slice.cells.iter().map(|_| StackSums::new(stacks)).collect();
@@ -163,14 +164,14 @@ impl SliceReader<'_> {
         let series: Vec<u32> = self.partition.series.iter().filter(wanted).copied().collect();
         let mut sink = |batch: SampleBatch<'_>| {
             let Some(group) = self.groups.get(batch.series) else { return };
-            for (bucket, profiles) in self.grid.split(batch.profiles) {
+            for (bucket, profiles) in self.grid.split_by_bucket(batch.profiles) {
                 let Some(cell) = slice.find(Cell { bucket, group }) else { continue };
                 in_range &= sums[cell].add_profiles(&SampleBatch { profiles, ..batch }, self.rows, true, stats);
             }
         };
-        let range = slice.instants(self.grid);
+        let (from, to) = slice.time_bounds(self.grid);
         let columns = (!self.by_rollups).then(|| self.rows.columns());
-        read_samples(self.source, self.partition.part, &series, self.filter, range, columns, &mut sink).await?;
+        read_samples(self.source, self.partition.part, &series, self.filter, from..=to, columns, &mut sink).await?;
         if in_range { Ok(sums) } else { Err(unknown_stack_error(self.source)) }
     }
 }

@@ -7,16 +7,16 @@ use flamelake_model::label_name;
 use flamelake_model::query::PartialQuery;
 use flamelake_runtime::pause;
 
-use crate::select::{SelectedPartition, SeriesFilter, select};
+use crate::select::{SelectedPartition, SeriesFilter, select_series};
 use crate::{PartitionInfo, ProfileSource, SourceError};
 
 /// Returns the functions whose names match, each with the services, profile types and time range of the partitions that contain it.
-pub(crate) async fn functions(
+pub(crate) async fn search_functions(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     index_query: &FunctionIndexQuery,
 ) -> Result<FunctionIndex, SourceError> {
-    // The index stops growing at its limit. Size limits apply to the merged answer, so a single source does not check them.
+    // The index stops growing at the query's limit. The other size limits are checked on the merged result, not for each source.
     let mut index = FunctionIndex::new(index_query.limit);
     for place in partition_details(source, query, index_query).await? {
         let mut sink = |name: &str, file: &str| {
@@ -47,9 +47,13 @@ async fn partition_details(
     let filter = SeriesFilter::for_labels(query, &index_query.selection);
     let partitions = source.partitions();
     if filter.matches_whole_partitions() {
-        return Ok(partitions.iter().filter(|partition| filter.admits(partition)).map(details_from_summary).collect());
+        return Ok(partitions
+            .iter()
+            .filter(|partition| filter.may_match_partition(partition))
+            .map(details_from_summary)
+            .collect());
     }
-    let selected = select(source, &filter).await?;
+    let selected = select_series(source, &filter).await?;
     Ok(selected.iter().map(details_from_series).collect())
 }
 
@@ -63,7 +67,7 @@ fn details_from_summary(partition: &PartitionInfo) -> PartitionDetails {
     PartitionDetails { part: partition.part, service: partition.service_name.to_string(), at }
 }
 
-/// Computes the details from the matching series only.
+/// Computes a partition's profile types and time range from only those series that match the selector.
 fn details_from_series(partition: &SelectedPartition) -> PartitionDetails {
     let entries = || partition.series.iter().map(|series| &partition.entries[*series as usize]);
     let at = FunctionOccurrence {

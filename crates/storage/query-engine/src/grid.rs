@@ -1,20 +1,20 @@
-//! Maps instants to time buckets and back. As in all ranges, times are compared in whole milliseconds.
+//! Maps timestamps to the time buckets of a query, and back. As in all query ranges, times are compared in whole milliseconds.
 
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{TimeRange, TimestampMs, TimestampNs};
 
-/// The points `start, start + step, …`, up to the last one that is not after the end. It uses 128-bit integers, because a step can be years
-/// long.
+/// The time buckets of a query. They end at `start, start + step, …`, up to the last such time that is not after the end of the range. The
+/// arithmetic uses 128-bit integers, because a step can be years long.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Grid {
+pub(crate) struct TimeGrid {
     start_ms: i128,
     step_ms: i128,
     last: i128,
-    /// The first and the last millisecond that any bucket holds.
+    /// The earliest and the latest millisecond that may fall into a bucket. Times outside these bounds are ignored.
     within_ms: (i64, i64),
 }
 
-impl Grid {
+impl TimeGrid {
     pub(crate) fn new(range: TimeRange, step_ms: i64) -> Self {
         let start_ms = i128::from(range.start().0);
         let step_ms = i128::from(step_ms.max(1));
@@ -26,42 +26,43 @@ impl Grid {
         }
     }
 
-    /// Cuts off the parts of buckets that are outside a range.
-    pub(crate) fn within(self, range: Option<TimeRange>) -> Self {
+    /// Clips the buckets to `range`, so that times outside it belong to no bucket. With `None`, the grid is unchanged.
+    pub(crate) fn clip_to(self, range: Option<TimeRange>) -> Self {
         range.map_or(self, |range| Self { within_ms: (range.start().0, range.end().0), ..self })
     }
 
-    /// Returns the number of the bucket that contains an instant, or `None` outside the grid.
+    /// Returns the index of the bucket that contains a timestamp, or `None` if the timestamp is outside the grid.
     pub(crate) fn bucket(&self, time_ns: i64) -> Option<u64> {
         let time_ms = TimestampNs(time_ns).to_ms().0;
         let after_start = i128::from(time_ms) - self.start_ms;
         if after_start < -self.step_ms || time_ms < self.within_ms.0 || time_ms > self.within_ms.1 {
             return None;
         }
-        // Round up, because `(t - step, t]` belongs to `t`.
+        // Round up, because the bucket that ends at `t` covers `(t - step, t]`.
         let bucket = if after_start <= 0 { 0 } else { (after_start - 1) / self.step_ms + 1 };
         if bucket <= self.last { u64::try_from(bucket).ok() } else { None }
     }
 
-    /// Lists the runs of profiles that are in one bucket.
-    pub(crate) fn split(self, mut rest: &[ProfileRow]) -> impl Iterator<Item = (u64, &[ProfileRow])> {
+    /// Splits profiles into runs of consecutive profiles in the same bucket, and yields each run with its bucket. Profiles outside the grid
+    /// are skipped.
+    pub(crate) fn split_by_bucket(self, mut rest: &[ProfileRow]) -> impl Iterator<Item = (u64, &[ProfileRow])> {
         std::iter::from_fn(move || {
             let (at, bucket) = rest.iter().enumerate().find_map(|(at, row)| Some((at, self.bucket(row.time_ns)?)))?;
             let run;
-            let (from, to) = self.instants(bucket);
+            let (from, to) = self.bucket_bounds(bucket);
             (run, rest) = rest[at..]
                 .split_at(1 + rest[at + 1..].iter().take_while(|row| (from.0..=to.0).contains(&row.time_ns)).count());
             Some((bucket, run))
         })
     }
 
-    /// Returns the right edge of a bucket.
+    /// Returns the end of a bucket, which is the timestamp of its point in the result.
     pub(crate) fn timestamp(&self, bucket: u64) -> TimestampMs {
         TimestampMs(i64::try_from(self.start_ms + i128::from(bucket) * self.step_ms).unwrap_or(i64::MAX))
     }
 
-    /// Returns the first and last instant of a bucket.
-    pub(crate) fn instants(&self, bucket: u64) -> (TimestampNs, TimestampNs) {
+    /// Returns the first and the last nanosecond of a bucket.
+    pub(crate) fn bucket_bounds(&self, bucket: u64) -> (TimestampNs, TimestampNs) {
         let right = self.start_ms + i128::from(bucket) * self.step_ms;
         let left = right - self.step_ms + i128::from(bucket > 0);
         let left = saturated(left).max(self.within_ms.0);
@@ -78,8 +79,8 @@ fn saturated(wide: i128) -> i64 {
 mod tests {
     use super::*;
 
-    fn grid(start: i64, end: i64, step_ms: i64) -> Grid {
-        Grid::new(TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(), step_ms)
+    fn grid(start: i64, end: i64, step_ms: i64) -> TimeGrid {
+        TimeGrid::new(TimeRange::new(TimestampMs(start), TimestampMs(end)).unwrap(), step_ms)
     }
 
     #[test]
@@ -87,7 +88,7 @@ mod tests {
         let grid = grid(100, 135, 10);
         let ms = |ms: i64| grid.bucket(ms * 1_000_000).map(|bucket| grid.timestamp(bucket).0);
         assert_eq!(ms(89), None);
-        assert_eq!(ms(90), Some(100), "the first bucket holds both its edges");
+        assert_eq!(ms(90), Some(100), "the first bucket includes both its start and its end");
         assert_eq!(ms(100), Some(100));
         assert_eq!(ms(101), Some(110));
         assert_eq!(ms(110), Some(110));
@@ -102,7 +103,7 @@ mod tests {
     fn instants_of_a_bucket_lie_in_it() {
         let grid = grid(100, 135, 10);
         for bucket in 0..4 {
-            let (first, last) = grid.instants(bucket);
+            let (first, last) = grid.bucket_bounds(bucket);
             assert_eq!([first, last].map(|at| grid.bucket(at.0)), [Some(bucket); 2]);
             assert_ne!(grid.bucket(first.0 - 1), Some(bucket));
             assert_ne!(grid.bucket(last.0 + 1), Some(bucket));
@@ -111,9 +112,12 @@ mod tests {
 
     #[test]
     fn the_outer_buckets_can_be_cut() {
-        let grid = grid(109, 139, 10).within(TimeRange::new(TimestampMs(103), TimestampMs(131)).ok());
+        let grid = grid(109, 139, 10).clip_to(TimeRange::new(TimestampMs(103), TimestampMs(131)).ok());
         assert_eq!([102, 103, 131, 132].map(|ms| grid.bucket(ms * 1_000_000)), [None, Some(0), Some(3), None]);
-        assert_eq!((grid.instants(0).0, grid.instants(3).1), (TimestampNs(103_000_000), TimestampNs(131_999_999)));
+        assert_eq!(
+            (grid.bucket_bounds(0).0, grid.bucket_bounds(3).1),
+            (TimestampNs(103_000_000), TimestampNs(131_999_999))
+        );
     }
 
     #[test]
@@ -121,6 +125,6 @@ mod tests {
         let grid = grid(100, 200, i64::MAX);
         assert_eq!(grid.bucket(100_000_000), Some(0));
         assert_eq!(grid.bucket(101_000_000), None);
-        assert_eq!(grid.instants(0), (TimestampNs(i64::MIN), TimestampNs(100_999_999)));
+        assert_eq!(grid.bucket_bounds(0), (TimestampNs(i64::MIN), TimestampNs(100_999_999)));
     }
 }

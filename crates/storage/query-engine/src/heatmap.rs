@@ -1,5 +1,5 @@
-//! Heatmaps: converts profiles or spans to dots, grouped by label values. The querier counts the cells, because the value ranges of the
-//! rows are known only after merging.
+//! Heatmap queries: converts each profile or span to a dot (a time and a value), grouped by label values. The querier later bins the dots
+//! into cells, because the range of the values is known only after all results have been merged.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -10,13 +10,13 @@ use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns, SeriesEntry}
 use flamelake_model::{Labels, ProfileId, TimestampNs};
 
 use crate::bounds::check_dots;
-use crate::labels::public;
-use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::labels::without_annotations;
+use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 
 /// Returns the dots of every group, sorted by group.
-pub(crate) async fn heatmap(
+pub(crate) async fn query_heatmap(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     heatmap_query: &HeatmapQuery,
@@ -24,7 +24,7 @@ pub(crate) async fn heatmap(
 ) -> Result<Vec<HeatmapDots>, SourceError> {
     let filter = SeriesFilter::for_values(query);
     let mut groups = Groups::new(heatmap_query);
-    for partition in select(source, &filter).await? {
+    for partition in select_series(source, &filter).await? {
         groups.start_partition(&partition);
         match heatmap_query.kind {
             DotKind::Profile => profiles(source, &partition, &filter, &mut groups, stats).await?,
@@ -96,7 +96,7 @@ fn each_span(batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut
     }
 }
 
-/// All groups so far, and the series of the current partition.
+/// Collects the dots of each group, and maps the series of the current partition to their groups.
 struct Groups<'a> {
     query: &'a HeatmapQuery,
     groups: HashMap<Vec<Option<String>>, usize>,
@@ -123,8 +123,11 @@ impl<'a> Groups<'a> {
             if group == next {
                 self.dots.push(BTreeMap::new());
             }
-            let of_dots =
-                if self.query.labels { public(&labels.without(&self.query.group_by)) } else { Labels::default() };
+            let of_dots = if self.query.labels {
+                without_annotations(&labels.without(&self.query.group_by))
+            } else {
+                Labels::default()
+            };
             self.series.insert(series, (group, of_dots));
         }
     }
@@ -134,7 +137,7 @@ impl<'a> Groups<'a> {
         let dot = Dot { key, value, labels: labels.clone() };
         match self.dots[*group].get_mut(&key) {
             Some(known) => known.add(&dot),
-            // Stop collecting: one dot above the limit is enough to fail the query after this call.
+            // Stop collecting. The count is already above the limit, so the next size check fails the query.
             None if self.count > DOTS_MAX => {}
             None => {
                 self.count += 1;

@@ -1,4 +1,5 @@
-//! A view of a source that has only the samples whose span, trace or profile a selector names (`flamelake_model::sample_ids`).
+//! A view of a source that contains only the samples whose span, trace or profile id matches the query's selector (see
+//! `flamelake_model::sample_ids`).
 //!
 //! The totals of profiles are recomputed from the samples that pass, so every kind of query works on the view unchanged.
 
@@ -13,18 +14,19 @@ use flamelake_symbols::{SymbolDetail, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
 
-/// The columns that the view reads, whatever the query requests.
+/// The span and trace id columns. The id filter always reads both, regardless of the columns that the query requests.
 pub(crate) const ID_COLUMNS: SampleColumns = SampleColumns { spans: true, traces: true };
 
-pub(crate) struct IdSubset<'a> {
+/// A source that is filtered by span, trace or profile id.
+pub(crate) struct IdFilteredSource<'a> {
     source: &'a dyn ProfileSource,
     matchers: Vec<IdMatcher>,
-    /// If true, a profile in which no sample passes stays, with a total of 0.
+    /// If true, a profile without any matching sample is kept, with a total of 0.
     keeps_profiles: bool,
 }
 
-impl<'a> IdSubset<'a> {
-    /// Returns `None` if the query's selector has no matcher that tests samples.
+impl<'a> IdFilteredSource<'a> {
+    /// Wraps `source` in the filter. Returns `None` if the query's selector has no matcher on span, trace or profile ids.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &PartialQuery) -> Option<Self> {
         let matchers = IdMatcher::all_of(&query.selection().selector);
         let keeps_profiles = matches!(query, PartialQuery::Coverage(_));
@@ -32,7 +34,7 @@ impl<'a> IdSubset<'a> {
     }
 }
 
-/// The rows of one batch that pass.
+/// The profiles and samples of one batch that match the id filter.
 #[derive(Default)]
 struct PassingRows {
     profiles: Vec<ProfileRow>,
@@ -45,7 +47,8 @@ struct PassingRows {
 impl PassingRows {
     fn of(batch: &SampleBatch<'_>, matchers: &[&IdMatcher], keeps_profiles: bool) -> Self {
         let mut rows = Self::default();
-        // Many samples in a row have no ids, and a regular expression need not see each of them.
+        // Consecutive samples often have the same ids, or no ids. Reuse the previous result to avoid running a regular expression for each
+        // sample.
         let mut previous: Option<(SampleIds, bool)> = None;
         for profile in batch.profiles {
             let start = rows.stacks.len();
@@ -77,7 +80,7 @@ impl PassingRows {
 }
 
 #[async_trait]
-impl ProfileSource for IdSubset<'_> {
+impl ProfileSource for IdFilteredSource<'_> {
     fn name(&self) -> String {
         self.source.name()
     }
@@ -143,7 +146,7 @@ impl ProfileSource for IdSubset<'_> {
         self.source.symbols(part, detail).await
     }
 
-    async fn names_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
-        self.source.names_version(part).await
+    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
+        self.source.debug_info_version(part).await
     }
 }

@@ -1,6 +1,7 @@
 //! Label queries. They are answered from the series' metadata, or from partition summaries if those are enough.
 //!
-//! A series counts if its time span overlaps the range, even if it has no profile in it (docs/compatibility/query.md#time-ranges).
+//! A series is included if its time span overlaps the query's range, even if none of its profiles is in that range
+//! (docs/compatibility/query.md#time-ranges).
 
 use std::collections::BTreeSet;
 
@@ -8,12 +9,12 @@ use flamelake_model::query::{PartialQuery, Selection};
 use flamelake_model::service_list::{labels_of, listed_labels};
 use flamelake_model::{Label, Labels, empty_profile, label_name};
 
-use crate::bounds::{check_label_sets, check_strings};
-use crate::select::{SeriesFilter, select};
+use crate::bounds::{check_label_sets, check_label_strings};
+use crate::select::{SeriesFilter, select_series};
 use crate::{ProfileSource, SourceError};
 
 /// Returns the label names of the matching series.
-pub(crate) async fn names(
+pub(crate) async fn query_label_names(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     selection: &Selection,
@@ -25,7 +26,7 @@ pub(crate) async fn names(
 }
 
 /// Returns the values of one label in the matching series.
-pub(crate) async fn values(
+pub(crate) async fn query_label_values(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     selection: &Selection,
@@ -48,7 +49,7 @@ pub(crate) async fn values(
 }
 
 /// Returns the distinct label sets of the matching series.
-pub(crate) async fn series(
+pub(crate) async fn query_label_sets(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     selection: &Selection,
@@ -59,7 +60,7 @@ pub(crate) async fn series(
         return summaries(source, &filter, label_names);
     }
     let mut sets = BTreeSet::new();
-    for partition in select(source, &filter).await? {
+    for partition in select_series(source, &filter).await? {
         for &at in &partition.series {
             let set = reduce(&partition.entries[at as usize].labels, label_names);
             if !set.is_empty() {
@@ -84,11 +85,11 @@ async fn collect_strings(
     mut take: impl FnMut(&Labels, &mut BTreeSet<String>),
 ) -> Result<BTreeSet<String>, SourceError> {
     let mut found = BTreeSet::new();
-    for partition in select(source, &SeriesFilter::for_labels(query, selection)).await? {
+    for partition in select_series(source, &SeriesFilter::for_labels(query, selection)).await? {
         for &at in &partition.series {
             take(&partition.entries[at as usize].labels, &mut found);
         }
-        check_strings(found.len())?;
+        check_label_strings(found.len())?;
     }
     Ok(found)
 }
@@ -101,20 +102,21 @@ fn insert(found: &mut BTreeSet<String>, text: &str) {
 
 fn reduce(labels: &Labels, names: &[String]) -> Labels {
     if names.is_empty() {
-        return public(labels);
+        return without_annotations(labels);
     }
     let names = names.iter().filter(|name| !is_annotation(name));
     Labels::from_pairs(names.filter_map(|name| labels.get(name).map(|value| (name, value))))
 }
 
-/// The fast path for the requests that Grafana sends all the time. It does not read any series.
+/// Builds the label sets from the partition summaries, without reading any series. This is the fast path for Grafana's frequent requests
+/// for services and profile types.
 fn summaries(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
     names: &[String],
 ) -> Result<BTreeSet<Labels>, SourceError> {
     let mut sets = BTreeSet::new();
-    for partition in source.partitions().iter().filter(|partition| filter.admits(partition)) {
+    for partition in source.partitions().iter().filter(|partition| filter.may_match_partition(partition)) {
         for type_id in &partition.profile_types {
             let set = labels_of(&partition.service_name, type_id, names);
             if !set.is_empty() {
@@ -127,28 +129,29 @@ fn summaries(
 }
 
 /// Returns the labels that have the same value in both sets.
-pub(crate) fn intersect(left: &Labels, right: &Labels) -> Labels {
+pub(crate) fn common_labels(left: &Labels, right: &Labels) -> Labels {
     pairs(left.iter().filter(|label| right.get(&label.name) == Some(&*label.value)))
 }
 
-/// Whether the label is really an annotation that is stored as a label: the sampling rule, or a marker of what the values mean.
+/// Whether a label is internal metadata that label queries hide: the sampling rule that kept a profile, or a marker that describes the
+/// series' values.
 fn is_annotation(name: &str) -> bool {
     name == label_name::SAMPLED_BY || empty_profile::is_marker(name)
 }
 
-/// Returns the sampling annotation of a series, under the name that clients know.
-pub(crate) fn annotation(labels: &Labels) -> Option<Label> {
+/// Returns the sampling annotation of a series, under the annotation name that Pyroscope clients expect.
+pub(crate) fn sampling_annotation(labels: &Labels) -> Option<Label> {
     let value = labels.get(label_name::SAMPLED_BY)?;
     Some(Label { name: "pyroscope.ingest.sampled".into(), value: value.into() })
 }
 
-/// Returns the labels without annotations.
-pub(crate) fn public(labels: &Labels) -> Labels {
+/// Returns a copy of `labels` without the internal annotation labels.
+pub(crate) fn without_annotations(labels: &Labels) -> Labels {
     labels.filtered(|label| !is_annotation(&label.name))
 }
 
-/// Returns the labels without the named ones.
-pub(crate) fn without(labels: &Labels, names: &[String]) -> Labels {
+/// Returns a copy of `labels` without the labels that are listed in `names`.
+pub(crate) fn without_names(labels: &Labels, names: &[String]) -> Labels {
     pairs(labels.iter().filter(|label| !names.iter().any(|name| **name == *label.name)))
 }
 

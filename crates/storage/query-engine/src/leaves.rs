@@ -1,4 +1,5 @@
-//! Finds the function node that a stack is attributed to, if a query skips some functions at the inner end of stacks.
+//! Implements `SampleFilter::leaf_skips`, which removes matching functions from the leaf end of each stack. The value of the stack then
+//! counts for the innermost remaining function.
 //!
 //! The nodes are resolved once per partition, so each expression is tested only once for each name.
 
@@ -7,15 +8,17 @@ use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
 
-/// For each function node, the node at which its stacks end. Empty if no function is skipped.
-pub(crate) struct Leaves(Vec<u32>);
+/// Maps each function node to the node that becomes the leaf after the skipped functions are removed. The map is empty if the query skips
+/// no functions.
+pub(crate) struct LeafMap(Vec<u32>);
 
-impl Leaves {
-    /// Resolves `SampleFilter::leaf_skips`.
+impl LeafMap {
+    /// Builds the map for one partition from the expressions of `SampleFilter::leaf_skips`.
     pub(crate) fn resolve(symbols: &dyn SymbolSource, skips: &[FunctionRegex]) -> Self {
         let count = if skips.is_empty() { 0 } else { symbols.function_node_count() };
         let mut leaves: Vec<u32> = (0..count).collect();
-        // The first expression that leaves a frame wins, so it is applied last.
+        // For each stack, the first expression that does not remove all frames takes effect. Apply the expressions in reverse order, so
+        // that earlier ones overwrite later ones.
         for skip in skips.iter().rev() {
             let mut is_skipped = vec![None; symbols.name_count() as usize];
             let mut ends = vec![0; count as usize];
@@ -32,10 +35,11 @@ impl Leaves {
         Self(leaves)
     }
 
-    /// Replaces each stack by the node that gets its value, and drops the stacks that do not count.
+    /// Replaces each stack id in `values` with the id of the stack's leaf function node, and drops the stacks that are empty or outside the
+    /// call site.
     pub(crate) fn replace_stacks(&self, symbols: &dyn SymbolSource, site: &CallSite, values: &mut Vec<(u32, i64)>) {
         symbols.replace_by_function_nodes(values);
-        // A stack without any name ends in the root, and flame graphs leave it out.
+        // A stack without any function maps to the root node, and flame graphs omit such stacks.
         values.retain(|(node, _)| *node != 0 && site.accepts(*node));
         if !self.0.is_empty() {
             values.iter_mut().for_each(|(node, _)| *node = self.0[*node as usize]);

@@ -1,5 +1,5 @@
-//! One query engine for every source of profiles, whether head or block. It selects series, filters rows, aggregates by integer ids, and
-//! resolves names last.
+//! The query engine for every source of profiles, whether an ingester's head or a block. It selects series, filters rows, aggregates by
+//! integer ids, and resolves names last.
 //!
 //! The engine does no I/O of its own and has no wire types. Its answers are the exact partial results of `model::query`, so they do not
 //! depend on how rows are spread over sources. The work is proportional to the rows in range plus the function nodes of the
@@ -38,9 +38,9 @@ pub use block_plan::{BlockPlan, PartitionSubset, reads_symbols};
 pub use execute::{execute, execute_cached};
 pub use merge::Merger;
 pub use partition_sum::list_summed_partitions;
-pub use result_cache::{CacheKey, Cached, QueryCache, ResultCache};
+pub use result_cache::{CacheKey, CacheValue, QueryCache, ResultCache};
 pub use service_sum::{ServiceSum, ServiceSumBuilder};
-pub use source::{BlockReader, PartitionInfo, ProfileSource, RowsId, SourceError, each_function};
+pub use source::{BlockReader, PartitionContentId, PartitionInfo, ProfileSource, SourceError, for_each_function};
 
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! Combines the merger of `model`, which cannot parse pprof, with an implementation that adds up pprof profiles.
+//! Instantiates the generic merger of the `model` crate with the code that adds up pprof profiles, because `model` cannot parse pprof.
 
 use flamelake_model::merge;
 use flamelake_pprof::PprofSum;

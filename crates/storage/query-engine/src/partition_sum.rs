@@ -1,5 +1,5 @@
-//! Adds up the selected samples of a partition once (docs/design/fleet.md#a-partition-is-summed-once). The sums are stored as values on the
-//! partition's *call trie*, the tree of all its call paths.
+//! Adds up the selected samples of a partition, and caches the sum (docs/design/fleet.md#a-partition-is-summed-once). The sum is stored as
+//! values on the partition's *call trie*, the tree of all its call paths.
 //!
 //! Flame graphs, tables of functions and totals by service all start from this *partition sum*. Its cache key describes the selected rows,
 //! and not the query that selected them. So the sum is reused by any query that covers the same rows of the partition, even with a shifted
@@ -16,14 +16,14 @@ use flamelake_runtime::boxed;
 use flamelake_symbols::SymbolSource;
 
 use crate::call_site::CallSite;
-use crate::leaves::Leaves;
+use crate::leaves::LeafMap;
 use crate::sample_filter::RowFilter;
-use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select};
-use crate::stack_filter::{describe_stacks, function_tree, older_stacks_with_trie};
+use crate::select::{SelectedPartition, SeriesFilter, reads_rollups, select_series};
+use crate::stack_filter::{describe_stack_filter, function_tree, older_stacks_with_trie};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{CacheKey, Cached, ProfileSource, QueryCache, SourceError};
+use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
 
-/// The positive samples that a query selects in one partition.
+/// The sum by call path of the positive samples that a query selects in one partition.
 #[derive(Default)]
 struct PartitionSum {
     /// Usually one tree. An ingester's head has a second one, for the stacks that were added after its call trie was built.
@@ -32,7 +32,7 @@ struct PartitionSum {
     stats: QueryStats,
 }
 
-impl Cached for PartitionSum {
+impl CacheValue for PartitionSum {
     fn own_bytes(&self) -> usize {
         self.trees.iter().map(|tree| size_of::<SourceTree>() + tree.value_bytes()).sum()
     }
@@ -43,17 +43,17 @@ impl Cached for PartitionSum {
 }
 
 /// Reads the partition sums of one query from one source.
-pub(crate) struct SumReader<'a> {
+pub(crate) struct PartitionSumReader<'a> {
     source: &'a dyn ProfileSource,
     cache: &'a QueryCache,
     series_filter: SeriesFilter<'a>,
     filter: &'a SampleFilter,
-    /// Queries for spans or single profiles are rarely repeated, so their sums are not kept.
+    /// Whether the query filters by span, trace or profile id. Such queries are rarely repeated, so their sums are not cached.
     selects_ids: bool,
 }
 
-impl<'a> SumReader<'a> {
-    /// Returns `None` if the query is not answered from partition sums.
+impl<'a> PartitionSumReader<'a> {
+    /// Creates a reader for `query`. Returns `None` if this kind of query is not answered from partition sums.
     pub(crate) fn new(source: &'a dyn ProfileSource, query: &'a PartialQuery, cache: &'a QueryCache) -> Option<Self> {
         let filter = match query {
             PartialQuery::Tree { filter, .. }
@@ -65,7 +65,7 @@ impl<'a> SumReader<'a> {
         Some(Self::with_filter(source, query, filter, cache))
     }
 
-    /// `filter` is that of the query.
+    /// Creates a reader for a query that is known to use partition sums. `filter` must be the query's own sample filter.
     pub(crate) fn with_filter(
         source: &'a dyn ProfileSource,
         query: &'a PartialQuery,
@@ -77,19 +77,19 @@ impl<'a> SumReader<'a> {
         Self { source, cache, series_filter: SeriesFilter::for_values(query), filter, selects_ids }
     }
 
-    pub(crate) async fn select(&self) -> Result<Vec<SelectedPartition>, SourceError> {
-        select(self.source, &self.series_filter).await
+    pub(crate) async fn select_partitions(&self) -> Result<Vec<SelectedPartition>, SourceError> {
+        select_series(self.source, &self.series_filter).await
     }
 
     /// Returns the trees of a partition. Their profiles and samples are added to `stats`, even if the sum comes from the cache.
-    pub(crate) async fn read(
+    pub(crate) async fn read_trees(
         &self,
         partition: &SelectedPartition,
         stats: &mut QueryStats,
     ) -> Result<Vec<SourceTree>, SourceError> {
         let key = self.make_key(partition).await?;
         let kept = key.and_then(|key| self.cache.get::<PartitionSum>(key));
-        self.cache.count_sum(kept.is_some());
+        self.cache.record_sum_lookup(kept.is_some());
         let (sum, is_kept) = match kept {
             Some(sum) => (sum, true),
             None => {
@@ -100,21 +100,29 @@ impl<'a> SumReader<'a> {
         };
         stats.profiles += sum.stats.profiles;
         stats.samples += sum.stats.samples;
-        // A tree that refers to its cache entry is not charged to the memory of the query again.
+        // Link each tree to its cache entry, so that memory which the cache already accounts for is not also charged to the query.
         let hand_out = |tree: SourceTree| if is_kept { tree.kept_by(Arc::<PartitionSum>::clone(&sum)) } else { tree };
         Ok(sum.trees.iter().cloned().map(hand_out).collect())
     }
 
-    /// Returns `None` if the sum must not be kept.
+    /// Computes the cache key of a partition's sum. Returns `None` if the sum must not be cached.
     async fn make_key(&self, partition: &SelectedPartition) -> Result<Option<CacheKey>, SourceError> {
         let Some(rows_id) = partition.rows_id.filter(|_| !self.selects_ids) else { return Ok(None) };
         // Uploaded symbols can rename the functions of the same rows, so their version is part of the key.
-        let names = self.source.names_version(partition.part).await?;
+        let names = self.source.debug_info_version(partition.part).await?;
         let SampleFilter { call_site, leaf_skips, through, stacks, .. } = self.filter;
         let leaf_skips = Vec::from_iter(leaf_skips.iter().map(FunctionRegex::as_str));
         let stacks =
-            stacks.as_ref().map(|stacks| (describe_stacks(stacks, &partition.service), stacks.granularity as u8));
-        Ok(Some(CacheKey::of(&(rows_id, names, self.list_rows(partition), call_site, leaf_skips, through, stacks))))
+            stacks.as_ref().map(|stacks| (describe_stack_filter(stacks, &partition.service), stacks.granularity as u8));
+        Ok(Some(CacheKey::from_inputs(&(
+            rows_id,
+            names,
+            self.list_rows(partition),
+            call_site,
+            leaf_skips,
+            through,
+            stacks,
+        ))))
     }
 
     /// Lists each selected series with the first and last nanosecond to read. These are clamped to the times of the series, so that all
@@ -143,21 +151,22 @@ impl<'a> SumReader<'a> {
         let mut sum = PartitionSum::default();
         let symbols = function_tree(source, partition, filter, true, cache).await?;
         let site = resolve_site(&*symbols, filter);
-        if site.is_empty() {
+        if site.rejects_all() {
             return Ok(sum);
         }
-        let sums = StackSums::in_parts(symbols.stack_count());
+        let sums = StackSums::with_partial_sums(symbols.stack_count());
         let sums = sum_stacks(source, partition, series_filter, filter, sums, true, &mut sum.stats).await?;
         let mut values = sums.into_parts();
-        // Building a call trie is expensive, so a growing head reuses an earlier one. Only the stacks that it lacks get a new tree.
+        // Building a call trie is expensive, so a growing head reuses a trie that was built earlier. The stacks that were added later go
+        // into a second, small tree.
         if let Some(older) = (!values.is_empty()).then(|| older_stacks_with_trie(&*symbols, cache)).flatten() {
             let stacks = older.stack_count();
             let newer = values.extract_if(.., |(stack, _)| *stack >= stacks).collect();
             let site = resolve_site(&*older, filter);
-            sum.trees.push(place(&*older, &site, filter, std::mem::replace(&mut values, newer)));
+            sum.trees.push(build_tree(&*older, &site, filter, std::mem::replace(&mut values, newer)));
         }
         if !values.is_empty() {
-            sum.trees.push(place(&*symbols, &site, filter, values));
+            sum.trees.push(build_tree(&*symbols, &site, filter, values));
         }
         Ok(sum)
     }
@@ -174,8 +183,8 @@ pub async fn list_summed_partitions(
     cache: &QueryCache,
 ) -> Result<Vec<u32>, SourceError> {
     let mut summed = Vec::new();
-    let Some(reader) = SumReader::new(source, query, cache) else { return Ok(summed) };
-    for partition in reader.select().await? {
+    let Some(reader) = PartitionSumReader::new(source, query, cache) else { return Ok(summed) };
+    for partition in reader.select_partitions().await? {
         let key = reader.make_key(&partition).await?;
         if key.and_then(|key| cache.get::<PartitionSum>(key)).is_some() {
             summed.push(partition.part);
@@ -190,24 +199,25 @@ pub(crate) fn is_one_sum_per_service(series: &FunctionSeriesQuery) -> bool {
         && series.group_by.iter().all(|name| name == label_name::SERVICE_NAME)
 }
 
-/// A query for the totals alone needs no names after a filter, which is cheaper than the tree of a partition sum.
+/// Whether a function series query is answered from partition sums. A query with a stack filter that requests only totals is not: it can
+/// skip resolving names, which is cheaper than building a partition sum.
 fn starts_from_sums(series: &FunctionSeriesQuery) -> bool {
     let needs_no_tree = series.functions.is_none() && series.filter.stacks.is_some();
     is_one_sum_per_service(series) && reads_rollups(series) && series.filter.through.is_none() && !needs_no_tree
 }
 
 fn resolve_site(symbols: &dyn SymbolSource, filter: &SampleFilter) -> CallSite {
-    CallSite::resolve(symbols, &filter.call_site).through(symbols, filter.through.as_deref())
+    CallSite::resolve(symbols, &filter.call_site).require_function(symbols, filter.through.as_deref())
 }
 
-/// Puts sums by stack on the function tree.
-fn place(
+/// Converts sums by stack id into a tree of functions, applying the call site and the leaf skips.
+fn build_tree(
     symbols: &dyn SymbolSource,
     site: &CallSite,
     filter: &SampleFilter,
     mut values: Vec<(u32, i64)>,
 ) -> SourceTree {
-    Leaves::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
+    LeafMap::resolve(symbols, &filter.leaf_skips).replace_stacks(symbols, site, &mut values);
     let describe = |node| (symbols.function_node_parent(node), symbols.function_node_name(node));
     match symbols.trie() {
         Some(trie) => SourceTree::on(trie, values),

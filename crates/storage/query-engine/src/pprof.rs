@@ -1,4 +1,5 @@
-//! Builds merged pprof profiles: sums by stack id, then the locations of the stacks that have a value.
+//! Exports the selected samples as one merged pprof profile. It first sums the values by stack id, and then writes the locations of only
+//! those stacks that have a value.
 
 mod filtered;
 
@@ -16,15 +17,15 @@ use flamelake_symbols::{LineView, SymbolDetail, SymbolSource};
 use self::filtered::FilteredExport;
 use crate::call_site::CallSite;
 use crate::sample_filter::RowFilter;
-use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
-use crate::shown_stacks::{ShownPaths, ShownStacks};
+use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
+use crate::shown_stacks::{KeptCallPaths, TruncatedStacks};
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::Charge;
 
 /// Returns an uncompressed `google.v1.Profile`, or no bytes if nothing matched.
-pub(crate) async fn pprof(
+pub(crate) async fn export_pprof(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     filter: &SampleFilter,
@@ -35,11 +36,11 @@ pub(crate) async fn pprof(
     let series_filter = SeriesFilter::for_values(query);
     let mut builder = PprofBuilder::with_go_pgo(go_pgo);
     let mut covered = CoverageCollector::default();
-    let shown = shown.map(ShownPaths::new);
+    let shown = shown.map(KeptCallPaths::new);
     let mut charge = Charge::empty();
     // A PGO export uses whole profiles and ignores the call site (docs/compatibility/query.md#flame-graphs).
     let call_site: &[String] = if go_pgo.is_some() { &[] } else { &filter.call_site };
-    for partition in select(source, &series_filter).await? {
+    for partition in select_series(source, &series_filter).await? {
         if let Some(stacks) = &filter.stacks {
             let export =
                 FilteredExport { source, partition: &partition, series_filter: &series_filter, filter, stacks };
@@ -49,13 +50,15 @@ pub(crate) async fn pprof(
         }
         let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
         let site = CallSite::resolve(&*symbols, call_site);
-        if site.is_empty() {
+        if site.rejects_all() {
             continue;
         }
         let stacks = symbols.stack_count();
         let sums = sum_stacks(source, &partition, &series_filter, filter, StackSums::new(stacks), false, stats).await?;
         let mut translator = SymbolTranslator::new(&*symbols, go_pgo.is_some());
-        if let Some(ShownStacks { whole, cut }) = shown.as_ref().and_then(|paths| paths.cut(&*symbols, &sums, &site)) {
+        if let Some(TruncatedStacks { whole, cut }) =
+            shown.as_ref().and_then(|paths| paths.truncate_stacks(&*symbols, &sums, &site))
+        {
             translator.add(&whole, &CallSite::Everything, None, &mut builder);
             let mark = builder.intern_truncation_marker();
             translator.add(&cut, &CallSite::Everything, Some(mark), &mut builder);
@@ -69,7 +72,7 @@ pub(crate) async fn pprof(
         pause().await;
     }
     builder.add_coverage(covered.coverage);
-    // Reserve half as much again for the encoded profile, which is smaller than the tables that it is written from.
+    // Charge an extra 50% for the encoded profile, which is smaller than the builder's tables.
     charge.set(builder.memory_bytes() / 2 * 3).await;
     Ok(if builder.is_empty() { Vec::new() } else { builder.encode(None) })
 }
@@ -80,22 +83,22 @@ fn count_frames(symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -
     if symbols.stack_count() < STACKS_MIN {
         return 0;
     }
-    // Parents have smaller ids.
+    // A parent always has a smaller id than its children, so one pass in order of id computes all depths.
     let mut depths = vec![0_u32; symbols.stack_count() as usize];
     for stack in 1..symbols.stack_count() {
         depths[stack as usize] = depths[symbols.stack_parent(stack) as usize] + 1;
     }
     let mut frames = 0;
-    sums.each(|stack, _| {
+    sums.for_each_sum(|stack, _| {
         frames += if site.accepts_stack(symbols, stack) { depths[stack as usize] as usize } else { 0 }
     });
     frames
 }
 
-/// Maximum number of profile ids that are remembered. Above it, a profile counts once for each of its series.
+/// Maximum number of profile ids that are tracked to detect duplicates. Above this limit, a profile is counted once for each of its series.
 const PROFILES_SEEN_MAX: usize = 1 << 20;
 
-/// The time that the matching profiles cover. A profile that sample labels have split into several series counts once.
+/// Adds up the time that the matching profiles cover. A profile that was split into several series by its sample labels is counted once.
 #[derive(Default)]
 struct CoverageCollector {
     coverage: Coverage,
@@ -128,13 +131,14 @@ impl CoverageCollector {
     }
 }
 
-/// Maps the symbol ids of one partition to those of a builder. Each is translated on first use.
+/// Maps the symbol ids of one partition to the ids of a pprof builder. Each symbol is translated when it is first used.
 struct SymbolTranslator<'a> {
     symbols: &'a dyn SymbolSource,
     mappings: Vec<Option<MappingRef>>,
     functions: Vec<Option<u32>>,
     locations: Vec<Option<u32>>,
-    /// If true, generic Go functions are named with their type arguments, because the compiler knows them by no other name.
+    /// If true, generic Go functions keep their type arguments in their names, because the Go compiler matches PGO profiles by these full
+    /// names.
     is_for_compiler: bool,
 }
 
@@ -143,21 +147,23 @@ impl<'a> SymbolTranslator<'a> {
         Self { symbols, mappings: Vec::new(), functions: Vec::new(), locations: Vec::new(), is_for_compiler }
     }
 
-    /// Adds the stacks at the call site. Each one ends in `leaf`, if that is given.
+    /// Adds the stacks that pass the call-site filter to `builder`. If `leaf` is given, that location is appended to each stack as its
+    /// innermost frame.
     fn add(&mut self, sums: &StackSums, site: &CallSite, leaf: Option<u32>, builder: &mut PprofBuilder) {
-        // The nodes of the previous stack and their locations, from the root down. Stacks come in the order of their ids, so most of
-        // these are shared with the next one.
+        // `path` and `locations` hold the nodes and locations of the previous stack, starting at the root. Stacks with neighbouring ids
+        // usually share a long prefix, which then need not be translated again.
         let mut path = Vec::<u32>::new();
         let mut locations = Vec::new();
         let mut fresh = Vec::new();
         let mut leaf_first = Vec::new();
-        sums.each(|stack, sum| {
+        sums.for_each_sum(|stack, sum| {
             if !site.accepts_stack(self.symbols, stack) {
                 return;
             }
             let mut node = stack;
             loop {
-                // Parents have smaller ids, so the larger of both nodes is not shared.
+                // Walk up to the common ancestor. Parents have smaller ids, so the node with the larger id cannot be part of the shared
+                // prefix.
                 match path.last().copied().unwrap_or(0).cmp(&node) {
                     Ordering::Equal => break,
                     Ordering::Greater => drop((path.pop(), locations.pop())),

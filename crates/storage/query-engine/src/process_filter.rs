@@ -13,15 +13,16 @@ use flamelake_symbols::{SymbolDetail, SymbolSource};
 
 use crate::{CacheKey, PartitionInfo, ProfileSource, SourceError};
 
-pub(crate) struct ProcessSubset<'a> {
+/// A source that is restricted to some profiled processes, each within its own time ranges.
+pub(crate) struct ProcessFilteredSource<'a> {
     pub(crate) source: &'a dyn ProfileSource,
     pub(crate) filter: &'a ProcessFilter,
 }
 
-/// The series to read, by inclusive range of time.
+/// Maps each inclusive time range to the series that must be read for that range.
 type Reads = BTreeMap<(TimestampNs, TimestampNs), Vec<u32>>;
 
-impl ProcessSubset<'_> {
+impl ProcessFilteredSource<'_> {
     async fn plan(&self, part: u32, series: &[u32], from: TimestampNs, to: TimestampNs) -> Result<Reads, SourceError> {
         let entries = self.source.series(part).await?;
         let mut reads = Reads::new();
@@ -39,7 +40,7 @@ impl ProcessSubset<'_> {
 }
 
 #[async_trait]
-impl ProfileSource for ProcessSubset<'_> {
+impl ProfileSource for ProcessFilteredSource<'_> {
     fn name(&self) -> String {
         self.source.name()
     }
@@ -99,7 +100,7 @@ impl ProfileSource for ProcessSubset<'_> {
         self.source.symbols(part, detail).await
     }
 
-    async fn names_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
-        self.source.names_version(part).await
+    async fn debug_info_version(&self, part: u32) -> Result<Option<CacheKey>, SourceError> {
+        self.source.debug_info_version(part).await
     }
 }

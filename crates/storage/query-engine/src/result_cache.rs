@@ -1,12 +1,12 @@
-//! Keeps what queries have computed, for later queries (docs/design/fleet.md#the-caches).
+//! Caches the results of queries for reuse by later queries (docs/design/fleet.md#the-caches).
 //!
-//! A key covers everything that its entry was computed from, so no entry is ever outdated. Three rules bound the memory, and let queries
-//! slow down gradually when the cache is too small:
+//! A key is a hash of all inputs of its entry, so entries never need to be invalidated. Three rules bound the memory, and let queries slow
+//! down gradually when the cache is too small:
 //!
-//! - A call trie counts once, however many entries hold it.
-//! - An entry that a query still holds is not evicted, because that would free nothing.
-//! - A query evicts only what has not been used since it began. If it needs more than fits, its first entries stay and the others are
-//!   refused. Plain LRU would evict each entry just before the next refresh needs it.
+//! - The memory of a call trie is counted once, however many entries refer to it.
+//! - An entry that a query is still using is not evicted, because that would not free any memory.
+//! - A query evicts only entries that have not been used since the query began. If its results do not all fit, the first ones stay and the
+//!   later ones are not cached. Plain LRU would evict each entry just before the next refresh needs it.
 
 use std::any::{Any, TypeId};
 use std::collections::{BTreeMap, HashMap};
@@ -21,35 +21,35 @@ use foldhash::fast::RandomState;
 use parking_lot::Mutex;
 use xxhash_rust::xxh3::xxh3_128;
 
-/// An entry that no query uses, such as one of a deleted block, is dropped after this time.
+/// How long an entry may stay unused before it is dropped. This removes the entries of deleted blocks, for example.
 const IDLE_MAX: Duration = Duration::from_secs(3600);
-/// The memory of an entry besides its value.
+/// Estimated memory overhead of one cache entry, excluding its value.
 const ENTRY_BYTES: usize = 384;
 
-/// A value that a [`ResultCache`] can keep.
-pub trait Cached: Any + Send + Sync {
-    /// Its memory besides [`list_tries`](Self::list_tries).
+/// A value that can be stored in a [`ResultCache`].
+pub trait CacheValue: Any + Send + Sync {
+    /// Returns the memory of the value in bytes, excluding the shared call tries of [`list_tries`](Self::list_tries).
     fn own_bytes(&self) -> usize;
-    /// The call tries that it holds, and may share with other values.
+    /// Returns the call tries that the value refers to. Several cached values may share a trie.
     fn list_tries(&self) -> Vec<Arc<CallTrie>> {
         Vec::new()
     }
 }
 
-/// A 128-bit hash of everything that a value was computed from. It means nothing in another process.
+/// A 128-bit hash of all inputs from which a cached value was computed. Keys are valid only within one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CacheKey(u128);
 
 impl CacheKey {
     /// Hashes the inputs of a computation.
-    pub fn of(inputs: &impl Hash) -> Self {
+    pub fn from_inputs(inputs: &impl Hash) -> Self {
         let mut bytes = HashedBytes::default();
         inputs.hash(&mut bytes);
         Self(xxh3_128(&bytes.0))
     }
 }
 
-/// Collects the bytes of a value, because a [`Hasher`] itself returns only 64 bits.
+/// A [`Hasher`] that records its input bytes for a 128-bit hash, because [`Hasher::finish`] returns only 64 bits.
 #[derive(Default)]
 struct HashedBytes(Vec<u8>);
 
@@ -63,11 +63,11 @@ impl Hasher for HashedBytes {
     }
 }
 
-/// The results of one role, bounded by memory. Clones share them.
+/// A cache of query results with a memory limit. Clones share the same entries.
 #[derive(Clone, Debug)]
 pub struct ResultCache(Arc<Mutex<Entries>>);
 
-/// One query's access to a [`ResultCache`]. The default keeps nothing. Cheap to clone.
+/// One query's handle to a [`ResultCache`]. The default handle caches nothing. Cloning is cheap.
 #[derive(Clone, Debug, Default)]
 pub struct QueryCache {
     access: Option<Access>,
@@ -78,7 +78,8 @@ pub struct QueryCache {
 struct Access {
     cache: ResultCache,
     tenant: TenantId,
-    /// The value of the use counter when the query began. The query may evict only the entries that were last used up to then.
+    /// The value of the cache's access counter when the query began. The query may evict only entries that have not been used after that
+    /// point.
     began: u64,
     now: Duration,
 }
@@ -95,7 +96,7 @@ struct Entry {
     value: Arc<dyn Any + Send + Sync>,
     own_bytes: usize,
     tries: Vec<Arc<CallTrie>>,
-    /// The value of the use counter at its last use.
+    /// The value of the cache's access counter when this entry was last used.
     used: u64,
     used_at: Duration,
 }
@@ -104,7 +105,7 @@ struct Entry {
 struct Entries {
     by_slot: HashMap<Slot, Entry, RandomState>,
     by_use: BTreeMap<u64, Slot>,
-    /// How many entries hold each call trie, by its address.
+    /// The number of entries that refer to each call trie, keyed by the trie's address.
     holders: HashMap<usize, usize, RandomState>,
     uses: u64,
     bytes: usize,
@@ -124,7 +125,8 @@ impl ResultCache {
         Self(Arc::new(Mutex::new(Entries { bytes_max, ..Entries::default() })))
     }
 
-    /// Begins a query at the monotonic time `now`.
+    /// Returns the cache handle for a new query of `tenant`, and drops the entries that have been idle for too long. `now` is a monotonic
+    /// time.
     pub fn begin_query(&self, tenant: &TenantId, now: Duration) -> QueryCache {
         let mut entries = self.0.lock();
         let expired = entries.expire(now);
@@ -142,22 +144,22 @@ impl ResultCache {
         slots.iter().for_each(|slot| drop(entries.remove(slot)));
     }
 
-    /// The memory of all entries.
+    /// Returns the total memory of all entries, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.0.lock().bytes
     }
 }
 
 impl QueryCache {
-    /// Returns the value of this type and key.
-    pub fn get<T: Cached>(&self, key: CacheKey) -> Option<Arc<T>> {
+    /// Returns the cached value of type `T` for `key`, and marks it as recently used.
+    pub fn get<T: CacheValue>(&self, key: CacheKey) -> Option<Arc<T>> {
         let Access { cache, tenant, now, .. } = self.access.as_ref()?;
         let value = cache.0.lock().touch(&(tenant.clone(), TypeId::of::<T>(), key), *now)?;
         value.downcast().ok()
     }
 
-    /// Keeps a value in place of an earlier one of the same type and key. Returns false if there is no room for it.
-    pub fn insert<T: Cached>(&self, key: CacheKey, value: &Arc<T>) -> bool {
+    /// Stores a value, replacing any earlier value of the same type and key. Returns false if the cache has no room for the value.
+    pub fn insert<T: CacheValue>(&self, key: CacheKey, value: &Arc<T>) -> bool {
         let Some(access) = &self.access else { return false };
         let entry = Entry {
             value: Arc::<T>::clone(value),
@@ -169,30 +171,30 @@ impl QueryCache {
         access.insert((access.tenant.clone(), TypeId::of::<T>(), key), entry)
     }
 
-    /// Whether an empty cache would keep a value of this size.
+    /// Whether a value of this size is small enough to be cached at all.
     pub fn can_hold(&self, bytes: usize) -> bool {
         self.access.as_ref().is_some_and(|access| access.cache.0.lock().can_hold(bytes))
     }
 
-    /// Returns a handle that may also evict the entries that this query has used so far. Use it to insert a value that replaces those it
-    /// was computed from.
+    /// Returns a handle that may also evict the entries that this query has used so far. Use it to insert a final result that makes the
+    /// query's intermediate results unnecessary.
     #[must_use]
-    pub fn renew(&self) -> Self {
+    pub fn allow_evicting_own_entries(&self) -> Self {
         let renew = |access: &Access| Access { began: access.cache.0.lock().uses, ..access.clone() };
         Self { access: self.access.as_ref().map(renew), counts: Arc::clone(&self.counts) }
     }
 
-    /// The number of partitions whose samples this query has added up.
+    /// Returns the number of partition sums that this query had to compute (cache misses).
     pub fn computed_sums(&self) -> u64 {
         self.counts.computed.load(Ordering::Relaxed)
     }
 
-    /// The number of partitions whose sums this query has found in the cache.
+    /// Returns the number of partition sums that this query found in the cache (cache hits).
     pub fn reused_sums(&self) -> u64 {
         self.counts.reused.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn count_sum(&self, is_reused: bool) {
+    pub(crate) fn record_sum_lookup(&self, is_reused: bool) {
         let count = if is_reused { &self.counts.reused } else { &self.counts.computed };
         count.fetch_add(1, Ordering::Relaxed);
     }
@@ -200,7 +202,7 @@ impl QueryCache {
 
 impl Access {
     fn insert(&self, slot: Slot, entry: Entry) -> bool {
-        // Freeing large values takes time, so they are dropped after the lock is released.
+        // Freeing large values takes time, so evicted entries are collected here and dropped after the lock is released.
         let mut dropped = Vec::new();
         let mut entries = self.cache.0.lock();
         if !entries.can_hold(entry.own_bytes + entry.tries.iter().map(|trie| trie.memory_bytes()).sum::<usize>()) {
@@ -209,7 +211,7 @@ impl Access {
         dropped.extend(entries.remove(&slot));
         entries.add(slot.clone(), entry);
         while entries.bytes > entries.bytes_max {
-            // If all entries were used since this query began, the new entry is refused instead.
+            // If all entries have been used since this query began, discard the new entry instead of evicting one.
             let Some(oldest) = entries.find_oldest(|entry| entry.used <= self.began) else {
                 dropped.extend(entries.remove(&slot));
                 return false;
@@ -221,7 +223,7 @@ impl Access {
 }
 
 impl Entries {
-    /// A larger value would leave no room for the rest of its own query.
+    /// Whether a value is at most two thirds of the cache. A larger value would leave no room for the other results of the same query.
     fn can_hold(&self, bytes: usize) -> bool {
         bytes <= self.bytes_max / 3 * 2
     }
@@ -267,13 +269,13 @@ impl Entries {
         Some(entry)
     }
 
-    /// Returns the least recently used entry if it passes the test.
+    /// Returns the slot of the least recently used entry, or `None` if that entry does not satisfy `test`.
     fn find_oldest(&self, test: impl Fn(&Entry) -> bool) -> Option<Slot> {
         let (_, slot) = self.by_use.first_key_value()?;
         test(&self.by_slot[slot]).then(|| slot.clone())
     }
 
-    /// Removes an entry. If a query holds it, that counts as a use instead.
+    /// Removes an entry, unless a query is still using its value. In that case, the entry is marked as recently used.
     fn evict(&mut self, slot: &Slot, now: Duration) -> Option<Entry> {
         if Arc::strong_count(&self.by_slot.get(slot)?.value) == 1 {
             return self.remove(slot);

@@ -1,10 +1,10 @@
-//! Row filters: whole profiles by id, samples by span and trace.
+//! Filters rows: profiles by their id, and samples by their span and trace ids.
 
 use flamelake_model::ProfileId;
 use flamelake_model::query::SampleFilter;
 use flamelake_model::rows::{ProfileRow, SampleBatch, SampleColumns};
 
-/// The part of a [`SampleFilter`] that applies to rows, sorted for lookups. The call site is tested per stack instead.
+/// The profile, span and trace ids of a [`SampleFilter`], sorted for binary search. The filter's call site is tested separately, per stack.
 pub(crate) struct RowFilter {
     profiles: Vec<ProfileId>,
     spans: Vec<u64>,
@@ -48,7 +48,7 @@ impl RowFilter {
     }
 
     /// Returns the stacks and values of a profile, or `None` if its samples have to be filtered one by one.
-    pub(crate) fn every_sample<'b>(
+    pub(crate) fn unfiltered_samples<'b>(
         &self,
         batch: &SampleBatch<'b>,
         profile: &ProfileRow,
@@ -59,11 +59,16 @@ impl RowFilter {
     }
 
     /// Calls `take(stack, value)` for the samples of a profile that pass.
-    pub(crate) fn each_sample(&self, batch: &SampleBatch<'_>, profile: &ProfileRow, mut take: impl FnMut(u32, i64)) {
+    pub(crate) fn for_each_sample(
+        &self,
+        batch: &SampleBatch<'_>,
+        profile: &ProfileRow,
+        mut take: impl FnMut(u32, i64),
+    ) {
         let start = profile.samples_start as usize;
         let end = profile.samples_end as usize;
         let (Some(stacks), Some(values)) = (batch.stacks.get(start..end), batch.values.get(start..end)) else {
-            debug_assert!(false, "sample range outside its batch");
+            debug_assert!(false, "a profile's sample range exceeds its batch");
             return;
         };
         let rows = (start..).zip(stacks.iter().zip(values));

@@ -12,15 +12,15 @@ use flamelake_model::{Labels, TimestampNs, empty_profile, label_name};
 use flamelake_runtime::pause;
 
 use crate::sample_filter::RowFilter;
-use crate::{PartitionInfo, ProfileSource, RowsId, SourceError};
+use crate::{PartitionContentId, PartitionInfo, ProfileSource, SourceError};
 
 /// Number of series that are passed to a source in one call. Between calls, the query yields to other tasks.
 pub(crate) const SERIES_PER_CALL: usize = 256;
-/// Number of series that are matched between two pauses. Opening a partition counts as [`PARTITION_SERIES`] more.
+/// Number of series that are matched before the query yields to other tasks. Opening a partition counts as [`PARTITION_SERIES`] series.
 const SERIES_BETWEEN_PAUSES: usize = 2048;
 const PARTITION_SERIES: usize = 64;
-/// The smallest step for which rollups are used. The shortest rollups cover five minutes, but a five-minute bucket cannot hold one: the
-/// rollup starts on the edge, which belongs to the previous bucket.
+/// The smallest query step for which rollups are used. The shortest rollups cover five minutes, but they never fit into a five-minute
+/// bucket: a rollup includes its start time, and that time belongs to the previous bucket.
 const ROLLUP_STEP_MS: i64 = 600_000;
 
 /// A query's selection, with precomputed values for matching series.
@@ -30,24 +30,26 @@ pub(crate) struct SeriesFilter<'a> {
     type_id: Option<String>,
     /// Whether to include series whose stacks were stripped by sampling. By default, only label queries include them.
     stripped: bool,
-    /// Set only for coverage, which reads whole pushes: also empty profiles, and series that differ only in these labels.
+    /// The names of the sample labels; set only for coverage queries. These queries read whole pushes, so they also select empty profiles
+    /// and ignore matchers on sample labels.
     sample_labels: Option<&'a SampleLabels>,
     processes: Option<&'a ProcessFilter>,
-    /// Which of a block's sums can answer the query.
+    /// The kind of precomputed block sums that can answer the query, if any.
     pub(crate) sums: Option<UsableSums>,
     pub(crate) from: TimestampNs,
     pub(crate) to: TimestampNs,
 }
 
 impl<'a> SeriesFilter<'a> {
-    /// The filter for label queries, which includes stripped series.
+    /// Creates the filter for a label query. It includes the series whose stacks were stripped by sampling.
     pub(crate) fn for_labels(query: &PartialQuery, selection: &'a Selection) -> Self {
         let (from, to) = query.rows();
         let type_id = selection.profile_type.as_ref().map(ToString::to_string);
         Self { selection, type_id, stripped: true, sample_labels: None, processes: None, sums: None, from, to }
     }
 
-    /// The filter for queries about values. It excludes series with `__sampled__="true"`, unless the selector has a matcher for that label.
+    /// Creates the filter for a query that reads profile values. It excludes series with `__sampled__="true"`, unless the selector has a
+    /// matcher for that label.
     pub(crate) fn for_values(query: &'a PartialQuery) -> Self {
         let selection = query.selection();
         let stripped = selection.selector.matchers().iter().any(|matcher| matcher.name() == label_name::SAMPLED);
@@ -57,6 +59,7 @@ impl<'a> SeriesFilter<'a> {
         Self { sums: filter.choose_sums(query), ..filter }
     }
 
+    /// Decides which precomputed sums of a block give the same result as reading the individual rows.
     fn choose_sums(&self, query: &PartialQuery) -> Option<UsableSums> {
         self.type_id.as_ref().filter(|_| !self.stripped && IdMatcher::all_of(&self.selection.selector).is_empty())?;
         let cells = |cell_ms: i64| TimeCells::new(self.from, self.to, cell_ms);
@@ -98,8 +101,8 @@ impl<'a> SeriesFilter<'a> {
     }
 
     /// Whether the partition can have a matching series.
-    pub(crate) fn admits(&self, partition: &PartitionInfo) -> bool {
-        // A partition does not list the types of its empty profiles.
+    pub(crate) fn may_match_partition(&self, partition: &PartitionInfo) -> bool {
+        // A partition's metadata does not list the profile types of its empty profiles, so coverage queries skip the type check.
         let types = &partition.profile_types;
         let has_type = !types.is_empty() && self.type_id.as_ref().is_none_or(|id| holds(types, id));
         self.overlaps(partition.min_time, partition.max_time)
@@ -107,7 +110,7 @@ impl<'a> SeriesFilter<'a> {
             && self.selection.selector.admits(label_name::SERVICE_NAME, &partition.service_name)
     }
 
-    /// Whether the series matches.
+    /// Whether a series matches the query's time range, profile type, selector and process filter.
     pub(crate) fn matches(&self, entry: &SeriesEntry) -> bool {
         let is_of_samples = |matcher: &Matcher| {
             let service = || entry.labels.value_or_empty(label_name::SERVICE_NAME);
@@ -118,7 +121,7 @@ impl<'a> SeriesFilter<'a> {
             && self.processes.is_none_or(|filter| !filter.ranges_of(&entry.labels).is_empty())
     }
 
-    /// Whether the series would match if the query had no selector.
+    /// Whether a series matches the query's profile type and time range. The selector is not tested.
     pub(crate) fn has_type_and_time(&self, entry: &SeriesEntry) -> bool {
         self.overlaps(entry.min_time, entry.max_time)
             && match &self.type_id {
@@ -129,7 +132,7 @@ impl<'a> SeriesFilter<'a> {
             && (self.stripped || !is_stripped(&entry.labels))
     }
 
-    /// Whether the labels pass every matcher that is not ignored.
+    /// Whether the labels satisfy every matcher of the selector, except those for which `is_ignored` returns true.
     pub(crate) fn matches_labels(&self, labels: &Labels, is_ignored: impl Fn(&Matcher) -> bool) -> bool {
         let unmarked = self
             .sample_labels
@@ -144,7 +147,7 @@ impl<'a> SeriesFilter<'a> {
     }
 }
 
-/// Whether the query uses rollups where a source has them.
+/// Whether a function series query can read rollups instead of individual profiles. This requires a long step and no id filter.
 pub(crate) fn reads_rollups(series_query: &FunctionSeriesQuery) -> bool {
     series_query.step_ms >= ROLLUP_STEP_MS && RowFilter::new(&series_query.filter).accepts_all()
 }
@@ -161,21 +164,21 @@ fn is_stripped(labels: &Labels) -> bool {
 #[derive(Clone)]
 pub(crate) struct SelectedPartition {
     pub(crate) part: u32,
-    pub(crate) rows_id: Option<RowsId>,
+    pub(crate) rows_id: Option<PartitionContentId>,
     pub(crate) service: Arc<str>,
     pub(crate) entries: Arc<[SeriesEntry]>,
-    /// Indexes into `entries`, ascending, not empty.
+    /// The matching series as indexes into `entries`, in ascending order. The list is never empty.
     pub(crate) series: Vec<u32>,
 }
 
 /// Returns the partitions that have at least one matching series.
-pub(crate) async fn select(
+pub(crate) async fn select_series(
     source: &dyn ProfileSource,
     filter: &SeriesFilter<'_>,
 ) -> Result<Vec<SelectedPartition>, SourceError> {
     let mut selected = Vec::new();
     let mut matched = 0;
-    for partition in source.partitions().iter().filter(|partition| filter.admits(partition)) {
+    for partition in source.partitions().iter().filter(|partition| filter.may_match_partition(partition)) {
         let entries = source.series(partition.part).await?;
         let series: Vec<u32> =
             (0_u32..).zip(entries.iter()).filter(|(_, e)| filter.matches(e)).map(|(i, _)| i).collect();

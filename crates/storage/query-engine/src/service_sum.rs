@@ -1,6 +1,6 @@
-//! Adds up the samples that one service has in many blocks, on symbols that all versions share
-//! (docs/design/queries.md#a-service-is-summed-once). The sum is a source with one profile. So each filter, flame graph and table of a
-//! long range reads one partition, and not one for each day.
+//! Adds up the samples of one service across many blocks, in one symbol table that all versions of the service share
+//! (docs/design/queries.md#a-service-is-summed-once). The sum acts as a source with a single profile. Filters, flame graphs and tables over
+//! a long range then read one partition instead of one per day.
 
 use std::sync::Arc;
 
@@ -15,27 +15,27 @@ use flamelake_symbols::{SymbolDetail, SymbolSnapshot, SymbolSource, SymbolTable}
 use parking_lot::Mutex;
 
 use crate::partition_sum::is_one_sum_per_service;
-use crate::process_filter::ProcessSubset;
+use crate::process_filter::ProcessFilteredSource;
 use crate::sample_filter::RowFilter;
-use crate::select::{SeriesFilter, select};
+use crate::select::{SeriesFilter, select_series};
 use crate::stack_sums::{StackSums, sum_stacks};
-use crate::{Cached, PartitionInfo, ProfileSource, QueryCache, SourceError, execute_cached};
+use crate::{CacheValue, PartitionInfo, ProfileSource, QueryCache, SourceError, execute_cached};
 
-/// The positive samples of a selection, by stack.
+/// The sum by stack of the positive samples that a query selects from one service.
 #[derive(Debug)]
 pub struct ServiceSum {
     series: Arc<[SeriesEntry]>,
     symbols: SymbolSnapshot,
     stacks: Vec<u32>,
     values: Vec<i64>,
-    /// What was read for it.
+    /// The number of profiles and samples that were read to compute the sum.
     stats: QueryStats,
 }
 
 /// Builds a [`ServiceSum`]. Several tasks may add their blocks at the same time.
 #[derive(Debug)]
 pub struct ServiceSumBuilder {
-    /// Selects the rows, with all details of their symbols.
+    /// A query that selects the rows to sum, and that reads their symbols in full detail.
     query: Arc<PartialQuery>,
     series: Arc<[SeriesEntry]>,
     bytes_max: usize,
@@ -48,13 +48,13 @@ struct GrowingSum {
     /// The wrapping sum of each stack.
     sums: Vec<i64>,
     stats: QueryStats,
-    /// Whether earlier rows were handed out, because it had grown too large.
+    /// True if the sum grew too large and its earlier part was already returned, so that it holds only the remaining rows.
     is_rest: bool,
 }
 
 impl ServiceSumBuilder {
-    /// Prepares the sum of the rows that `query` has in `range`, in about `bytes_max` at most. Returns `None` if such a sum cannot answer
-    /// the query, or if other queries are unlikely to need it.
+    /// Creates a builder for the sum of the rows that `query` selects in `range`. The sum uses at most about `bytes_max` bytes. Returns
+    /// `None` if such a sum cannot answer the query, or if other queries are unlikely to reuse it.
     pub fn new(query: &PartialQuery, range: TimeRange, bytes_max: usize) -> Option<Self> {
         let selection = query.selection();
         let filter = query.filter()?;
@@ -83,32 +83,33 @@ impl ServiceSumBuilder {
         Some(Self { query, series, bytes_max, growing: Mutex::default() })
     }
 
-    /// The query that reads the same rows and symbols. It tells one sum from another, and what to fetch of a block.
+    /// Returns the query that reads the rows and symbols of this sum. Callers use it as the sum's cache key, and to plan what to fetch from
+    /// each block.
     pub fn query(&self) -> &Arc<PartialQuery> {
         &self.query
     }
 
-    /// The memory that it uses now.
+    /// Returns the current memory use of the builder, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.growing.lock().memory_bytes()
     }
 
-    /// Adds the rows of a source. `query` is [`Self::query`], or selects the same rows of this source. Whenever the sum has grown too
-    /// large, it is returned, and a new one begins.
+    /// Adds the rows of a source. `query` must be [`Self::query`], or select the same rows of this source. Whenever the sum exceeds its
+    /// memory limit, the builder starts a new one. The sums that were completed in this way are returned.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
     #[boxed]
     pub async fn add(&self, source: &dyn ProfileSource, query: &PartialQuery) -> Result<Vec<ServiceSum>, SourceError> {
-        let subset = query.processes().map(|filter| ProcessSubset { source, filter });
+        let subset = query.processes().map(|filter| ProcessFilteredSource { source, filter });
         let source = subset.as_ref().map_or(source, |subset| subset as &dyn ProfileSource);
         let series_filter = SeriesFilter::for_values(query);
         let all = SampleFilter::default();
         let mut full = Vec::new();
-        for partition in select(source, &series_filter).await? {
+        for partition in select_series(source, &series_filter).await? {
             let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
             let mut stats = QueryStats::default();
-            let sums = StackSums::in_parts(symbols.stack_count());
+            let sums = StackSums::with_partial_sums(symbols.stack_count());
             let values = sum_stacks(source, &partition, &series_filter, &all, sums, true, &mut stats).await?;
             full.extend(self.add_partition(&*symbols, values.into_parts(), &stats));
             pause().await;
@@ -129,12 +130,13 @@ impl ServiceSumBuilder {
         for (stack, value) in values {
             sums[stack as usize] = sums[stack as usize].wrapping_add(value);
         }
-        (stats.profiles, stats.samples) = (stats.profiles + read.profiles, stats.samples + read.samples);
+        stats.profiles += read.profiles;
+        stats.samples += read.samples;
         let rest = || GrowingSum { is_rest: true, ..GrowingSum::default() };
         (growing.memory_bytes() > self.bytes_max).then(|| std::mem::replace(&mut *growing, rest()).freeze(&self.series))
     }
 
-    /// Returns the sum, and whether it has all rows.
+    /// Returns the sum, and whether it is complete. It is incomplete if [`Self::add`] has already returned a part of it.
     pub fn finish(&self) -> (ServiceSum, bool) {
         let growing = std::mem::take(&mut *self.growing.lock());
         let is_whole = !growing.is_rest;
@@ -151,7 +153,8 @@ impl GrowingSum {
         let mut stacks = Vec::new();
         let mut values = Vec::new();
         for (stack, sum) in (0..).zip(self.sums).filter(|(_, sum)| *sum != 0) {
-            // Queries count positive samples only. A sum that has overflowed becomes several that overflow to the same number.
+            // Queries count only positive samples, so a sum that has wrapped to a negative number would be dropped. Store it as several
+            // positive values whose wrapping sum is that number.
             let parts = if sum > 0 { [sum, 0, 0] } else { [i64::MAX, 1, sum - i64::MIN] };
             for part in parts.into_iter().take_while(|part| *part > 0) {
                 stacks.push(stack);
@@ -165,7 +168,8 @@ impl GrowingSum {
 }
 
 impl ServiceSum {
-    /// Answers a query for which [`ServiceSumBuilder::new`] prepares this sum, as the blocks themselves would.
+    /// Runs a query on this sum, with the same result as on the original blocks. The query must be one for which [`ServiceSumBuilder::new`]
+    /// builds this sum.
     ///
     /// # Errors
     /// Fails like [`execute`](crate::execute()).
@@ -176,7 +180,7 @@ impl ServiceSum {
         Ok(PartialAnswer { stats: self.stats.clone(), ..execute_cached(self, &query, cache).await? })
     }
 
-    /// The memory that it holds.
+    /// Returns the memory use of the sum, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.symbols.memory_bytes() + size_of_val(&self.stacks[..]) + size_of_val(&self.values[..])
     }
@@ -189,13 +193,13 @@ impl ServiceSum {
     }
 }
 
-impl Cached for ServiceSum {
+impl CacheValue for ServiceSum {
     fn own_bytes(&self) -> usize {
         self.memory_bytes()
     }
 }
 
-/// Its one profile is in the range of every query that it answers.
+/// The time range arguments are ignored, because the sum's single profile is in the range of every query that runs on it.
 #[async_trait]
 impl ProfileSource for ServiceSum {
     fn name(&self) -> String {

@@ -1,4 +1,5 @@
-//! Cuts the stacks of an export to the paths that its answer will show (docs/design/queries.md#exports-with-a-limit-on-nodes).
+//! Truncates the stacks of a pprof export to the call paths that remain after the limit on nodes is applied
+//! (docs/design/queries.md#exports-with-a-limit-on-nodes).
 
 use std::collections::HashMap;
 
@@ -8,27 +9,34 @@ use flamelake_symbols::SymbolSource;
 use crate::call_site::CallSite;
 use crate::stack_sums::StackSums;
 
+/// Marks a function node that the export does not keep.
 const HIDDEN: u32 = u32::MAX;
 
-/// The nodes of a list, by parent and name.
-pub(crate) struct ShownPaths<'a>(HashMap<(u32, &'a str), u32, foldhash::fast::RandomState>);
+/// The call paths that the export keeps. Maps a parent node and a function name to the index of the child node.
+pub(crate) struct KeptCallPaths<'a>(HashMap<(u32, &'a str), u32, foldhash::fast::RandomState>);
 
-/// The sums of a partition after the cut.
-pub(crate) struct ShownStacks {
+/// The sums by stack of one partition, after truncation.
+pub(crate) struct TruncatedStacks {
     /// The stacks that keep all their locations.
     pub(crate) whole: StackSums,
-    /// The other stacks, added up at the last of their locations that has a function that is shown.
+    /// The truncated stacks. Each value is added to the longest prefix of its stack that the export keeps.
     pub(crate) cut: StackSums,
 }
 
-impl<'a> ShownPaths<'a> {
+impl<'a> KeptCallPaths<'a> {
     pub(crate) fn new(list: &'a LocalTopK) -> Self {
         let nodes = list.nodes().iter().zip(0..).skip(1);
         Self(nodes.map(|(node, at)| ((node.parent, list.names()[node.name as usize].as_str()), at)).collect())
     }
 
-    /// Returns `None` if the partition has locations without a function, because flame graphs and exports count those differently.
-    pub(crate) fn cut(&self, symbols: &dyn SymbolSource, sums: &StackSums, site: &CallSite) -> Option<ShownStacks> {
+    /// Truncates the stacks of `sums` to the kept call paths. Returns `None` if the partition has locations without a function, because
+    /// flame graphs and exports count those differently.
+    pub(crate) fn truncate_stacks(
+        &self,
+        symbols: &dyn SymbolSource,
+        sums: &StackSums,
+        site: &CallSite,
+    ) -> Option<TruncatedStacks> {
         let mut listed = vec![HIDDEN; symbols.function_node_count() as usize];
         listed[0] = 0;
         for node in 1..symbols.function_node_count() {
@@ -51,14 +59,15 @@ impl<'a> ShownPaths<'a> {
             }
             let parent = symbols.stack_parent(stack);
             let is_shown = |stack: u32| listed[symbols.function_node(stack) as usize] != HIDDEN;
-            // A hidden function can be inlined in one that is shown, whose total the querier must see.
+            // A location can hold a kept function with a dropped function inlined into it. Keep such a location, because the querier needs
+            // the total of the kept function.
             let has_inlined = || is_shown(parent) && symbols.location(location).lines.len() > 1;
             let above = last_shown[parent as usize];
             last_shown[stack as usize] =
                 if above == parent && (is_shown(stack) || has_inlined()) { stack } else { above };
         }
-        let mut shown = ShownStacks { whole: StackSums::new(stacks), cut: StackSums::new(stacks) };
-        sums.each(|stack, sum| {
+        let mut shown = TruncatedStacks { whole: StackSums::new(stacks), cut: StackSums::new(stacks) };
+        sums.for_each_sum(|stack, sum| {
             if site.accepts_stack(symbols, stack) {
                 let last = last_shown[stack as usize];
                 if last == stack { &mut shown.whole } else { &mut shown.cut }.add(last, sum);

@@ -1,4 +1,5 @@
-//! The engine's only view of stored profiles. This crate implements it for blocks, and `ingester` implements it for the head.
+//! [`ProfileSource`], the interface through which the engine reads stored profiles. This crate implements it for blocks, and `ingester`
+//! implements it for the head.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -14,32 +15,32 @@ use flamelake_symbols::SymbolSource;
 
 use crate::CacheKey;
 
-/// Tells the rows of a partition from all others of its tenant, in this process.
+/// Identifies the contents of a partition for use in cache keys. It is unique within one tenant and one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
-pub enum RowsId {
+pub enum PartitionContentId {
     /// A block and the number of its partition. These rows and their symbols never change.
     Block(Ulid, u16),
-    /// Rows in memory.
+    /// A partition in an ingester's head.
     Head {
-        /// Changes whenever the partition does, and is never used for another one.
+        /// The partition's revision. It changes with every change to the partition, and no other partition has the same value.
         revision: u64,
-        /// The rows up to this segment of the log are left out.
+        /// A sequence number in the write-ahead log. Only rows from later segments are included.
         above: u64,
     },
 }
 
-/// One partition of a source.
+/// The metadata of one partition, which holds the data of one service in a source.
 #[derive(Clone, Debug)]
 pub struct PartitionInfo {
     /// The number by which the source's methods identify the partition.
     pub part: u32,
-    /// With `None`, the sums of its rows are not cached.
-    pub rows_id: Option<RowsId>,
+    /// Identifies the partition's contents in cache keys. If it is `None`, sums of the partition are not cached.
+    pub rows_id: Option<PartitionContentId>,
     /// Value of the label `service_name`.
     pub service_name: Arc<str>,
     /// The distinct profile type ids, sorted. They let a planner skip the partition.
     pub profile_types: Vec<Arc<str>>,
-    /// Build ids of the binaries that have locations without lines, spelled as in the mappings.
+    /// The build ids of the binaries that have unsymbolised locations, exactly as they appear in the mappings.
     pub native_build_ids: Vec<Arc<str>>,
     /// Time of the earliest profile.
     pub min_time: TimestampNs,
@@ -47,15 +48,15 @@ pub struct PartitionInfo {
     pub max_time: TimestampNs,
 }
 
-/// Why a source could not answer.
+/// An error from reading a source or running a query on it.
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     /// A block is damaged or missing. The query can still be answered from the other sources.
-    #[error("{name} is left out: {reason}")]
+    #[error("cannot read the profile data of {name}: {reason}")]
     Damaged {
         /// Name of the block.
         name: String,
-        /// What is wrong.
+        /// A description of the damage, such as the name of the missing file.
         reason: String,
         /// True if a file is missing. A compaction may have removed it, so the query should be planned again.
         missing: bool,
@@ -94,8 +95,8 @@ pub trait ProfileSource: Send + Sync {
         columns: SampleColumns,
         sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
     ) -> Result<(), SourceError>;
-    /// Like `samples` without the optional columns, for callers that sum by stack. Several profiles of a series may be passed as one,
-    /// without their ids.
+    /// Passes samples to a caller that only sums them by stack. Unlike `samples`, it omits span and trace ids, and it may combine several
+    /// profiles of a series into a rollup that has no profile id.
     async fn summed(
         &self,
         part: u32,
@@ -106,14 +107,16 @@ pub trait ProfileSource: Send + Sync {
     ) -> Result<(), SourceError> {
         self.samples(part, series, from, to, SampleColumns::default(), sink).await
     }
-    /// Returns the block whose [sums](flamelake_block::sums) hold for this source. A view that leaves out rows has none.
+    /// Returns the underlying block, if its [precomputed sums](flamelake_block::sums) are valid for this source. A view that filters out
+    /// rows returns `None`.
     fn sums(&self) -> Option<&BlockReader> {
         None
     }
     /// Returns the symbols of a partition.
     async fn symbols(&self, part: u32, detail: SymbolDetail) -> Result<Arc<dyn SymbolSource>, SourceError>;
-    /// Identifies the uploaded debug information from which [`symbols`](Self::symbols) takes names. `None` if it uses none.
-    async fn names_version(&self, _part: u32) -> Result<Option<CacheKey>, SourceError> {
+    /// Returns the version of the uploaded debug information that [`symbols`](Self::symbols) uses to resolve function names, or `None` if
+    /// it uses no uploaded information.
+    async fn debug_info_version(&self, _part: u32) -> Result<Option<CacheKey>, SourceError> {
         Ok(None)
     }
     /// Calls `sink` with the name and source file of each function of a partition, in no particular order and possibly more than once.
@@ -123,14 +126,14 @@ pub trait ProfileSource: Send + Sync {
         sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send),
     ) -> Result<(), SourceError> {
         let symbols = self.symbols(part, SymbolDetail::Locations).await?;
-        each_function(&*symbols, sink).await;
+        for_each_function(&*symbols, sink).await;
         Ok(())
     }
 }
 
 /// Calls `sink(name, file)` once for each function that a location refers to. Then calls it for each address that flame graphs show instead
 /// of a function name. The symbols must have been read with [`SymbolDetail::Locations`].
-pub async fn each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send)) {
+pub async fn for_each_function(symbols: &dyn SymbolSource, sink: &mut (dyn for<'r> FnMut(&'r str, &'r str) + Send)) {
     let mut locations = IdSet::default();
     let mut functions = IdSet::default();
     let mut names = HashSet::new();

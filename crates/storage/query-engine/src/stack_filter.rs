@@ -1,7 +1,7 @@
-//! Gives a query the function tree of a partition after its filter of stacks, and gives a call trie to a head.
+//! Builds a partition's function tree with the query's stack filter applied. It also builds call tries for heads, which do not store one.
 //!
-//! One page asks for a flame graph, a table and a chart with the same filter, so recent trees are kept. They hold no values, so a delete
-//! need not reach them.
+//! The web UI requests a flame graph, a table and a chart with the same filter, so recent trees are cached. The trees contain no sample
+//! values, so deleting profiles does not invalidate them.
 
 use std::sync::Arc;
 
@@ -13,14 +13,14 @@ use flamelake_runtime::query_memory::Charge;
 use flamelake_symbols::{FilteredSymbols, LocationMatcher, SymbolDetail, SymbolSource};
 
 use crate::select::SelectedPartition;
-use crate::{CacheKey, Cached, ProfileSource, QueryCache, SourceError};
+use crate::{CacheKey, CacheValue, ProfileSource, QueryCache, SourceError};
 
-/// The usual memory of a function node, with its stacks and names.
+/// Estimated memory per function node, including its share of the stacks and names.
 const NODE_BYTES: usize = 12;
-/// The call trie of a head is built again when the head has grown by this part.
+/// A head's call trie is rebuilt when it lacks more than `1 / GROWTH_SHARE` of the head's stacks.
 const GROWTH_SHARE: u32 = 8;
 
-impl Cached for FilteredSymbols {
+impl CacheValue for FilteredSymbols {
     fn own_bytes(&self) -> usize {
         self.stack_count() as usize * size_of::<u32>()
     }
@@ -30,12 +30,14 @@ impl Cached for FilteredSymbols {
     }
 }
 
-/// Returns what decides a filter's effect on one service, besides its granularity.
-pub(crate) fn describe_stacks(stacks: &StackFilter, service: &str) -> (String, Option<String>) {
+/// Returns the stack filter's rules and its corrections for `service` as text, for use in cache keys. Callers add the granularity to the
+/// key themselves.
+pub(crate) fn describe_stack_filter(stacks: &StackFilter, service: &str) -> (String, Option<String>) {
     (stacks.to_string(), stacks.corrections.get(service).map(ToString::to_string))
 }
 
-/// Returns a partition's function tree as the query must see it. Without `needs_names`, it may only say which stacks count.
+/// Returns a partition's function tree with the query's stack filter applied. If `needs_names` is false, the tree may lack function names
+/// and only show which stacks pass the filter.
 pub(crate) async fn function_tree(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -46,8 +48,9 @@ pub(crate) async fn function_tree(
     let Some(stacks) = &filter.stacks else { return source.symbols(partition.part, SymbolDetail::Functions).await };
     let symbols = source.symbols(partition.part, SymbolDetail::Locations).await?;
     let granularity = (needs_names || !filter.call_site.is_empty()).then_some(stacks.granularity as u8);
-    let key =
-        symbols.table_id().map(|id| CacheKey::of(&(id, describe_stacks(stacks, &partition.service), granularity)));
+    let key = symbols
+        .table_id()
+        .map(|id| CacheKey::from_inputs(&(id, describe_stack_filter(stacks, &partition.service), granularity)));
     let known = key.and_then(|key| cache.get::<FilteredSymbols>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() == symbols.stack_count()) {
         return Ok(tree);
@@ -63,13 +66,13 @@ pub(crate) async fn function_tree(
     Ok(tree)
 }
 
-/// Returns the same symbols with a call trie.
+/// Returns `symbols` unchanged if they have a call trie, and otherwise a cached or new copy that has one.
 pub(crate) fn with_trie(symbols: Arc<dyn SymbolSource>, cache: &QueryCache) -> Arc<dyn SymbolSource> {
     if symbols.trie().is_some() { symbols } else { copy_with_trie(&*symbols, symbols.stack_count(), cache) }
 }
 
-/// Like [`with_trie`], but the result may lack the newest stacks. A head grows with most pushes, while its call trie pays off only if many
-/// queries share it. Returns `None` if no other query could use it.
+/// Like [`with_trie`], but the result may lack the newest stacks. A head grows with most pushes, and building a call trie pays off only if
+/// many queries share it. Returns `None` if the symbols already have a trie, or if a new trie could not be cached.
 pub(crate) fn older_stacks_with_trie(symbols: &dyn SymbolSource, cache: &QueryCache) -> Option<Arc<dyn SymbolSource>> {
     symbols.table_id().filter(|_| symbols.trie().is_none())?;
     let stacks = symbols.stack_count();
@@ -78,7 +81,7 @@ pub(crate) fn older_stacks_with_trie(symbols: &dyn SymbolSource, cache: &QueryCa
 }
 
 fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCache) -> Arc<dyn SymbolSource> {
-    let key = symbols.table_id().map(|id| CacheKey::of(&id));
+    let key = symbols.table_id().map(|id| CacheKey::from_inputs(&id));
     let known = key.and_then(|key| cache.get::<FilteredSymbols>(key));
     if let Some(tree) = known.filter(|tree| tree.stack_count() >= stacks_min) {
         return tree;
@@ -90,7 +93,8 @@ fn copy_with_trie(symbols: &dyn SymbolSource, stacks_min: u32, cache: &QueryCach
     tree
 }
 
-/// Tests the rules with pauses, so that the query's timeout also ends a slow regular expression.
+/// Matches the filter's rules against all locations. It yields regularly, so that the query's timeout can interrupt a slow regular
+/// expression.
 pub(crate) async fn match_locations<'a>(
     symbols: &'a dyn SymbolSource,
     stacks: &'a StackFilter,

@@ -1,6 +1,7 @@
-//! Sums by stack id. They start in a hash table or a list, and move to a dense array as soon as that is cheaper.
+//! Sums sample values by stack id. The sums start in a hash table or a list, and move to a dense array as soon as that is cheaper.
 
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 
 use flamelake_block::sums::TimeCells;
 use flamelake_model::TimestampNs;
@@ -12,13 +13,13 @@ use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
 use flamelake_runtime::pause;
 
-/// Switch to a dense array once one in this many stacks has a sum (docs/design/queries.md#adding-up-samples).
+/// The sums move to a dense array when more than `1 / DENSE_SHARE` of all stacks have a value (docs/design/queries.md#adding-up-samples).
 const DENSE_SHARE: u32 = 16;
 
 /// Number of array slots that can be cleared and read in the time of one hash table lookup.
 const SLOTS_PER_SAMPLE: u64 = 32;
 
-/// Number of array slots that need the memory of one listed sample, and about its time.
+/// Number of array slots that take as much memory, and roughly as much time, as one sample in the list.
 const SLOTS_PER_LISTED_SAMPLE: u32 = 2;
 
 /// Wrapping sums of sample values by stack.
@@ -34,16 +35,16 @@ impl StackSums {
         Self::Sparse { sums: HashMap::default(), stacks }
     }
 
-    /// Like [`new`](Self::new), for a caller that adds up the result anyway. While the samples are few, they are only listed, so
-    /// that a sum can come in several parts.
-    pub(crate) fn in_parts(stacks: u32) -> Self {
-        // Room that is never written costs nothing, and growing would copy everything.
+    /// Like [`new`](Self::new), for a caller that aggregates the result further. While there are few samples, they are only appended to a
+    /// list, so the result may contain several partial sums for one stack.
+    pub(crate) fn with_partial_sums(stacks: u32) -> Self {
+        // Reserve the full capacity now: memory that is never written costs nothing, while growing the list would copy it.
         Self::Listed { parts: Vec::with_capacity((stacks / SLOTS_PER_LISTED_SAMPLE) as usize), stacks }
     }
 
-    /// Switches to a dense array if that is cheaper for this number of samples. Counting distinct stacks is not enough, because the
-    /// profiles of a service repeat the same few.
-    pub(crate) fn fit_to(&mut self, samples: u64) {
+    /// Switches to a dense array if that is cheaper for this number of samples. The number of distinct stacks alone is a poor guide,
+    /// because the profiles of a service repeat the same few stacks many times.
+    pub(crate) fn densify_if_cheaper(&mut self, samples: u64) {
         match *self {
             Self::Listed { stacks, .. } if samples > u64::from(stacks / SLOTS_PER_LISTED_SAMPLE) => {
                 self.densify(stacks)
@@ -55,7 +56,7 @@ impl StackSums {
 
     fn densify(&mut self, stacks: u32) {
         let mut dense = vec![0_i64; stacks as usize];
-        self.each(|stack, part| dense[stack as usize] = dense[stack as usize].wrapping_add(part));
+        self.for_each_sum(|stack, part| dense[stack as usize] = dense[stack as usize].wrapping_add(part));
         *self = Self::Dense(dense);
     }
 
@@ -70,7 +71,7 @@ impl StackSums {
             Self::Listed { parts, .. } => {
                 parts.push((stack, value));
                 let samples = parts.len() as u64;
-                self.fit_to(samples);
+                self.densify_if_cheaper(samples);
             }
             Self::Sparse { sums, stacks } => {
                 let sum = sums.entry(stack).or_insert(0);
@@ -84,14 +85,14 @@ impl StackSums {
         true
     }
 
-    /// Adds many values, or only the positive ones if `positive` is set. Returns false like [`add`](Self::add).
+    /// Adds many values, or only the positive ones if `positive` is set. Returns false if a stack id is out of range.
     pub(crate) fn add_all(&mut self, stacks: &[u32], values: &[i64], positive: bool) -> bool {
         let mut samples = stacks.iter().zip(values).filter(|(_, value)| !positive || **value > 0);
         if let Self::Listed { parts, stacks: count } = self {
             parts.extend(samples.map(|(stack, value)| (*stack, *value)).filter(|(stack, _)| stack < count));
             let is_in_range = stacks.iter().all(|stack| stack < count);
             let listed = parts.len() as u64;
-            self.fit_to(listed);
+            self.densify_if_cheaper(listed);
             return is_in_range;
         }
         while let Self::Sparse { .. } = self {
@@ -107,7 +108,7 @@ impl StackSums {
         })
     }
 
-    /// Adds the samples of a batch's profiles that `rows` accepts. Returns false like [`add`](Self::add).
+    /// Adds the samples of a batch that pass the filter `rows`. Returns false if a stack id is out of range.
     pub(crate) fn add_profiles(
         &mut self,
         batch: &SampleBatch<'_>,
@@ -116,7 +117,7 @@ impl StackSums {
         stats: &mut QueryStats,
     ) -> bool {
         let mut in_range = true;
-        // Small profiles are quicker to add as one.
+        // If there is no filter, treat profiles with adjacent samples as one profile. This is faster when profiles are small.
         for run in batch.profiles.chunk_by(|one, next| rows.accepts_all() && one.samples_end == next.samples_start) {
             let profile = ProfileRow { samples_end: run[run.len() - 1].samples_end, ..run[0] };
             if !rows.accepts_profile(&profile) {
@@ -124,20 +125,20 @@ impl StackSums {
             }
             stats.profiles += run.len() as u64;
             stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
-            if let Some((stacks, values)) = rows.every_sample(batch, &profile) {
-                self.fit_to(stacks.len() as u64);
+            if let Some((stacks, values)) = rows.unfiltered_samples(batch, &profile) {
+                self.densify_if_cheaper(stacks.len() as u64);
                 in_range &= self.add_all(stacks, values, positive);
                 continue;
             }
-            rows.each_sample(batch, &profile, |stack, value| {
+            rows.for_each_sample(batch, &profile, |stack, value| {
                 in_range &= positive && value <= 0 || self.add(stack, value)
             });
         }
         in_range
     }
 
-    /// Calls `take(stack, sum)` for every sum or part of a sum other than 0, in no particular order.
-    pub(crate) fn each(&self, mut take: impl FnMut(u32, i64)) {
+    /// Calls `take(stack, sum)` for every non-zero sum or partial sum, in no particular order.
+    pub(crate) fn for_each_sum(&self, mut take: impl FnMut(u32, i64)) {
         match self {
             Self::Listed { parts, .. } => {
                 parts.iter().filter(|(_, part)| *part != 0).for_each(|(stack, part)| take(*stack, *part));
@@ -151,13 +152,15 @@ impl StackSums {
         }
     }
 
-    /// Lists the sums or their parts.
+    /// Returns the `(stack, sum)` pairs. A stack can occur several times if the sums were created with
+    /// [`with_partial_sums`](Self::with_partial_sums).
     pub(crate) fn into_parts(self) -> Vec<(u32, i64)> {
         match self {
             Self::Listed { parts, .. } => parts,
             Self::Sparse { sums, .. } => sums.into_iter().filter(|(_, sum)| *sum != 0).collect(),
             Self::Dense(sums) => {
-                // The processor cannot predict which sums are 0. So each one is written, and the next overwrites it if it is.
+                // This loop avoids a branch that the CPU could not predict: every sum is written, and a zero is overwritten by the next
+                // sum.
                 let mut parts = vec![(0, 0); sums.iter().filter(|sum| **sum != 0).count() + 1];
                 let mut count = 0;
                 for (stack, sum) in (0..).zip(sums) {
@@ -186,27 +189,28 @@ pub(crate) async fn sum_stacks(
     let samples_before = stats.samples;
     let mut sink = |batch: SampleBatch<'_>| {
         if rows.accepts_all() {
-            sums.fit_to(stats.samples - samples_before + batch.stacks.len() as u64);
+            sums.densify_if_cheaper(stats.samples - samples_before + batch.stacks.len() as u64);
         }
         in_range &= sums.add_profiles(&batch, &rows, positive, stats);
     };
-    let range = (series_filter.from, series_filter.to);
+    let range = series_filter.from..=series_filter.to;
     let columns = (!rows.accepts_all()).then(|| rows.columns());
     read_samples(source, partition.part, &partition.series, series_filter, range, columns, &mut sink).await?;
     if in_range { Ok(sums) } else { Err(unknown_stack_error(source)) }
 }
 
-/// Passes the samples of some series of the partition `part` to `sink`. If `columns` is `None`, it reads rollups (samples that were summed
-/// ahead of time) where it can. It first takes those of the whole service, if `filter` allows that, and then those of each series.
+/// Passes the samples of some series of the partition `part` to `sink`. If `columns` is `None`, it reads rollups (precomputed sums) where
+/// possible. It prefers the rollups of the whole service, if `filter` allows them, to the rollups of each series.
 pub(crate) async fn read_samples(
     source: &dyn ProfileSource,
     part: u32,
     series: &[u32],
     filter: &SeriesFilter<'_>,
-    (from, to): (TimestampNs, TimestampNs),
+    range: RangeInclusive<TimestampNs>,
     columns: Option<SampleColumns>,
     sink: &mut (dyn for<'r> FnMut(SampleBatch<'r>) + Send),
 ) -> Result<(), SourceError> {
+    let (from, to) = range.into_inner();
     // The gaps are the parts of the range that no rollup of the whole service covers.
     let gaps = match (filter.sums.and(source.sums()), series.first()) {
         (Some(block), Some(first)) => {
@@ -228,7 +232,7 @@ pub(crate) async fn read_samples(
 
 /// Returns the error for a stack id that the partition's symbols do not have.
 pub(crate) fn unknown_stack_error(source: &dyn ProfileSource) -> SourceError {
-    let reason = "a sample names a stack that the symbols do not have".to_owned();
+    let reason = "a sample refers to a stack id that is not in the symbol table".to_owned();
     SourceError::Damaged { name: source.name(), reason, missing: false }
 }
 
@@ -240,20 +244,20 @@ mod tests {
     fn many_samples_of_few_stacks_continue_in_an_array() {
         let mut sums = StackSums::new(1000);
         for (samples, is_dense) in [(31, false), (32, true)] {
-            sums.fit_to(samples);
+            sums.densify_if_cheaper(samples);
             assert!(sums.add_all(&[7, 999, 7], &[1, 2, 3], true));
             assert!(!sums.add_all(&[1000], &[1], true));
             assert_eq!(matches!(sums, StackSums::Dense(_)), is_dense);
         }
         let mut found = Vec::new();
-        sums.each(|stack, sum| found.push((stack, sum)));
+        sums.for_each_sum(|stack, sum| found.push((stack, sum)));
         assert_eq!(found, [(7, 8), (999, 4)]);
     }
 
     #[test]
     fn few_samples_are_listed_and_more_continue_in_an_array() {
         let added = |rounds: usize| {
-            let mut sums = StackSums::in_parts(16);
+            let mut sums = StackSums::with_partial_sums(16);
             for _ in 0..rounds {
                 assert!(sums.add_all(&[7, 15, 9], &[1, 2, -3], true) && sums.add(7, 4));
                 assert!(!sums.add_all(&[16], &[1], true) && !sums.add(16, 1));

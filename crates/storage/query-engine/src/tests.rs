@@ -1,4 +1,5 @@
-//! Tests the engine on in-memory sources, with single examples and the property that answers do not depend on the layout.
+//! Tests the engine on in-memory sources, with examples and with a property test that results do not depend on how rows are spread over
+//! sources.
 
 mod double;
 mod exports;
@@ -56,9 +57,9 @@ fn ask(profiles: &[TestProfile], query: &PartialQuery) -> PartialAnswer {
     block_on(execute(&MemorySource::new(profiles), query)).unwrap()
 }
 
-/// Sorted folded stacks with their own values.
+/// Renders a tree result as sorted folded stacks, each with its self value.
 fn folded(answer: &PartialAnswer) -> Vec<String> {
-    let PartialResult::Tree(tree) = &answer.result else { panic!("not a tree: {answer:?}") };
+    let PartialResult::Tree(tree) = &answer.result else { panic!("expected a tree: {answer:?}") };
     tree.stacks().into_iter().map(|(stack, value)| format!("{stack} {value}")).collect()
 }
 
@@ -134,7 +135,7 @@ fn pprof(filter: SampleFilter, go_pgo: Option<GoPgo>) -> Vec<String> {
     let query = PartialQuery::Pprof { selection: selection("{}", 0, 1000), filter, go_pgo, shown: None };
     match ask(&fleet(), &query).result {
         PartialResult::Pprof(bytes) => pprof_meaning(&bytes),
-        other => panic!("no pprof: {other:?}"),
+        other => panic!("unexpected result, expected pprof: {other:?}"),
     }
 }
 
@@ -164,7 +165,7 @@ fn strings(answer: PartialAnswer) -> Vec<String> {
     match answer.result {
         PartialResult::Strings(found) => found.into_iter().collect(),
         PartialResult::LabelSets(found) => found.iter().map(ToString::to_string).collect(),
-        other => panic!("not about labels: {other:?}"),
+        other => panic!("expected a result about labels: {other:?}"),
     }
 }
 
@@ -210,7 +211,7 @@ fn ids_restrict_profiles_and_samples() {
     assert_eq!(ask(SampleFilter { span_ids: vec![7, 42], ..SampleFilter::default() }), ["main;work 5"]);
     assert_eq!(ask(SampleFilter { trace_ids: vec![[9; 16]], ..SampleFilter::default() }), ["main;other 11"]);
     let nothing = SampleFilter { span_ids: vec![0], ..SampleFilter::default() };
-    assert_eq!(ask(nothing), [""; 0], "0 is no span: it does not mean untagged samples");
+    assert_eq!(ask(nothing), [""; 0], "span id 0 must not match the samples that have no span");
     let nothing = SampleFilter { trace_ids: vec![[0; 16]], ..SampleFilter::default() };
     assert_eq!(ask(nothing), [""; 0]);
 }
@@ -266,7 +267,7 @@ fn series_query(start: i64, end: i64, step_ms: i64, group_by: &[&str]) -> TimeSe
 fn series(profiles: &[TestProfile], query: TimeSeriesQuery) -> Vec<PartialTimeSeries> {
     match ask(profiles, &PartialQuery::TimeSeries(query)).result {
         PartialResult::TimeSeries(series) => series,
-        other => panic!("no series: {other:?}"),
+        other => panic!("unexpected result, expected series: {other:?}"),
     }
 }
 
@@ -305,7 +306,7 @@ fn series_sum_profile_totals_into_buckets() {
     assert_eq!(
         points(&grouped),
         ["-,z: 200=11/1", "p1,-: 200=8/1", "p2,-: 200=7/1"],
-        "one step before the start counts"
+        "profiles up to one step before the start are included"
     );
     assert_eq!(points(&series(&fleet(), series_query(150, 199, 10, &[]))), [""; 0]);
 }
@@ -327,11 +328,15 @@ fn exemplars_sum_a_profile_over_its_series() {
     let series = series(&fleet, series_query(100, 100, 50, &["pod"]));
     let exemplar = series[0].points[0].exemplar().unwrap();
     assert_eq!((exemplar.value, exemplar.profile_id, exemplar.timestamp), (11, id(1), TimestampMs(100)));
-    assert_eq!(exemplar.labels, labels("a", CPU, &[]), "neither the group's label nor the one that differs");
+    assert_eq!(
+        exemplar.labels,
+        labels("a", CPU, &[]),
+        "an exemplar omits the group's label and labels that differ between its series"
+    );
 }
 
 #[test]
-fn what_sampling_noted_is_an_annotation_and_no_label() {
+fn the_sampling_rule_is_returned_as_an_annotation_and_not_as_a_label() {
     let kept = |rule: &str| labels("a", CPU, &[("pod", "p"), (label_name::SAMPLED_BY, rule)]);
     let fleet = [
         profile(1, 100, labels("a", CPU, &[("pod", "p")]), &[("main", 6)]),
@@ -376,7 +381,9 @@ fn dots(profiles: &[TestProfile], kind: DotKind, group_by: &[&str]) -> Vec<Strin
         kind,
         labels: true,
     });
-    let PartialResult::Heatmap(groups) = ask(profiles, &query).result else { panic!("no heatmap") };
+    let PartialResult::Heatmap(groups) = ask(profiles, &query).result else {
+        panic!("unexpected result, expected heatmap")
+    };
     let dot = |dot: &Dot| {
         let key = dot.key;
         let pod = dot.labels.get("pod").unwrap_or("-");
@@ -407,7 +414,8 @@ fn heatmaps_have_a_dot_for_each_profile_and_read_one_step_before_the_start() {
 fn heatmaps_of_spans_sum_the_samples_of_a_span() {
     let mut profile = profile(1, 100, labels("a", CPU, &[("pod", "p")]), &[("main", 1), ("x", 2), ("y", 4), ("z", 8)]);
     for (sample, (span, trace)) in profile.samples.iter_mut().zip([(0, 0), (7, 1), (7, 1), (7, 2)]) {
-        (sample.span, sample.trace) = (span, [trace; 16]);
+        sample.span = span;
+        sample.trace = [trace; 16];
     }
     assert_eq!(dots(&[profile], DotKind::Span, &[]), [": 100#0/7/1=6p 100#0/7/2=8p"]);
 }
@@ -419,7 +427,7 @@ fn time_spans_are_those_of_partitions() {
             .result
         {
             PartialResult::TimeSpan(span) => span.map(|span| (span.min.to_ms().0, span.max.to_ms().0)),
-            other => panic!("no time span: {other:?}"),
+            other => panic!("unexpected result, expected time span: {other:?}"),
         };
     assert_eq!(span(&[], 1, 1_000), None);
     let fleet = [100, 300].map(|at| profile(1, at, labels("a", CPU, &[]), &[("main", 1)]));
@@ -439,7 +447,7 @@ fn any_sample() -> impl Strategy<Value = TestSample> {
     })
 }
 
-/// One pushed profile: an id, a time, and one or two series.
+/// Generates one pushed profile with a random id and time, split into one or two series.
 fn any_push() -> impl Strategy<Value = Vec<TestProfile>> {
     let samples = || proptest::collection::vec(any_sample(), 1..6);
     let place = (0_u8..3, 0_u8..3, any::<bool>());
@@ -487,7 +495,8 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
     (selector, any_filter(), range, 0_u8..15, 1_i64..400, any::<bool>(), function_series::any_functions()).prop_map(
         |(selector, filter, (start, length), kind, step_ms, flag, functions)| {
             let typed = selection(selector, start, start + length);
-            // Label answers depend on the time spans of series, which the layout changes. So query the whole time range.
+            // The results of label queries depend on the time span of each series, which changes when rows are spread over sources. Query
+            // the whole time range to avoid that.
             let all = untyped(selector, 0, 10_000);
             match kind {
                 0 => PartialQuery::LabelNames(all),
@@ -520,8 +529,8 @@ fn any_query() -> impl Strategy<Value = PartialQuery> {
                     group_by: if flag { vec!["pod".to_owned()] } else { Vec::new() },
                     step_ms,
                 }),
-                // Functions are found per partition. With a selector on series, the result could depend on the layout, so select by
-                // service.
+                // Functions are found per partition. With a selector on other labels, the result could depend on how rows are spread over
+                // sources, so select only by service.
                 11 => PartialQuery::Functions(FunctionIndexQuery {
                     selection: untyped("{service_name=~\"s[01]\"}", 0, 10_000),
                     functions: FunctionRegex::containing(if flag { "" } else { "B" }).unwrap(),

@@ -14,20 +14,20 @@ use flamelake_model::rows::{ProfileRow, SeriesEntry};
 use flamelake_model::{Label, ProfileId, hourly, is_state, is_state_series};
 use foldhash::fast::RandomState;
 
-use self::points::Points;
+use self::points::GroupPoints;
 use crate::bounds::{check_exemplar_candidates, check_points};
 use crate::call_site::CallSite;
-use crate::grid::Grid;
-use crate::labels::annotation;
+use crate::grid::TimeGrid;
+use crate::labels::sampling_annotation;
 use crate::sample_filter::RowFilter;
-use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select};
+use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter, select_series};
 use crate::stack_filter::function_tree;
 use crate::stack_sums::unknown_stack_error;
 use crate::{ProfileSource, QueryCache, SourceError};
 use flamelake_runtime::pause;
 
 /// Returns the points of every group, sorted by group.
-pub(crate) async fn time_series(
+pub(crate) async fn query_time_series(
     source: &dyn ProfileSource,
     query: &PartialQuery,
     series_query: &TimeSeriesQuery,
@@ -36,7 +36,7 @@ pub(crate) async fn time_series(
 ) -> Result<Vec<PartialTimeSeries>, SourceError> {
     let filter = SeriesFilter::for_values(query);
     let mut buckets = Buckets::new(series_query);
-    for partition in select(source, &filter).await? {
+    for partition in select_series(source, &filter).await? {
         buckets.start_partition(&partition);
         if series_query.filter.drops_stacks() {
             sum_samples(source, &partition, &filter, &series_query.filter, cache, &mut buckets, stats).await?;
@@ -67,7 +67,7 @@ async fn sum_profiles(
     Ok(())
 }
 
-/// Adds the samples whose stacks count. A profile with no such samples does not count.
+/// Adds the samples whose stacks pass the call site and the stack filter. A profile without any such sample is not counted.
 async fn sum_samples(
     source: &dyn ProfileSource,
     partition: &SelectedPartition,
@@ -79,7 +79,7 @@ async fn sum_samples(
 ) -> Result<(), SourceError> {
     let symbols = function_tree(source, partition, sample_filter, false, cache).await?;
     let site = CallSite::resolve(&*symbols, &sample_filter.call_site);
-    if site.is_empty() {
+    if site.rejects_all() {
         return Ok(());
     }
     let rows = RowFilter::new(&SampleFilter::default());
@@ -91,7 +91,7 @@ async fn sum_samples(
                 stats.profiles += 1;
                 stats.samples += u64::from(profile.samples_end.saturating_sub(profile.samples_start));
                 let mut sum = None;
-                rows.each_sample(&batch, profile, |stack, value| {
+                rows.for_each_sample(&batch, profile, |stack, value| {
                     in_range &= stack < stacks;
                     let node = if stack < stacks { symbols.function_node(stack) } else { 0 };
                     if node != 0 && site.accepts(node) {
@@ -110,27 +110,29 @@ async fn sum_samples(
     if in_range { Ok(()) } else { Err(unknown_stack_error(source)) }
 }
 
-/// All groups so far, and the series of the current partition.
+/// Collects the points of each group, and holds the lookup tables for the series of the current partition.
 struct Buckets<'a> {
     query: &'a TimeSeriesQuery,
-    grid: Grid,
+    grid: TimeGrid,
     groups: HashMap<Vec<Option<String>>, usize>,
-    points: Vec<Points>,
+    points: Vec<GroupPoints>,
     /// The series of the current partition.
     entries: std::sync::Arc<[SeriesEntry]>,
     /// The group of each selected series.
     group_of: HashMap<u32, usize, RandomState>,
     /// The sampling annotation of each selected series that has one.
     annotation_of: HashMap<u32, Label>,
-    /// Whether the query's profile type is a state, such as memory in use.
+    /// Whether the query's profile type measures a state (a gauge, such as memory in use) rather than an amount per period.
     all_states: bool,
-    /// The partition's series that hold states. Sample labels split a profile into several series, but a state must be averaged over whole
-    /// profiles.
+    /// The series of the current partition that measure a state. Sample labels split a profile into several series, but a state must be
+    /// averaged over whole profiles, so these series need deduplication.
     states: HashSet<u32, RandomState>,
-    /// For each group and profile of states, the one series in which the profile is counted. A retry that was stored twice occurs twice in
-    /// that series, so it is counted as often as it is summed. A service's part of a profile is always in one partition.
+    /// Maps each group and state profile to the one series in which that profile is counted. A retried push that was stored twice occurs
+    /// twice in that series, so it is counted as often as it is summed. The map is per partition, because all series of one service's
+    /// profile are in the same partition.
     counted: HashMap<(usize, ProfileId), u32, RandomState>,
-    /// Whether the partition holds hourly sums. They count as all of their profiles, and are not offered as exemplars.
+    /// Whether the partition holds hourly sums. Each such row counts as the number of profiles that it sums, and is never used as an
+    /// exemplar.
     is_hourly: bool,
     /// Whether the query requests exemplars.
     exemplars: bool,
@@ -140,7 +142,7 @@ impl<'a> Buckets<'a> {
     fn new(query: &'a TimeSeriesQuery) -> Self {
         Self {
             query,
-            grid: Grid::new(query.selection.range, query.step_ms),
+            grid: TimeGrid::new(query.selection.range, query.step_ms),
             groups: HashMap::new(),
             points: Vec::new(),
             entries: std::sync::Arc::new([]),
@@ -169,13 +171,13 @@ impl<'a> Buckets<'a> {
             let next = self.groups.len();
             let group = *self.groups.entry(key).or_insert(next);
             if group == next {
-                self.points.push(Points::default());
+                self.points.push(GroupPoints::default());
             }
             self.group_of.insert(series, group);
             if self.all_states || is_state_series(labels) {
                 self.states.insert(series);
             }
-            if let Some(annotation) = annotation(labels) {
+            if let Some(annotation) = sampling_annotation(labels) {
                 self.annotation_of.insert(series, annotation);
             }
         }
@@ -198,8 +200,8 @@ impl<'a> Buckets<'a> {
     }
 
     fn check(&self) -> Result<(), SourceError> {
-        check_points(self.points.iter().map(Points::len).sum())?;
-        check_exemplar_candidates(self.points.iter().map(Points::candidates).sum())
+        check_points(self.points.iter().map(GroupPoints::len).sum())?;
+        check_exemplar_candidates(self.points.iter().map(GroupPoints::candidate_count).sum())
     }
 
     fn finish(mut self) -> Vec<PartialTimeSeries> {

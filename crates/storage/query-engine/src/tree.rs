@@ -1,4 +1,4 @@
-//! Makes a tree, a tree set or a table of functions from the sums of the partitions.
+//! Builds a tree, a tree set or a table of functions from the sums of the selected partitions.
 
 use flamelake_model::function_series::FunctionMatch;
 use flamelake_model::function_sums::FunctionSums;
@@ -8,18 +8,18 @@ use flamelake_model::tree::Tree;
 use flamelake_runtime::pause;
 use flamelake_runtime::query_memory::{Charge, QueryMemory};
 
-use crate::partition_sum::SumReader;
+use crate::partition_sum::PartitionSumReader;
 use crate::{SourceError, bounds};
 
-/// A query for the matching samples with a positive value.
+/// Combines the partition sums of one query into its result. Only samples with a positive value are included.
 pub(crate) struct TreeReader<'a> {
-    pub(crate) sums: SumReader<'a>,
+    pub(crate) sums: PartitionSumReader<'a>,
     pub(crate) stats: &'a mut QueryStats,
 }
 
 impl TreeReader<'_> {
-    /// Returns the exact tree of function names.
-    pub(crate) async fn tree(self) -> Result<Tree, SourceError> {
+    /// Merges all partitions into one complete call tree of function names.
+    pub(crate) async fn read_tree(self) -> Result<Tree, SourceError> {
         let mut all = Tree::default();
         let mut add = |tree: SourceTree| {
             tree.merge_into(&mut all);
@@ -29,10 +29,10 @@ impl TreeReader<'_> {
         Ok(all)
     }
 
-    /// Returns the trees of all partitions, and leaves the merging by name to the end.
-    pub(crate) async fn tree_set(self, demand: &Demand) -> Result<TreeSet, SourceError> {
+    /// Returns the trees of all partitions as a set, which postpones the expensive merging by function name.
+    pub(crate) async fn read_tree_set(self, demand: &Demand) -> Result<TreeSet, SourceError> {
         let mut all = TreeSet::new(demand.clone());
-        let bytes_max = if QueryMemory::current().is_frugal() { 0 } else { bounds::of_process().tree_bytes };
+        let bytes_max = if QueryMemory::current().is_frugal() { 0 } else { bounds::process_bounds().tree_bytes };
         let mut add = |tree| {
             all.add_within(tree, bytes_max);
             all.memory_bytes()
@@ -42,8 +42,9 @@ impl TreeReader<'_> {
     }
 
     /// Returns the self value and the total of each selected function.
-    pub(crate) async fn function_sums(self, functions: &FunctionMatch) -> Result<FunctionSums, SourceError> {
-        // Each table is less than half as long as the one before. Adding every service to one long table would take quadratic time.
+    pub(crate) async fn read_function_sums(self, functions: &FunctionMatch) -> Result<FunctionSums, SourceError> {
+        // Merge tables of similar size, so that each table on this stack is less than half as long as the previous one. Merging every
+        // service into one long table would take quadratic time.
         let mut tables = Vec::<FunctionSums>::new();
         let mut add = |tree: SourceTree| {
             let mut table = tree.function_sums(functions);
@@ -63,8 +64,8 @@ impl TreeReader<'_> {
     /// Passes the trees of all partitions to `add`, which returns the memory of the answer so far.
     async fn each_tree(self, add: &mut (dyn FnMut(SourceTree) -> usize + Send)) -> Result<(), SourceError> {
         let mut charge = Charge::empty();
-        for partition in self.sums.select().await? {
-            for tree in self.sums.read(&partition, self.stats).await? {
+        for partition in self.sums.select_partitions().await? {
+            for tree in self.sums.read_trees(&partition, self.stats).await? {
                 charge.set(add(tree)).await;
             }
             pause().await;

@@ -1,4 +1,4 @@
-//! Functions over time give the same result with and without rollups, for any step and any start of the grid.
+//! Tests that function series queries give the same result with and without rollups, for any step and start time.
 #![allow(missing_docs)]
 
 use std::sync::Arc;

@@ -1,4 +1,4 @@
-//! Accumulates the answer: points by group and function.
+//! Accumulates the result of a function series query: the points of each function in each group.
 
 use flamelake_model::function_series::{
     FUNCTION_POINTS_MAX, FunctionMatch, FunctionPoint, FunctionSeries, FunctionTotals, PartialFunctionSeries,
@@ -12,11 +12,11 @@ use foldhash::{HashMap, HashMapExt};
 use super::slices::Cell;
 use crate::SourceError;
 use crate::bounds::check_function_points;
-use crate::grid::Grid;
+use crate::grid::TimeGrid;
 
-/// Marks a name that has not been seen in the current partition.
+/// Placeholder in `function_of_name` for a name that has not been looked up yet in the current partition.
 const UNKNOWN: u32 = u32::MAX;
-/// Marks a name that the query does not select.
+/// Placeholder in `function_of_name` for a function that the query does not select.
 const UNWANTED: u32 = u32::MAX - 1;
 
 /// Estimated memory per series, without its name: its entries in the maps, its first allocation of points, and its part of the answer.
@@ -24,16 +24,16 @@ const SERIES_BYTES: usize = 320;
 /// Estimated memory per point. Vectors grow by doubling, so this is twice the size of a point.
 const POINT_BYTES: usize = 48;
 
-/// The points of all partitions so far, by group and function.
-pub(super) struct Cells {
-    grid: Grid,
+/// Collects the points of all partitions that have been read, by group and function.
+pub(super) struct FunctionSeriesBuilder {
+    grid: TimeGrid,
     groups: HashMap<Vec<Option<String>>, u32>,
     functions: HashMap<String, u32>,
     /// Maps each name id of the current partition to its number in `functions`.
     function_of_name: Vec<u32>,
-    /// Points by group and function.
+    /// The `(self, total)` values of each `(group, function)` pair, by time bucket.
     points: HashMap<(u32, u32), Points<(i64, i64)>>,
-    /// The totals of each group.
+    /// The sum over all functions, for each group and time bucket.
     totals: Vec<Points<i64>>,
     /// Number of points. Points of the same bucket count separately until they are merged.
     count: usize,
@@ -41,11 +41,11 @@ pub(super) struct Cells {
     name_bytes: usize,
 }
 
-/// Values by bucket, in the order in which partitions are read. A bucket may occur several times.
+/// Pairs of a time bucket and a value, in the order in which the partitions were read. A bucket may occur several times.
 type Points<T> = Vec<(u64, T)>;
 
-impl Cells {
-    pub(super) fn new(grid: Grid) -> Self {
+impl FunctionSeriesBuilder {
+    pub(super) fn new(grid: TimeGrid) -> Self {
         Self {
             grid,
             groups: HashMap::new(),
@@ -64,8 +64,8 @@ impl Cells {
         self.name_bytes + self.points.len() * (SERIES_BYTES + name_mean) + self.count * POINT_BYTES
     }
 
-    /// Returns the number of a group, and adds the group if it is new.
-    pub(super) fn group(&mut self, values: Vec<Option<String>>) -> u32 {
+    /// Returns the index of the group with these label values, and adds the group if it is new.
+    pub(super) fn intern_group(&mut self, values: Vec<Option<String>>) -> u32 {
         let next = self.groups.len() as u32;
         let group = *self.groups.entry(values).or_insert(next);
         if group == next {
@@ -74,13 +74,13 @@ impl Cells {
         group
     }
 
-    /// Starts a new partition, which has its own name ids.
+    /// Resets the mapping of name ids before the next partition is read, because each partition has its own name ids.
     pub(super) fn start_partition(&mut self, symbols: &dyn SymbolSource) {
         self.function_of_name.clear();
         self.function_of_name.resize(symbols.name_count() as usize, UNKNOWN);
     }
 
-    /// Adds the sum of all functions of a cell.
+    /// Records the sum over all functions for one time bucket of one group.
     pub(super) fn add_total(&mut self, Cell { bucket, group }: Cell, total: i64) {
         if total != 0 {
             self.totals[group as usize].push((bucket, total));
@@ -88,7 +88,7 @@ impl Cells {
         }
     }
 
-    /// Adds the selected functions of the cell that was folded last.
+    /// Records the values that `fold` has just computed for a cell, for the functions that the query selects.
     pub(super) fn add_functions(
         &mut self,
         Cell { bucket, group }: Cell,
@@ -106,7 +106,7 @@ impl Cells {
         }
     }
 
-    /// Adds all functions of a table to a cell.
+    /// Records the self and total value of every function in `table` for one time bucket of one group.
     pub(super) fn add_table(&mut self, Cell { bucket, group }: Cell, table: &FunctionSums) {
         for (name, [own, total]) in table.iter() {
             let function = self.functions.get(name).copied().unwrap_or_else(|| self.add_function(name));

@@ -1,4 +1,4 @@
-//! Splits the reading of a partition into slices of buckets and groups.
+//! Splits the reading of a partition into slices, to bound memory. A slice is a list of cells, and a cell is one time bucket of one group.
 //!
 //! The profile rows show how many samples each cell has before any sample is read. Consecutive cells, in order of time, are read together
 //! up to [`SLICE_SAMPLES_MAX`] samples. A single cell may have more samples, because it holds at most one sum per function node.
@@ -11,13 +11,13 @@ use flamelake_runtime::pause;
 
 use super::Groups;
 use crate::bounds::check_function_points;
-use crate::grid::Grid;
+use crate::grid::TimeGrid;
 use crate::sample_filter::RowFilter;
 use crate::select::{SERIES_PER_CALL, SelectedPartition, SeriesFilter};
 use crate::{ProfileSource, SourceError};
 
-/// Maximum number of samples in a slice of several cells, so that their sums take at most 64 MiB. It is tiny in tests, so that they use
-/// several slices.
+/// Maximum number of samples in a slice of several cells, so that their sums take at most 64 MiB. Tests use a tiny limit, so that small
+/// inputs already need several slices.
 const SLICE_SAMPLES_MAX: u64 = if cfg!(test) { 8 } else { 512 * 1024 };
 
 /// One time bucket of one group.
@@ -30,7 +30,7 @@ pub(super) struct Cell {
 /// Cells that are consecutive in time and are read together.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Slice {
-    /// Sorted, never empty.
+    /// The cells, sorted by time bucket and then by group. The list is never empty.
     pub(super) cells: Vec<Cell>,
 }
 
@@ -48,9 +48,9 @@ impl Slice {
         }
     }
 
-    /// Returns the slice's first and last instant.
-    pub(super) fn instants(&self, grid: Grid) -> (TimestampNs, TimestampNs) {
-        let edge = |cell: Option<&Cell>| grid.instants(cell.map_or(0, |cell| cell.bucket));
+    /// Returns the first and the last nanosecond that the slice covers.
+    pub(super) fn time_bounds(&self, grid: TimeGrid) -> (TimestampNs, TimestampNs) {
+        let edge = |cell: Option<&Cell>| grid.bucket_bounds(cell.map_or(0, |cell| cell.bucket));
         (edge(self.cells.first()).0, edge(self.cells.last()).1)
     }
 }
@@ -64,17 +64,18 @@ pub(super) struct Slices {
 }
 
 impl Slices {
-    /// Counts the samples of each cell from profile rows.
+    /// Plans the slices of a partition. It counts the samples of each cell from the profile rows, without reading the samples.
     pub(super) async fn plan(
         source: &dyn ProfileSource,
         partition: &SelectedPartition,
         filter: &SeriesFilter<'_>,
         rows: &RowFilter,
-        grid: Grid,
+        grid: TimeGrid,
         groups: &Groups,
         by_bucket: bool,
     ) -> Result<Self, SourceError> {
-        // A whole service is one group, so each bucket is a slice, and no profile has to be read to know that.
+        // If the block has precomputed sums for the whole service, the partition is a single group. Each time bucket then becomes one
+        // slice, and the profile rows need not be read.
         let stored =
             filter.sums.and(source.sums()).and_then(|block| block.meta().partitions.get(partition.part as usize));
         if let Some(stored) = stored.filter(|stored| stored.tables.service_step_s > 0)
@@ -89,7 +90,7 @@ impl Slices {
         for series in partition.series.chunks(SERIES_PER_CALL) {
             let mut sink = |series: u32, profiles: &[ProfileRow]| {
                 let Some(group) = groups.get(series) else { return };
-                for (bucket, run) in grid.split(profiles) {
+                for (bucket, run) in grid.split_by_bucket(profiles) {
                     let accepted = run.iter().filter(|profile| rows.accepts_profile(profile));
                     if let Some(samples) = accepted
                         .map(|it| u64::from(it.samples_end.saturating_sub(it.samples_start)))

@@ -1,4 +1,4 @@
-//! Adds a partition to an export that has a filter of stacks, or whose samples keep labels.
+//! Adds a partition to a pprof export that has a stack filter, or that keeps series labels on its samples.
 
 use std::collections::BTreeMap;
 
@@ -16,9 +16,10 @@ use crate::stack_filter::match_locations;
 use crate::stack_sums::{StackSums, sum_stacks};
 use crate::{ProfileSource, SourceError};
 
-/// The number of stacks that are written between two charges of memory.
+/// The number of stacks that are written between two updates of the query's memory accounting.
 const STACKS_PER_CHARGE: usize = 4096;
 
+/// The inputs that are needed to add a partition to a filtered export.
 pub(super) struct FilteredExport<'a> {
     pub(super) source: &'a dyn ProfileSource,
     pub(super) partition: &'a SelectedPartition,
@@ -68,7 +69,7 @@ impl FilteredExport<'_> {
         Ok(())
     }
 
-    /// Divides the series by the values of the labels that samples keep.
+    /// Groups the selected series by the values of the labels that the export keeps on its samples.
     fn groups(&self) -> BTreeMap<Vec<(&str, &str)>, SelectedPartition> {
         let is_kept =
             |name: &str| self.stacks.labels.iter().any(|kept| kept == name || (kept == "*" && !name.starts_with("__")));
@@ -84,7 +85,7 @@ impl FilteredExport<'_> {
     }
 }
 
-/// Lists the packages or files of a stack as locations, leaf first. `known` has the location of each name.
+/// Appends one location for each package or file of a stack to `path`, leaf first. `known` caches the location of each name id.
 fn add_names(
     tree: &FilteredSymbols,
     stack: u32,

@@ -9,7 +9,7 @@ const VALUE_BYTES: usize = 1000;
 
 struct Value(Vec<Arc<CallTrie>>);
 
-impl Cached for Value {
+impl CacheValue for Value {
     fn own_bytes(&self) -> usize {
         VALUE_BYTES - ENTRY_BYTES
     }
@@ -23,11 +23,11 @@ fn begin(cache: &ResultCache, tenant: &str) -> QueryCache {
     cache.begin_query(&TenantId::parse(tenant).unwrap(), Duration::ZERO)
 }
 
-/// Runs a query that needs these values, and returns how many it found.
+/// Simulates a query that looks up each key and inserts the missing values. Returns the number of cache hits.
 fn count_hits(cache: &ResultCache, keys: std::ops::Range<u32>) -> usize {
     let query = begin(cache, "shop");
     let mut hits = 0;
-    for key in keys.map(|key| CacheKey::of(&key)) {
+    for key in keys.map(|key| CacheKey::from_inputs(&key)) {
         if query.get::<Value>(key).is_some() {
             hits += 1;
         } else {
@@ -57,7 +57,7 @@ fn a_later_query_replaces_the_least_recently_used_values() {
 fn a_value_that_a_query_holds_is_not_evicted() {
     let cache = ResultCache::new(2 * VALUE_BYTES as u64);
     count_hits(&cache, 0..2);
-    let held = begin(&cache, "shop").get::<Value>(CacheKey::of(&0_u32));
+    let held = begin(&cache, "shop").get::<Value>(CacheKey::from_inputs(&0_u32));
     assert_eq!([10..20, 10..20, 0..1].map(|keys| count_hits(&cache, keys)), [0, 1, 1]);
     drop(held);
     assert_eq!([30..32, 30..32].map(|keys| count_hits(&cache, keys)), [0, 2]);
@@ -70,7 +70,7 @@ fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
     let trie = Arc::clone(SourceTree::from(&tree).trie());
     let cache = ResultCache::new(1 << 20);
     let query = begin(&cache, "shop");
-    let insert = |key: u32, tries| assert!(query.insert(CacheKey::of(&key), &Arc::new(Value(tries))));
+    let insert = |key: u32, tries| assert!(query.insert(CacheKey::from_inputs(&key), &Arc::new(Value(tries))));
     (0..2).for_each(|key| insert(key, vec![Arc::clone(&trie)]));
     assert_eq!(cache.memory_bytes(), 2 * VALUE_BYTES + trie.memory_bytes());
     insert(0, Vec::new());
@@ -82,7 +82,7 @@ fn a_call_trie_counts_once_and_as_long_as_a_value_holds_it() {
 #[test]
 fn values_belong_to_their_tenant_and_leave_with_it_or_after_an_idle_hour() {
     let cache = ResultCache::new(1 << 20);
-    let key = CacheKey::of(&0_u32);
+    let key = CacheKey::from_inputs(&0_u32);
     count_hits(&cache, 0..3);
     assert!(begin(&cache, "bank").get::<Value>(key).is_none());
     assert!(begin(&cache, "bank").insert(key, &Arc::new(Value(Vec::new()))));

@@ -1,4 +1,4 @@
-//! Pushes of processes: sample labels, absent series, empty profiles, and filters by process.
+//! Tests coverage queries: sample labels, series that are missing from a push, empty profiles, and filters by process.
 
 use std::sync::Arc;
 

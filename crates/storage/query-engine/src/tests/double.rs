@@ -40,12 +40,12 @@ pub(super) struct TestProfile {
 #[derive(Debug, Default)]
 struct Symbols {
     names: Vec<String>,
-    /// Function names of each location, innermost first.
+    /// The lines (inlined functions) of each location, innermost first.
     locations: Vec<Vec<LineView>>,
     location_of: BTreeMap<String, u32>,
-    /// Parent, location, function node.
+    /// The parent stack, the location and the function node of each stack.
     stacks: Vec<(u32, u32, u32)>,
-    /// Parent, name.
+    /// The parent node and the name id of each function node.
     functions: Vec<(u32, u32)>,
 }
 

@@ -1,4 +1,4 @@
-//! Tests that the short ways to an export give the same profile as merging everything first.
+//! Tests that the optimised export paths give the same pprof profile as merging all samples first.
 
 use flamelake_model::top_k::{Demand, GlobalTopK, Verdict};
 use flamelake_pprof::{ExpectedTruncation, PprofBuilder, PprofMeta, finish_encoded};
@@ -24,7 +24,7 @@ struct Header {
     default_sample_type: i64,
 }
 
-/// Stacks of one to five locations, some with an inlined function, each in one of three sources.
+/// Generates stacks of one to five locations, some with inlined functions. Each stack has a value and is assigned to one of three sources.
 fn any_stacks(values: impl Strategy<Value = i64>) -> impl Strategy<Value = Vec<(String, i64, usize)>> {
     let location = proptest::sample::select(vec!["a", "b", "other", "a+b", "b+c+a"]);
     let stack = proptest::collection::vec(location, 1..6).prop_map(|path| path.join(";"));
@@ -63,7 +63,7 @@ fn top_k(sources: &[Vec<TestProfile>], filter: &SampleFilter, max_nodes: usize) 
     sources.iter().for_each(|source| merger.add(ask(source, &query)).unwrap());
     match GlobalTopK::find([merger.finish().unwrap().result.into_tree_set().unwrap()], max_nodes, &demand) {
         Verdict::Exact(top_k) => top_k,
-        other => panic!("whole trees decide at once: {other:?}"),
+        other => panic!("complete trees must give an exact result in the first round: {other:?}"),
     }
 }
 
@@ -72,7 +72,7 @@ fn expected(top_k: &GlobalTopK<1>) -> ExpectedTruncation {
 }
 
 proptest! {
-    /// The first `old` sources ignore the list, as members of earlier releases do.
+    /// The first `old` sources ignore the list of kept call paths, as cluster members that run an earlier release do.
     #[test]
     fn stacks_that_sources_have_cut_give_the_truncated_profile(
         stacks in any_stacks(1..4_i64), max_nodes in 1..30_usize, old in 0..3_usize, has_site in any::<bool>(),
@@ -94,7 +94,8 @@ proptest! {
         let filter = SampleFilter::default();
         stacks.push(("c;c".to_owned(), if is_negative { -1 } else { 1 }, 0));
         let after = sources(&stacks);
-        // A flame graph leaves a negative value out, and a positive one arrives between the rounds.
+        // The export can differ from the flame graph of the first round in two ways: flame graphs omit negative values, and a new sample
+        // can arrive between the two rounds.
         let top_k = top_k(if is_negative { &after } else { &before }, &filter, 3);
         prop_assert!(!sum(after.iter().map(|source| export(source, &filter, Some(&top_k)))).finish_truncation(expected(&top_k)));
     }

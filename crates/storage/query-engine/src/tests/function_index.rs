@@ -54,15 +54,19 @@ fn selectors_choose_services_and_narrow_times_and_types() {
     let b = found(untyped("{service_name=\"b\"}", 0, 1000), "", 10);
     assert_eq!(lines(&b), ["main: b process_cpu f 200..200", "other: b process_cpu f 200..200"]);
     let pod = found(untyped("{pod=\"p2\"}", 0, 1000), "idle", 10);
-    assert_eq!(lines(&pod), ["idle: a process_cpu f 200..200"], "as fine as partitions: the pod itself never idles");
+    assert_eq!(
+        lines(&pod),
+        ["idle: a process_cpu f 200..200"],
+        "functions are listed per partition, so `idle` is found although this pod never calls it"
+    );
     let typed = Selection { profile_type: Some(ProfileType::parse(HEAP).unwrap()), ..untyped("{}", 0, 1000) };
     assert_eq!(lines(&found(typed, "main", 10)), ["main: a memory f 300..300"]);
 }
 
 #[test]
-fn more_functions_than_the_limit_are_told() {
+fn the_result_reports_when_more_functions_match_than_the_limit() {
     let some = found(untyped("{}", 0, 1000), "", 2);
     assert_eq!(some.functions().keys().collect::<Vec<_>>(), ["alloc", "idle"]);
     assert!(some.more && !found(untyped("{}", 0, 1000), "alloc", 2).more);
-    assert!(!found(untyped("{}", 0, 1000), "alloc", 1).more, "names that do not match are not more");
+    assert!(!found(untyped("{}", 0, 1000), "alloc", 1).more, "names that do not match must not set `more`");
 }

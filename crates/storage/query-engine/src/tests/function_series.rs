@@ -1,4 +1,4 @@
-//! Tests functions over time, with single examples and against a brute-force sum over the stacks.
+//! Tests function series queries, with examples and against a brute-force sum over the stacks.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -59,7 +59,7 @@ fn functions_sum_their_samples_by_bucket() {
     assert_eq!(
         lines(&answer(&fleet(), question(200, 250, 100, &["pod"])))[..3],
         ["-/main 200=0/11", "-/other 200=11/11", "p1/main 200=0/5"],
-        "one step before the start counts"
+        "profiles up to one step before the start are included"
     );
     assert_eq!(lines(&answer(&fleet(), question(150, 199, 10, &[]))), [""; 0]);
 }
@@ -184,7 +184,7 @@ proptest! {
     ) {
         let profiles: Vec<TestProfile> = pushes.into_iter().flatten().collect();
         let selection = Selection { profile_type: Some(ProfileType::parse(CPU).unwrap()), ..query.selection().clone() };
-        // Filters of stacks have their own model in `stack_filter`.
+        // Stack filters are tested separately, in the module `stack_filter`.
         let filter = SampleFilter { stacks: None, ..filter };
         let query = FunctionSeriesQuery { selection, filter, functions, group_by: vec!["pod".to_owned()], step_ms };
         prop_assert_eq!(lines(&answer(&profiles, query.clone())), brute_force(&profiles, &query));

@@ -6,12 +6,12 @@ use flamelake_model::query::{PartialExemplar, PartialPoint};
 use flamelake_model::rows::ProfileRow;
 use flamelake_model::{Label, Labels, ProfileId, TimestampNs};
 
-use crate::grid::Grid;
-use crate::labels::{intersect, public, without};
+use crate::grid::TimeGrid;
+use crate::labels::{common_labels, without_annotations, without_names};
 
 /// The buckets that have data, and the candidates for their exemplars.
 #[derive(Default)]
-pub(super) struct Points {
+pub(super) struct GroupPoints {
     sums: BTreeMap<u64, (i64, u64)>,
     candidates: HashMap<(u64, ProfileId), Candidate, foldhash::fast::RandomState>,
     annotations: BTreeMap<u64, BTreeSet<Label>>,
@@ -24,7 +24,7 @@ struct Candidate {
     labels: Labels,
 }
 
-impl Points {
+impl GroupPoints {
     /// Adds a value to a bucket. `count` is 0 if its profile has already been counted in another series.
     pub(super) fn add(&mut self, bucket: u64, value: i64, count: u64) {
         let (sum, profiles) = self.sums.entry(bucket).or_default();
@@ -45,7 +45,7 @@ impl Points {
             .and_modify(|candidate| {
                 candidate.time_ns = candidate.time_ns.min(profile.time_ns);
                 candidate.value = candidate.value.wrapping_add(value);
-                candidate.labels = intersect(&candidate.labels, labels);
+                candidate.labels = common_labels(&candidate.labels, labels);
             })
             .or_insert_with(|| Candidate { time_ns: profile.time_ns, value, labels: labels.clone() });
     }
@@ -56,16 +56,16 @@ impl Points {
     }
 
     /// Returns the number of exemplar candidates.
-    pub(super) fn candidates(&self) -> usize {
+    pub(super) fn candidate_count(&self) -> usize {
         self.candidates.len()
     }
 
     /// Returns the points in order of time. The labels of `group_by` are removed from the exemplars.
-    pub(super) fn finish(mut self, grid: &Grid, group_by: &[String]) -> Vec<PartialPoint> {
+    pub(super) fn finish(mut self, grid: &TimeGrid, group_by: &[String]) -> Vec<PartialPoint> {
         let mut exemplars: HashMap<u64, Vec<PartialExemplar>> = HashMap::new();
         for ((bucket, profile_id), candidate) in self.candidates {
             let timestamp = TimestampNs(candidate.time_ns).to_ms();
-            let labels = public(&without(&candidate.labels, group_by));
+            let labels = without_annotations(&without_names(&candidate.labels, group_by));
             let exemplar = PartialExemplar { timestamp, profile_id, value: candidate.value, labels };
             exemplars.entry(bucket).or_default().push(exemplar);
         }
