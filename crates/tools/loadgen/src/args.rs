@@ -1,4 +1,4 @@
-//! The command line, and the load, the fleet and the servers that it describes.
+//! Parses the command line, and builds the load, the simulated services and the list of servers from it.
 
 use std::num::NonZeroUsize;
 use std::path::PathBuf;
@@ -6,14 +6,14 @@ use std::path::PathBuf;
 use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
-use crate::fleet::{Fleet, Load, STANDARD_PODS, STANDARD_PROFILES};
+use crate::fleet::{LoadShape, STANDARD_PODS, STANDARD_PROFILES, SimulatedFleet};
 use crate::population::{CpuPopulation, HeapPopulation};
 use crate::process::ServerProcess;
 use crate::recording::Recording;
-use crate::report::Figures;
+use crate::report::Measurements;
 use crate::server::Server;
 
-/// Pushes a load in which no two profiles are equal to any server of Grafana Pyroscope's API, and runs the standard queries.
+/// Pushes distinct generated profiles to any server that implements Grafana Pyroscope's API, and runs the standard queries.
 #[derive(Debug, clap::Parser)]
 pub(crate) struct Args {
     /// Base URL of the server.
@@ -26,7 +26,8 @@ pub(crate) struct Args {
     /// Data folder of the server. Its size is reported as bytes at rest.
     #[arg(long)]
     data: Option<PathBuf>,
-    /// Base URL of a second server. It gets the same pushes at the same time, and the same queries in turn. The report then has ratios.
+    /// Base URL of a second server to compare with. It receives the same pushes at the same time, and the servers take turns on the same
+    /// queries. The report then includes ratios.
     #[arg(long)]
     reference_url: Option<String>,
     /// Like --pid, for the second server.
@@ -51,14 +52,14 @@ pub(crate) struct Args {
     /// Number of pods of each service [default: as many as give 60 pods in all, at least 1]
     #[arg(long)]
     pods: Option<NonZeroUsize>,
-    /// Spread the profiles evenly over the last hours [default: each pod sends a CPU profile every 15 s]
+    /// Spread the profiles evenly over this many hours [default: each pod sends a CPU profile every 15 s]
     #[arg(long)]
     hours: Option<u32>,
-    /// Age of the last profile in hours, such as 0.25.
+    /// Age of the newest profile in hours, such as 0.25.
     #[arg(long, default_value_t = 0.0)]
     pub(crate) age: f64,
-    /// pprof file whose stacks the CPU profiles have. If you repeat the flag, the services use the files in turn [default: the Go
-    /// compiler's default.pgo, found with `go env GOROOT`]
+    /// pprof file from which the stacks of the CPU profiles are drawn. If you repeat the flag, the services use the files in turn [default:
+    /// the Go compiler's default.pgo, found with `go env GOROOT`]
     #[arg(long)]
     cpu_recording: Vec<PathBuf>,
     /// Like --cpu-recording, for heap profiles [default: a heap profile of the Go compiler]
@@ -75,7 +76,8 @@ pub(crate) struct Args {
     /// Number of connections that push at the same time.
     #[arg(long, default_value_t = 64)]
     pub(crate) connections: usize,
-    /// Send every push this many times. This keeps a server busy without pauses to generate profiles; the figures are then too good.
+    /// Send every push this many times. This keeps the server busy without pauses to generate profiles, but the duplicates make the results
+    /// unrealistically good.
     #[arg(long, default_value = "1")]
     pub(crate) repeat: NonZeroUsize,
     /// Write all heads to blocks (POST /ingester/flush) before the queries.
@@ -84,16 +86,17 @@ pub(crate) struct Args {
     /// Seconds to wait between the last push and the queries.
     #[arg(long, default_value_t = 0)]
     pub(crate) settle: u64,
-    /// Do not push, and query the data of an earlier run. Give the `now` that this run printed, in nanoseconds, and the same load.
+    /// Skip the pushes and query the data of an earlier run. Pass the `now` value that the earlier run printed, in nanoseconds, and the
+    /// same load flags.
     #[arg(long)]
     pub(crate) now: Option<i64>,
     /// Only push, and run no queries.
     #[arg(long)]
     pub(crate) push_only: bool,
-    /// Run only the query with this name in the report; repeat the flag for several.
+    /// Run only the query that has this name in the report; repeat the flag for several.
     #[arg(long)]
     pub(crate) query: Vec<String>,
-    /// Query only the last hours of the load [default: all of it]
+    /// Query only this many hours at the end of the load [default: the whole load]
     #[arg(long)]
     pub(crate) last: Option<f64>,
     /// Number of runs of each query after the first. The range moves by 15 s each time, and the median is reported.
@@ -105,40 +108,44 @@ pub(crate) struct Args {
 }
 
 impl Args {
-    pub(crate) fn load(&self) -> Load {
+    pub(crate) fn load(&self) -> LoadShape {
         let services = self.services.get();
         let pods = self.pods.map_or(STANDARD_PODS.div_ceil(services), usize::from);
-        Load { profiles: self.profiles.get() * self.scale.get(), services, pods, hours: self.hours }
+        LoadShape { profiles: self.profiles.get() * self.scale.get(), services, pods, hours: self.hours }
     }
 
-    /// The server, and after it the reference server if there is one.
+    /// Returns the server under test, followed by the reference server if there is one.
     pub(crate) fn servers(&self) -> Vec<Server> {
         let server = |url: &String, pids: &[u32], data: &Option<PathBuf>| Server {
             url: url.clone(),
             tenant: self.tenant.clone(),
             process: ServerProcess::new(pids.to_vec()),
             data: data.clone(),
-            figures: Figures::default(),
+            figures: Measurements::default(),
         };
         let mut servers = vec![server(&self.url, &self.pid, &self.data)];
         servers.extend(self.reference_url.iter().map(|url| server(url, &self.reference_pid, &self.reference_data)));
         servers
     }
 
-    /// Reads the recordings.
-    pub(crate) fn fleet(&self) -> anyhow::Result<Fleet> {
+    /// Reads the recorded profiles, and builds the simulated services from them.
+    pub(crate) fn fleet(&self) -> anyhow::Result<SimulatedFleet> {
         let mut cpu = Vec::new();
         let mut rng = StdRng::seed_from_u64(0);
         // The stacks do not depend on the seed, so loads with different seeds come from the same programs.
         for recording in recordings(&self.cpu_recording, Recording::go_compiler_cpu)? {
             let population = CpuPopulation::new(recording, self.stacks, &mut rng)?;
             if population.len() < self.stacks {
-                eprintln!("a recording gives only {} of {} stacks", population.len(), self.stacks);
+                eprintln!(
+                    "a CPU recording yields only {} distinct stacks instead of the {} that --stacks requests",
+                    population.len(),
+                    self.stacks
+                );
             }
             cpu.push(population);
         }
         let heap = recordings(&self.heap_recording, Recording::go_compiler_heap)?.into_iter().map(HeapPopulation::new);
-        Ok(Fleet { cpu, heap: heap.collect::<anyhow::Result<_>>()?, seed: self.seed })
+        Ok(SimulatedFleet { cpu, heap: heap.collect::<anyhow::Result<_>>()?, seed: self.seed })
     }
 }
 

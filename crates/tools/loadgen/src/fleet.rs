@@ -13,7 +13,7 @@ use rand::SeedableRng as _;
 use rand::rngs::StdRng;
 
 use crate::population::{CpuPopulation, HeapPopulation};
-use crate::program::{CPU, HEAP, Program};
+use crate::program::{CPU, HEAP, ServiceBuild};
 
 /// The number of profiles at scale 1: what 60 pods send in 15 minutes.
 pub(crate) const STANDARD_PROFILES: usize = 4500;
@@ -22,15 +22,15 @@ pub(crate) const STANDARD_PODS: usize = 60;
 pub(crate) const HOUR_NS: i64 = 3_600_000_000_000;
 /// How often each pod sends a CPU profile.
 pub(crate) const INTERVAL_NS: i64 = 15_000_000_000;
-/// A pod sends a heap profile in one of this many rounds.
+/// Each pod sends one heap profile per `HEAP_EVERY` CPU profiles.
 const HEAP_EVERY: usize = 4;
-/// A service and one of its pods that are part of every load.
+/// The name of a service that exists in every load. `POD` is the name of its first pod.
 pub(crate) const SERVICE: &str = "checkout";
 pub(crate) const POD: &str = "checkout-pod-0";
-/// The label `version` before and after the release.
+/// The values of the label `version` before and after the simulated deployment.
 pub(crate) const VERSIONS: [&str; 2] = ["1.2.3", "1.3.0"];
 
-/// Nanoseconds since the epoch.
+/// Returns the current time in nanoseconds since the Unix epoch.
 #[allow(clippy::disallowed_methods, reason = "a tool outside of the server")]
 pub(crate) fn now_ns() -> i64 {
     let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -39,20 +39,20 @@ pub(crate) fn now_ns() -> i64 {
 
 /// How many profiles are sent, and how they are spread over services and time. All numbers are at least 1.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Load {
+pub(crate) struct LoadShape {
     pub(crate) profiles: usize,
-    /// The first two services are `checkout` and `billing`; the others add a number to these names.
+    /// The number of services. The first two are named `checkout` and `billing`; further ones add a number to these names.
     pub(crate) services: usize,
     /// The number of pods of each service.
     pub(crate) pods: usize,
-    /// If set, the profiles are spread evenly over this many hours. Otherwise a round takes 15 s.
+    /// If set, the profiles are spread evenly over this many hours. Otherwise each pod sends a CPU profile every 15 s.
     pub(crate) hours: Option<u32>,
 }
 
-/// One profile of a load.
+/// One profile that the load will send: its sender, its type and its time.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Slot {
-    /// The position in the load.
+pub(crate) struct ScheduledProfile {
+    /// The index of the profile in the load, which seeds its random samples.
     number: usize,
     service: usize,
     pod: usize,
@@ -61,15 +61,15 @@ pub(crate) struct Slot {
     time_ns: i64,
 }
 
-impl Load {
+impl LoadShape {
     /// The time range that covers all profiles, in milliseconds.
     pub(crate) fn range_ms(&self, now_ns: i64) -> (i64, i64) {
         let rounds = self.rounds();
         ((now_ns - rounds as i64 * self.round_ns(rounds)) / 1_000_000, now_ns / 1_000_000)
     }
 
-    /// All profiles, sorted by time.
-    pub(crate) fn slots(&self, now_ns: i64) -> Vec<Slot> {
+    /// Returns the schedule of all profiles of the load, sorted by time.
+    pub(crate) fn schedule(&self, now_ns: i64) -> Vec<ScheduledProfile> {
         let rounds = self.rounds();
         let senders = self.services * self.pods;
         let round_ns = self.round_ns(rounds);
@@ -79,14 +79,14 @@ impl Load {
             // The pods send one after the other within a round.
             let time_ns = now_ns - (round as i64 + 1) * round_ns + sender as i64 * (round_ns / senders as i64);
             let version = u8::from(rounds - round > rounds / 2 + pod % rounds.div_ceil(4));
-            Slot { number, service, pod, version, is_heap, time_ns }
+            ScheduledProfile { number, service, pod, version, is_heap, time_ns }
         };
         let mut slots: Vec<_> = self.turns().enumerate().map(slot).collect();
         slots.sort_by_key(|slot| slot.time_ns);
         slots
     }
 
-    /// The round, the sending pod, and whether it is a heap profile. Rounds are counted back from the present.
+    /// Yields `(round, pod index, is_heap)` for each profile. In one round, every pod sends one CPU profile. Round 0 is the most recent.
     fn turns(&self) -> impl Iterator<Item = (usize, usize, bool)> {
         let senders = self.services * self.pods;
         let all = (0usize..).flat_map(move |round| {
@@ -107,10 +107,10 @@ impl Load {
 
 /// The programs that the services run. If there are several recordings of a kind, the services use them in turn.
 #[derive(Debug)]
-pub(crate) struct Fleet {
-    /// Not empty.
+pub(crate) struct SimulatedFleet {
+    /// The CPU stacks of each recorded program. There is at least one.
     pub(crate) cpu: Vec<CpuPopulation>,
-    /// Not empty.
+    /// The allocation stacks of each recorded program. There is at least one.
     pub(crate) heap: Vec<HeapPopulation>,
     pub(crate) seed: u64,
 }
@@ -119,13 +119,13 @@ pub(crate) struct Fleet {
 #[derive(Clone, Debug)]
 pub(crate) struct Request {
     pub(crate) body: Bytes,
-    /// The CPU time in the profile.
+    /// The total CPU time in the profile, in nanoseconds. It is 0 for a heap profile.
     pub(crate) cpu_ns: i64,
 }
 
-impl Fleet {
-    /// Generates the requests on all cores, in the order of the slots.
-    pub(crate) fn requests(&self, slots: &[Slot]) -> Vec<Request> {
+impl SimulatedFleet {
+    /// Generates the push request for each scheduled profile, using all cores. The requests are in the order of `slots`.
+    pub(crate) fn generate_requests(&self, slots: &[ScheduledProfile]) -> Vec<Request> {
         let threads = std::thread::available_parallelism().map_or(1, usize::from);
         std::thread::scope(|scope| {
             let workers: Vec<_> = slots
@@ -136,8 +136,8 @@ impl Fleet {
         })
     }
 
-    fn request(&self, slot: &Slot) -> Request {
-        let Slot { service, version, .. } = *slot;
+    fn request(&self, slot: &ScheduledProfile) -> Request {
+        let ScheduledProfile { service, version, .. } = *slot;
         let mut rng = StdRng::seed_from_u64(self.seed.rotate_left(32) ^ slot.number as u64);
         let (kind, recording, samples) = if slot.is_heap {
             let population = &self.heap[service % self.heap.len()];
@@ -147,14 +147,14 @@ impl Fleet {
             (&CPU, &population.recording, population.sample(&mut rng))
         };
         let cpu_ns = if slot.is_heap { 0 } else { samples.iter().map(|(_, values)| values[1]).sum() };
-        let raw_profile = Program { recording, service, version }.pprof(kind, samples, slot.time_ns).into();
+        let raw_profile = ServiceBuild { recording, service, version }.encode_pprof(kind, samples, slot.time_ns).into();
         let samples = vec![RawSample { raw_profile, id: String::new() }];
         let series = vec![RawProfileSeries { labels: labels(slot), samples, annotations: Vec::new() }];
         Request { body: PushRequest { series }.encode_to_vec().into(), cpu_ns }
     }
 }
 
-fn labels(slot: &Slot) -> Vec<LabelPair> {
+fn labels(slot: &ScheduledProfile) -> Vec<LabelPair> {
     let name = [SERVICE, "billing"][slot.service % 2];
     let service = if slot.service < 2 { name.to_owned() } else { format!("{name}-{}", slot.service / 2) };
     let mut labels = vec![
@@ -180,12 +180,12 @@ mod tests {
     use crate::recording::Recording;
 
     const NOW_NS: i64 = 1000 * HOUR_NS;
-    const STANDARD: Load = Load { profiles: STANDARD_PROFILES, services: 12, pods: 5, hours: None };
+    const STANDARD: LoadShape = LoadShape { profiles: STANDARD_PROFILES, services: 12, pods: 5, hours: None };
 
-    fn fleet(seed: u64) -> Fleet {
+    fn fleet(seed: u64) -> SimulatedFleet {
         let recording = || Recording::go_compiler_heap().unwrap();
         let cpu = CpuPopulation::new(recording(), 500, &mut StdRng::seed_from_u64(1)).unwrap();
-        Fleet { cpu: vec![cpu], heap: vec![HeapPopulation::new(recording()).unwrap()], seed }
+        SimulatedFleet { cpu: vec![cpu], heap: vec![HeapPopulation::new(recording()).unwrap()], seed }
     }
 
     fn profile(request: &Request) -> Recording {
@@ -194,7 +194,7 @@ mod tests {
 
     #[test]
     fn the_standard_load_is_a_quarter_of_an_hour_with_a_release() {
-        let slots = STANDARD.slots(NOW_NS);
+        let slots = STANDARD.schedule(NOW_NS);
         let (start, end) = STANDARD.range_ms(NOW_NS);
         assert_eq!(end - start, 15 * 60_000);
         assert_eq!(slots.iter().filter(|slot| slot.is_heap).count(), 900);
@@ -205,8 +205,8 @@ mod tests {
     #[test]
     fn the_range_covers_every_profile() {
         for (profiles, services, hours) in [(1, 12, None), (77, 1, None), (1001, 100, None), (999, 7, Some(24))] {
-            let load = Load { profiles, services, hours, ..STANDARD };
-            let slots = load.slots(NOW_NS);
+            let load = LoadShape { profiles, services, hours, ..STANDARD };
+            let slots = load.schedule(NOW_NS);
             let (start, end) = load.range_ms(NOW_NS);
             assert_eq!(slots.len(), profiles);
             assert!(slots.iter().all(|slot| (start..end).contains(&(slot.time_ns / 1_000_000))), "{load:?}");
@@ -215,9 +215,10 @@ mod tests {
 
     #[test]
     fn profiles_differ_and_a_seed_repeats_them() {
-        let slots = Load { profiles: 20, services: 1, pods: 1, hours: None }.slots(NOW_NS);
-        let stacks =
-            |seed| fleet(seed).requests(&slots).iter().map(|request| profile(request).stacks).collect::<Vec<_>>();
+        let slots = LoadShape { profiles: 20, services: 1, pods: 1, hours: None }.schedule(NOW_NS);
+        let stacks = |seed| {
+            fleet(seed).generate_requests(&slots).iter().map(|request| profile(request).stacks).collect::<Vec<_>>()
+        };
         let first = stacks(1);
         let other = stacks(2);
         assert_eq!(first, stacks(1));
@@ -227,9 +228,9 @@ mod tests {
     #[test]
     fn a_version_has_new_addresses_and_a_service_has_its_own_names() {
         let fleet = fleet(1);
-        let slot = STANDARD.slots(NOW_NS)[0];
+        let slot = STANDARD.schedule(NOW_NS)[0];
         let code = |service, version| {
-            let profile = profile(&fleet.request(&Slot { service, version, ..slot }));
+            let profile = profile(&fleet.request(&ScheduledProfile { service, version, ..slot }));
             let addresses: Vec<_> = profile.locations.iter().map(|location| location.address).collect();
             (addresses, profile.functions.into_iter().map(|function| function.name).collect::<Vec<_>>())
         };

@@ -1,4 +1,5 @@
-//! Treats a recording as a population of stacks, and samples from it as a profiler would. No two results are equal.
+//! Generates profiles by drawing random samples from the stacks of a recorded profile, as a profiler would. Every generated profile is
+//! different.
 //!
 //! A short CPU recording shows only a part of a program's stacks: two thirds of the samples of the Go compiler's profile have a stack that
 //! occurs once. That share estimates how likely the next sample is to have a new stack (Good-Turing). So new stacks are added, and they
@@ -22,15 +23,15 @@ pub(crate) const HEAP_PERIOD_BYTES: i64 = 512 * 1024;
 const CPU_SAMPLES: f64 = 330.0;
 /// The number of sampled allocations in a heap profile.
 const HEAP_SAMPLES: usize = 300;
-/// New stacks are at most as deep as those that Go records.
+/// Maximum depth of a generated stack, which equals the maximum depth that Go records.
 const DEPTH_MAX: usize = 128;
-/// After this many attempts in a row without a new stack, the recording has no more combinations.
+/// The search for new stacks stops after this many consecutive attempts that yield no new stack.
 const MISSES_MAX: usize = 10_000;
 
 /// The samples of one profile: a stack and its values.
 pub(crate) type Samples<'a> = Vec<(&'a Stack, Vec<i64>)>;
 
-/// The stacks on which a program spends CPU time.
+/// The stacks on which a program spends CPU time, with the probability of sampling each one.
 #[derive(Debug)]
 pub(crate) struct CpuPopulation {
     pub(crate) recording: Recording,
@@ -39,8 +40,8 @@ pub(crate) struct CpuPopulation {
 }
 
 impl CpuPopulation {
-    /// Adds stacks, or drops the lightest, until there are `size` of them or no new ones are found. A size of 0 keeps the recorded stacks.
-    /// The weight of a stack is its last value.
+    /// Builds a population of `size` stacks, by dropping the rarest recorded stacks or by generating new ones. It has fewer if no more can
+    /// be generated. A size of 0 keeps exactly the recorded stacks. The last value of each stack is its sampling weight.
     pub(crate) fn new(recording: Recording, size: usize, rng: &mut impl Rng) -> anyhow::Result<Self> {
         let weighed =
             recording.stacks.iter().map(|(stack, values)| (stack.clone(), values.last().map_or(0, |last| *last)));
@@ -66,7 +67,7 @@ impl CpuPopulation {
         self.stacks.len()
     }
 
-    /// Samples a profile with two values: the number of samples and their nanoseconds.
+    /// Generates the samples of one CPU profile. Each stack has two values: its number of samples and its CPU time in nanoseconds.
     pub(crate) fn sample(&self, rng: &mut impl Rng) -> Samples<'_> {
         let count = (CPU_SAMPLES * log_normal(0.5, rng)).ceil() as usize;
         let hits = count_hits(&self.weights, count, rng);
@@ -82,7 +83,7 @@ pub(crate) struct HeapPopulation {
 }
 
 impl HeapPopulation {
-    /// The recording must have the four values of a Go heap profile.
+    /// Builds the population from a recording, which must have the four sample types of a Go heap profile.
     pub(crate) fn new(recording: Recording) -> anyhow::Result<Self> {
         ensure!(
             recording.stacks.iter().all(|(_, values)| values.len() == 4),
@@ -93,7 +94,7 @@ impl HeapPopulation {
         Ok(Self { recording, allocated_bytes })
     }
 
-    /// Samples the allocations since the previous profile, and varies the memory in use by about a fifth.
+    /// Generates the samples of one heap profile: new random allocations, and the recorded memory in use varied by about 20%.
     pub(crate) fn sample(&self, rng: &mut impl Rng) -> Samples<'_> {
         let hits = count_hits(&self.allocated_bytes, HEAP_SAMPLES, rng);
         let mut samples = Vec::new();
@@ -123,7 +124,7 @@ fn grow(stacks: &mut Vec<Stack>, size: usize, locations: usize, rng: &mut impl R
     let mut known: HashSet<Stack> = stacks.iter().cloned().collect();
     let mut misses = 0;
     while stacks.len() < size && misses < MISSES_MAX {
-        // Both parts are recorded stacks. Combining combinations would favour recursion, and make stacks deeper and deeper.
+        // Combine only recorded stacks. Combining generated stacks again would favour recursion, and make stacks deeper and deeper.
         let outer = &stacks[rng.random_range(0..recorded)];
         let cut = rng.random_range(0..outer.len());
         let others = &occurrences[outer[cut]];
@@ -146,7 +147,7 @@ fn count_hits(weights: &WeightedIndex<f64>, count: usize, rng: &mut impl Rng) ->
     hits
 }
 
-/// A factor with the median 1, whose logarithm has the standard deviation `sigma` (Box-Muller).
+/// Returns a log-normal random factor with median 1, whose logarithm has the standard deviation `sigma`. It uses the Box-Muller transform.
 fn log_normal(sigma: f64, rng: &mut impl Rng) -> f64 {
     let radius = (-2.0 * (1.0 - rng.random::<f64>()).ln()).sqrt();
     (sigma * radius * (std::f64::consts::TAU * rng.random::<f64>()).cos()).exp()

@@ -21,8 +21,8 @@ impl ServerProcess {
         (!pids.is_empty()).then_some(Self { pids })
     }
 
-    /// The CPU time that has been used so far.
-    pub(crate) fn cpu(&self) -> anyhow::Result<CpuReading> {
+    /// Returns the CPU time that the processes have used so far.
+    pub(crate) fn read_cpu_time(&self) -> anyhow::Result<CpuReading> {
         let mut reading = CpuReading::default();
         for pid in &self.pids {
             reading.processes.push(cpu_seconds(*pid)?);
@@ -31,7 +31,7 @@ impl ServerProcess {
         Ok(reading)
     }
 
-    /// The current resident memory.
+    /// Returns the current resident memory of all processes, in bytes.
     pub(crate) fn resident_bytes(&self) -> anyhow::Result<u64> {
         self.pids.iter().map(|pid| status_bytes(*pid, "VmRSS:")).sum()
     }
@@ -42,8 +42,8 @@ impl ServerProcess {
     }
 }
 
-/// The user and system time of a server at one moment, from two sources. The time of a process is complete, but counts in ticks of 10 ms,
-/// which is more than many queries take. The time of a thread counts in nanoseconds, but disappears when the thread ends.
+/// The user and system CPU time of a server at one moment, from two sources. The per-process counter is complete, but its resolution of 10
+/// ms is too coarse for many queries. The per-thread counters have nanosecond resolution, but are lost when a thread exits.
 #[derive(Debug, Default)]
 pub(crate) struct CpuReading {
     processes: Vec<f64>,
@@ -51,7 +51,8 @@ pub(crate) struct CpuReading {
 }
 
 impl CpuReading {
-    /// The seconds used since an earlier reading. They are the sum of the threads, unless the ticks prove that it is too low.
+    /// Returns the CPU seconds used since an earlier reading. It uses the per-thread counters, unless the per-process counters show that
+    /// time is missing from them.
     pub(crate) fn seconds_since(&self, earlier: &Self) -> f64 {
         let used_ns = |(id, now): (&OsString, &u64)| now.saturating_sub(earlier.threads_ns.get(id).map_or(0, |ns| *ns));
         let by_threads = self.threads_ns.iter().map(used_ns).sum::<u64>() as f64 / 1e9;
@@ -62,7 +63,7 @@ impl CpuReading {
     }
 }
 
-/// The nanoseconds on a CPU by thread id. Empty if the kernel does not count them.
+/// Returns the CPU time of each thread in nanoseconds, by thread id. The list is empty if the kernel does not provide `schedstat`.
 fn threads_ns(pid: u32) -> impl Iterator<Item = (OsString, u64)> {
     std::fs::read_dir(format!("/proc/{pid}/task")).into_iter().flatten().flatten().filter_map(|thread| {
         let statistics = std::fs::read_to_string(thread.path().join("schedstat")).ok()?;
@@ -73,7 +74,7 @@ fn threads_ns(pid: u32) -> impl Iterator<Item = (OsString, u64)> {
 fn cpu_seconds(pid: u32) -> anyhow::Result<f64> {
     let stat = read(pid, "stat")?;
     // Count fields from after the name in parentheses, because it can contain spaces. `utime` is field 14 and `stime` is field 15.
-    let (_, fields) = stat.rsplit_once(')').context("stat has a name in parentheses")?;
+    let (_, fields) = stat.rsplit_once(')').context("/proc/<pid>/stat has no process name in parentheses")?;
     let ticks = fields.split_whitespace().skip(11).take(2).map(str::parse::<u64>).sum::<Result<u64, _>>()?;
     Ok(ticks as f64 / TICKS_PER_SECOND)
 }
@@ -82,13 +83,14 @@ fn status_bytes(pid: u32, key: &str) -> anyhow::Result<u64> {
     let status = read(pid, "status")?;
     let line =
         status.lines().find_map(|line| line.strip_prefix(key)).with_context(|| format!("process {pid} has ended"))?;
-    let kib: u64 = line.split_whitespace().next().context("a line of status has a value")?.parse()?;
+    let kib: u64 =
+        line.split_whitespace().next().context("a memory line in /proc/<pid>/status has no value")?.parse()?;
     Ok(kib * 1024)
 }
 
 fn read(pid: u32, file: &str) -> anyhow::Result<String> {
     let path = format!("/proc/{pid}/{file}");
-    std::fs::read_to_string(&path).with_context(|| format!("read {path}"))
+    std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}"))
 }
 
 /// The disk space used by all files below a folder. The unwritten part of a sparse, preallocated log does not count.
@@ -97,7 +99,9 @@ pub(crate) fn folder_bytes(folder: &Path) -> anyhow::Result<u64> {
     let mut bytes = 0;
     let mut folders = vec![folder.to_owned()];
     while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(&folder).with_context(|| format!("list {}", folder.display()))? {
+        for entry in
+            std::fs::read_dir(&folder).with_context(|| format!("cannot list the folder {}", folder.display()))?
+        {
             let entry = entry?;
             // The server may delete files during the scan.
             let Ok(metadata) = entry.metadata() else { continue };

@@ -15,30 +15,30 @@ use crate::recording::Recording;
 /// Functions with these prefixes belong to a runtime or a standard library, so they have the same name in all services.
 const SHARED_CODE: [&str; 10] =
     ["runtime", "internal/", "sync", "syscall", "net/", "encoding/", "crypto/", "java", "std::", "core::"];
-/// How far each version moves all addresses.
+/// The offset by which each new version of a service shifts all code addresses.
 const ADDRESS_SHIFT: u64 = 0x1_2340;
-/// A new version moves the lines of one in this many functions.
+/// Each new version shifts the line numbers of one function in `EDITED_EVERY`, to simulate source edits.
 const EDITED_EVERY: usize = 10;
-/// The fastest level with dynamic Huffman codes, which Go's profiler uses too.
+/// The fastest gzip level that uses dynamic Huffman codes, as Go's profiler does.
 const GZIP_LEVEL: u32 = 2;
 
-/// What a profile measures.
+/// The sample types, period and duration of one kind of profile (CPU or heap).
 #[derive(Debug)]
-pub(crate) struct Kind {
+pub(crate) struct ProfileKind {
     sample_types: &'static [(&'static str, &'static str)],
     period_type: (&'static str, &'static str),
     period: i64,
     duration_ns: i64,
 }
 
-pub(crate) const CPU: Kind = Kind {
+pub(crate) const CPU: ProfileKind = ProfileKind {
     sample_types: &[("samples", "count"), ("cpu", "nanoseconds")],
     period_type: ("cpu", "nanoseconds"),
     period: CPU_PERIOD_NS,
     duration_ns: 15_000_000_000,
 };
 
-pub(crate) const HEAP: Kind = Kind {
+pub(crate) const HEAP: ProfileKind = ProfileKind {
     sample_types: &[
         ("alloc_objects", "count"),
         ("alloc_space", "bytes"),
@@ -52,21 +52,21 @@ pub(crate) const HEAP: Kind = Kind {
 
 /// The recorded program, with the function names of one service and the addresses of one version.
 #[derive(Debug)]
-pub(crate) struct Program<'a> {
+pub(crate) struct ServiceBuild<'a> {
     pub(crate) recording: &'a Recording,
     pub(crate) service: usize,
     pub(crate) version: u8,
 }
 
-impl Program<'_> {
-    /// Returns gzip-compressed pprof.
-    pub(crate) fn pprof(&self, kind: &Kind, samples: Samples<'_>, time_ns: i64) -> Vec<u8> {
+impl ServiceBuild<'_> {
+    /// Encodes samples as a gzip-compressed pprof profile.
+    pub(crate) fn encode_pprof(&self, kind: &ProfileKind, samples: Samples<'_>, time_ns: i64) -> Vec<u8> {
         let mut encoder = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::new(GZIP_LEVEL));
-        encoder.write_all(&self.profile(kind, samples, time_ns).encode_to_vec()).expect("a Vec takes every byte");
-        encoder.finish().expect("a Vec takes every byte")
+        encoder.write_all(&self.profile(kind, samples, time_ns).encode_to_vec()).expect("writing to a Vec cannot fail");
+        encoder.finish().expect("writing to a Vec cannot fail")
     }
 
-    fn profile(&self, kind: &Kind, samples: Samples<'_>, time_ns: i64) -> Profile {
+    fn profile(&self, kind: &ProfileKind, samples: Samples<'_>, time_ns: i64) -> Profile {
         let mut strings = Strings::default();
         let mut locations = Numbering::new(self.recording.locations.len());
         let mut functions = Numbering::new(self.recording.functions.len());
@@ -135,9 +135,9 @@ impl Program<'_> {
     }
 }
 
-/// Gives ids from 1 on to the entries of a recording's table, in the order of their first use.
+/// Assigns pprof ids, starting at 1, to the entries of a recording's table in the order of their first use.
 struct Numbering {
-    /// 0 = not used.
+    /// The id of each table entry, or 0 if the entry has not been used yet.
     ids: Vec<u64>,
     used: Vec<usize>,
 }

@@ -15,9 +15,9 @@ use crate::server::{Connection, PROTOBUF, Server};
 const PUSH: &str = "/push.v1.PusherService/Push";
 const SAMPLE_EVERY: Duration = Duration::from_millis(50);
 
-/// The pushes to one server, and what has been measured of them.
+/// The connections that push to one server, and the measurements of these pushes.
 #[derive(Debug)]
-pub(crate) struct Pushes {
+pub(crate) struct PushRun {
     connections: Vec<Connection>,
     process: Option<ServerProcess>,
     cpu_before: Option<CpuReading>,
@@ -26,7 +26,7 @@ pub(crate) struct Pushes {
     outcome: Outcome,
 }
 
-/// The responses to some pushes.
+/// The latencies and errors of a set of pushes.
 #[derive(Debug, Default)]
 struct Outcome {
     latencies_ms: Vec<f64>,
@@ -35,15 +35,15 @@ struct Outcome {
     cpu_ns: i64,
 }
 
-impl Pushes {
-    /// Starts the measurement.
+impl PushRun {
+    /// Creates the clients for a server, and records the server's CPU time as the baseline.
     pub(crate) fn new(server: &Server, connections: usize) -> anyhow::Result<Self> {
         // Create the clients before the clock starts. Each one loads the system's certificates, which would delay the first responses and make
         // the server look slow.
         Ok(Self {
             connections: (0..connections.max(1)).map(|_| server.connect()).collect::<anyhow::Result<_>>()?,
             process: server.process.clone(),
-            cpu_before: server.cpu()?,
+            cpu_before: server.read_cpu_time()?,
             elapsed: Duration::ZERO,
             resident_peak: 0,
             outcome: Outcome::default(),
@@ -58,7 +58,7 @@ impl Pushes {
         let workers =
             workers.map(|connection| tokio::spawn(work(connection, Arc::clone(&requests), Arc::clone(&next))));
         let outcomes = tokio::select! {
-            outcomes = futures::future::try_join_all(workers) => outcomes.context("a connection's task")?,
+            outcomes = futures::future::try_join_all(workers) => outcomes.context("a task that sends pushes failed")?,
             never = watch_memory(self.process.as_ref(), &mut self.resident_peak) => match never {},
         };
         self.elapsed += begun.elapsed();
@@ -69,7 +69,7 @@ impl Pushes {
         }
         ensure!(
             self.accepted() > 0,
-            "no push was accepted: {}",
+            "the server rejected every push; the first error was: {}",
             self.outcome.refused.first().map_or("", String::as_str)
         );
         Ok(())
@@ -80,7 +80,7 @@ impl Pushes {
         self.outcome.latencies_ms.len()
     }
 
-    /// The CPU time in the acknowledged profiles, which a flame graph of everything must show.
+    /// Returns the total CPU time in the acknowledged profiles. A flame graph of all services must show the same total.
     pub(crate) fn cpu_ns(&self) -> i64 {
         self.outcome.cpu_ns
     }
@@ -99,7 +99,7 @@ impl Pushes {
         figures.add("pushes refused", refused.len() as f64, "");
         if let Some(first) = refused.first() {
             eprintln!(
-                "{} of {} pushes were refused, the first with {first}",
+                "{} of {} pushes were refused; the first error was: {first}",
                 refused.len(),
                 refused.len() + self.accepted()
             );
@@ -107,9 +107,10 @@ impl Pushes {
         Ok(())
     }
 
-    /// Reports the profiles per second of all CPU time that the server has used since the first push.
+    /// Reports the number of accepted profiles per second of CPU time that the server has used since the first push.
     pub(crate) fn report_efficiency(&self, name: &str, server: &mut Server) -> anyhow::Result<()> {
-        let seconds = server.cpu()?.zip(self.cpu_before.as_ref()).map(|(now, before)| now.seconds_since(before));
+        let seconds =
+            server.read_cpu_time()?.zip(self.cpu_before.as_ref()).map(|(now, before)| now.seconds_since(before));
         if let Some(seconds) = seconds.filter(|seconds| *seconds > 0.0) {
             server.figures.add(name, self.accepted() as f64 / seconds, "1/s");
         }
@@ -117,7 +118,7 @@ impl Pushes {
     }
 }
 
-/// One connection: takes the next request until all have been sent.
+/// Sends requests from the shared list over one connection, until all have been taken.
 async fn work(connection: Connection, requests: Arc<[Request]>, next: Arc<AtomicUsize>) -> Outcome {
     let mut outcome = Outcome::default();
     while let Some(request) = requests.get(next.fetch_add(1, Ordering::Relaxed)) {

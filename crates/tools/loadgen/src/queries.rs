@@ -18,35 +18,35 @@ use crate::server::{JSON, PROTOBUF};
 
 const CPU: &str = "process_cpu:cpu:nanoseconds:cpu:nanoseconds";
 const HEAP: &str = "memory:inuse_space:bytes:space:bytes";
-/// The query whose total is all CPU time of the load.
-pub(crate) const EVERYTHING: &str = "flame graph, all services, CPU type";
+/// The name of the flame graph query over all services. Its total must equal the CPU time of the whole load.
+pub(crate) const ALL_SERVICES_QUERY: &str = "flame graph, all services, CPU type";
 
 /// The start and the end of a query, in milliseconds.
-pub(crate) type Range = (i64, i64);
+pub(crate) type TimeRangeMs = (i64, i64);
 
-/// A query of the Connect protocol.
+/// One benchmark query: how to build its Connect request, and how to summarise the response.
 pub(crate) struct Query {
     pub(crate) name: &'static str,
     pub(crate) path: String,
     pub(crate) content_type: &'static str,
-    pub(crate) request: Box<dyn Fn(Range) -> Bytes>,
-    pub(crate) summarise: Box<dyn Fn(Bytes) -> anyhow::Result<Summary>>,
+    pub(crate) request: Box<dyn Fn(TimeRangeMs) -> Bytes>,
+    pub(crate) summarise: Box<dyn Fn(Bytes) -> anyhow::Result<ResponseSummary>>,
 }
 
-/// The size of an answer, and the sum of its values.
+/// The number of items in a response as text, and the sum of the response's values if it has any.
 #[derive(Debug)]
-pub(crate) struct Summary {
+pub(crate) struct ResponseSummary {
     pub(crate) text: String,
     pub(crate) total: Option<i64>,
 }
 
-/// The queries with the given names, or all of them if there are no names.
-pub(crate) fn select(names: &[String]) -> anyhow::Result<Vec<Query>> {
+/// Returns the standard queries with the given names, or all of them if `names` is empty.
+pub(crate) fn select_by_name(names: &[String]) -> anyhow::Result<Vec<Query>> {
     let mut queries = standard();
     let known: Vec<_> = queries.iter().map(|query| query.name).collect();
     for name in names {
         let found = known.iter().find(|known| **known == name.as_str());
-        found.with_context(|| format!("unknown query {name:?}; the queries are {known:#?}"))?;
+        found.with_context(|| format!("unknown query {name:?}; the available queries are {known:#?}"))?;
     }
     queries.retain(|query| names.is_empty() || names.iter().any(|name| name == query.name));
     Ok(queries)
@@ -55,7 +55,7 @@ pub(crate) fn select(names: &[String]) -> anyhow::Result<Vec<Query>> {
 fn standard() -> Vec<Query> {
     let service = format!(r#"{{service_name="{SERVICE}"}}"#);
     vec![
-        flame_graph(EVERYTHING, PROTOBUF, stacktraces(CPU, "{}".to_owned(), None)),
+        flame_graph(ALL_SERVICES_QUERY, PROTOBUF, stacktraces(CPU, "{}".to_owned(), None)),
         flame_graph("flame graph, one service", PROTOBUF, stacktraces(CPU, service.clone(), None)),
         flame_graph("flame graph, one service, JSON", JSON, stacktraces(CPU, service.clone(), None)),
         flame_graph("flame graph, one service, 2,048 nodes", PROTOBUF, stacktraces(CPU, service.clone(), Some(2048))),
@@ -67,17 +67,23 @@ fn standard() -> Vec<Query> {
         export("SelectMergeProfile, one service", PROTOBUF, service.clone()),
         export("SelectMergeProfile, one service, JSON", JSON, service),
         query(
-            ("ProfileTypes", "ProfileTypes", PROTOBUF),
+            "ProfileTypes",
+            "ProfileTypes",
+            PROTOBUF,
             |(start, end)| ProfileTypesRequest { start, end },
             |answer: ProfileTypesResponse| counted(format!("{} types", answer.profile_types.len())),
         ),
         query(
-            ("LabelValues", "LabelValues", PROTOBUF),
+            "LabelValues",
+            "LabelValues",
+            PROTOBUF,
             |(start, end)| LabelValuesRequest { name: "pod".to_owned(), start, end, ..Default::default() },
             |answer: LabelValuesResponse| counted(format!("{} values", answer.names.len())),
         ),
         query(
-            ("Series", "Series", PROTOBUF),
+            "Series",
+            "Series",
+            PROTOBUF,
             |(start, end)| {
                 let label_names = vec!["service_name".to_owned(), "__profile_type__".to_owned()];
                 SeriesRequest { label_names, start, end, ..Default::default() }
@@ -94,7 +100,9 @@ fn stacktraces(profile_type: &str, label_selector: String, max_nodes: Option<i64
 
 fn flame_graph(name: &'static str, content_type: &'static str, request: SelectMergeStacktracesRequest) -> Query {
     query(
-        (name, "SelectMergeStacktraces", content_type),
+        name,
+        "SelectMergeStacktraces",
+        content_type,
         move |(start, end)| SelectMergeStacktracesRequest { start, end, ..request.clone() },
         |answer: SelectMergeStacktracesResponse| {
             let graph = answer.flamegraph.unwrap_or_default();
@@ -105,7 +113,9 @@ fn flame_graph(name: &'static str, content_type: &'static str, request: SelectMe
 
 fn comparison(name: &'static str) -> Query {
     query(
-        (name, "Diff", PROTOBUF),
+        name,
+        "Diff",
+        PROTOBUF,
         |(start, end)| {
             let [left, right] = VERSIONS.map(|version| {
                 let selector = format!(r#"{{service_name="{SERVICE}",version="{version}"}}"#);
@@ -125,7 +135,9 @@ fn time_series(name: &'static str, group_by: Vec<String>) -> Query {
     let label_selector = "{}".to_owned();
     let request = SelectSeriesRequest { profile_type_id, label_selector, group_by, step: 15.0, ..Default::default() };
     query(
-        (name, "SelectSeries", PROTOBUF),
+        name,
+        "SelectSeries",
+        PROTOBUF,
         move |(start, end)| SelectSeriesRequest { start, end, ..request.clone() },
         |answer: SelectSeriesResponse| {
             let points: usize = answer.series.iter().map(|series| series.points.len()).sum();
@@ -137,7 +149,9 @@ fn time_series(name: &'static str, group_by: Vec<String>) -> Query {
 fn export(name: &'static str, content_type: &'static str, label_selector: String) -> Query {
     let request = SelectMergeProfileRequest { profile_type_id: CPU.to_owned(), label_selector, ..Default::default() };
     query(
-        (name, "SelectMergeProfile", content_type),
+        name,
+        "SelectMergeProfile",
+        content_type,
         move |(start, end)| SelectMergeProfileRequest { start, end, ..request.clone() },
         |profile: Profile| {
             summed(
@@ -150,13 +164,19 @@ fn export(name: &'static str, content_type: &'static str, label_selector: String
 }
 
 fn query<Request: Message + Serialize + 'static, Answer: Message + DeserializeOwned + Default + 'static>(
-    (name, method, content_type): (&'static str, &str, &'static str),
-    request: impl Fn(Range) -> Request + 'static,
-    summarise: fn(Answer) -> Summary,
+    name: &'static str,
+    method: &str,
+    content_type: &'static str,
+    request: impl Fn(TimeRangeMs) -> Request + 'static,
+    summarise: fn(Answer) -> ResponseSummary,
 ) -> Query {
     let is_json = content_type == JSON;
     let encode = move |request: Request| {
-        if is_json { serde_json::to_vec(&request).expect("messages are JSON") } else { request.encode_to_vec() }
+        if is_json {
+            serde_json::to_vec(&request).expect("API messages can be serialised as JSON")
+        } else {
+            request.encode_to_vec()
+        }
     };
     Query {
         name,
@@ -169,10 +189,10 @@ fn query<Request: Message + Serialize + 'static, Answer: Message + DeserializeOw
     }
 }
 
-fn counted(text: String) -> Summary {
-    Summary { text, total: None }
+fn counted(text: String) -> ResponseSummary {
+    ResponseSummary { text, total: None }
 }
 
-fn summed(total: i64, count: usize, things: &str) -> Summary {
-    Summary { text: format!("total {total}, {count} {things}"), total: Some(total) }
+fn summed(total: i64, count: usize, things: &str) -> ResponseSummary {
+    ResponseSummary { text: format!("total {total}, {count} {things}"), total: Some(total) }
 }

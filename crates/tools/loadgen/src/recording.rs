@@ -15,7 +15,7 @@ const GO_COMPILER_HEAP: &[u8] = include_bytes!("../testdata/go-compiler-heap.pb.
 /// The distinct stacks of a profile, and the code that they refer to.
 #[derive(Debug)]
 pub(crate) struct Recording {
-    /// Not empty. Each stack has the sums of its samples, one for each sample type.
+    /// The distinct stacks, each with one summed value per sample type. There is at least one stack.
     pub(crate) stacks: Vec<(Stack, Vec<i64>)>,
     pub(crate) locations: Vec<Location>,
     pub(crate) functions: Vec<Function>,
@@ -41,7 +41,7 @@ pub(crate) struct Function {
 }
 
 impl Recording {
-    /// The CPU profile with which the Go compiler is optimised. Every installation of Go includes it.
+    /// Reads the CPU profile that Go uses for the profile-guided optimisation of its own compiler. Every Go installation includes it.
     pub(crate) fn go_compiler_cpu() -> anyhow::Result<Self> {
         const ADVICE: &str =
             "the standard load uses a CPU profile that comes with Go: install Go, or set --cpu-recording";
@@ -50,7 +50,7 @@ impl Recording {
         Self::read(&root.join("src/cmd/compile/default.pgo")).context(ADVICE)
     }
 
-    /// The heap profile that is part of this program.
+    /// Decodes the heap profile of the Go compiler that is embedded in this binary.
     pub(crate) fn go_compiler_heap() -> anyhow::Result<Self> {
         Self::decode(GO_COMPILER_HEAP)
     }
@@ -58,22 +58,26 @@ impl Recording {
     /// Reads a pprof file, which may be compressed with gzip.
     pub(crate) fn read(path: &Path) -> anyhow::Result<Self> {
         let bytes = std::fs::read(path).map_err(anyhow::Error::from);
-        bytes.and_then(|bytes| Self::decode(&bytes)).with_context(|| format!("read the recording {}", path.display()))
+        bytes
+            .and_then(|bytes| Self::decode(&bytes))
+            .with_context(|| format!("cannot read the recording {}", path.display()))
     }
 
     /// Decodes pprof, which may be compressed with gzip. Samples without a stack are left out.
     pub(crate) fn decode(bytes: &[u8]) -> anyhow::Result<Self> {
         let mut plain = Vec::new();
         if bytes.starts_with(&[0x1f, 0x8b]) {
-            flate2::read::MultiGzDecoder::new(bytes).read_to_end(&mut plain).context("decompress")?;
+            flate2::read::MultiGzDecoder::new(bytes)
+                .read_to_end(&mut plain)
+                .context("cannot decompress the gzip data")?;
         } else {
             plain.extend_from_slice(bytes);
         }
-        let profile = Profile::decode(plain.as_slice()).context("it is not a pprof file")?;
+        let profile = Profile::decode(plain.as_slice()).context("the file is not a valid pprof profile")?;
         let stacks = stacks(&profile)?;
         let locations = locations(&profile)?;
         let functions = functions(&profile)?;
-        ensure!(!stacks.is_empty(), "it has no samples");
+        ensure!(!stacks.is_empty(), "the profile has no samples");
         Ok(Self { stacks, locations, functions })
     }
 }
@@ -105,7 +109,9 @@ fn locations(profile: &Profile) -> anyhow::Result<Vec<Location>> {
 fn functions(profile: &Profile) -> anyhow::Result<Vec<Function>> {
     let text = |index: i64| {
         let found = usize::try_from(index).ok().and_then(|index| profile.string_table.get(index));
-        found.cloned().with_context(|| format!("string {index} is missing"))
+        found
+            .cloned()
+            .with_context(|| format!("the profile refers to string {index}, which is not in its string table"))
     };
     let mut functions = Vec::new();
     for function in &profile.function {
@@ -116,7 +122,7 @@ fn functions(profile: &Profile) -> anyhow::Result<Vec<Function>> {
     Ok(functions)
 }
 
-/// The position of each id in a table of the file.
+/// Maps the ids of one pprof table (locations or functions) to their positions in that table.
 struct Indexes {
     kind: &'static str,
     by_id: HashMap<u64, usize>,
@@ -128,6 +134,9 @@ impl Indexes {
     }
 
     fn of(&self, id: u64) -> anyhow::Result<usize> {
-        self.by_id.get(&id).copied().with_context(|| format!("{} {id} is missing", self.kind))
+        self.by_id
+            .get(&id)
+            .copied()
+            .with_context(|| format!("the profile refers to {} {id}, which it does not define", self.kind))
     }
 }

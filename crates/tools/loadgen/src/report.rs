@@ -4,13 +4,13 @@ use std::fmt::Write as _;
 
 use serde::Serialize;
 
-/// One row of the report.
+/// One measured value, which is one row of the report.
 #[derive(Clone, Debug, Default, Serialize)]
-pub(crate) struct Figure {
+pub(crate) struct Measurement {
     pub(crate) name: String,
     pub(crate) value: f64,
     pub(crate) unit: &'static str,
-    /// The value of the reference server.
+    /// The same measurement on the reference server, if there is one.
     pub(crate) reference: Option<f64>,
     /// How many times better the value is than that of the reference server. Below 1 means worse.
     pub(crate) times_better: Option<f64>,
@@ -18,17 +18,17 @@ pub(crate) struct Figure {
     pub(crate) cpu_ms: Option<f64>,
     /// How many times less CPU time the query takes than on the reference server.
     pub(crate) cpu_times_better: Option<f64>,
-    /// The response time of the first run, which is not part of the median.
+    /// The response time of the first (cold) run in milliseconds. This run is excluded from the median.
     pub(crate) first_ms: Option<f64>,
     /// The CPU time of the first run.
     pub(crate) first_cpu_ms: Option<f64>,
     /// A summary of the query's first answer.
     pub(crate) answer: Option<String>,
-    /// The size of the query's first answer.
+    /// The size of the query's first response, in bytes.
     pub(crate) answer_bytes: Option<usize>,
 }
 
-impl Figure {
+impl Measurement {
     pub(crate) fn new(name: &str, value: f64, unit: &'static str) -> Self {
         Self { name: name.to_owned(), value, unit, ..Self::default() }
     }
@@ -45,37 +45,37 @@ impl Figure {
     }
 }
 
-/// The figures of one server.
+/// The measurements of one server.
 #[derive(Debug, Default, Serialize)]
-pub(crate) struct Figures(Vec<Figure>);
+pub(crate) struct Measurements(Vec<Measurement>);
 
-impl Figures {
+impl Measurements {
     pub(crate) fn add(&mut self, name: &str, value: f64, unit: &'static str) {
-        self.push(Figure::new(name, value, unit));
+        self.push(Measurement::new(name, value, unit));
     }
 
-    pub(crate) fn push(&mut self, figure: Figure) {
+    pub(crate) fn push(&mut self, figure: Measurement) {
         self.0.push(figure);
     }
 
-    fn find(&self, name: &str) -> Option<&Figure> {
+    fn find(&self, name: &str) -> Option<&Measurement> {
         self.0.iter().find(|figure| figure.name == name)
     }
 }
 
-/// All figures of a run.
+/// All measurements of one run of the load generator.
 #[derive(Debug, Serialize)]
 pub(crate) struct Report {
     scale: usize,
-    /// The time that the profiles lead up to, in nanoseconds.
+    /// The end of the load's time range, in nanoseconds since the Unix epoch.
     now: i64,
-    figures: Figures,
-    /// Empty without a reference server.
-    reference_figures: Figures,
+    figures: Measurements,
+    /// The measurements of the reference server. The list is empty if there is no such server.
+    reference_figures: Measurements,
 }
 
 impl Report {
-    pub(crate) fn new(scale: usize, now: i64, mut figures: Figures, reference_figures: Figures) -> Self {
+    pub(crate) fn new(scale: usize, now: i64, mut figures: Measurements, reference_figures: Measurements) -> Self {
         for figure in &mut figures.0 {
             if let Some(reference) = reference_figures.find(&figure.name) {
                 figure.compare(reference);
@@ -116,7 +116,7 @@ impl Report {
 
     /// Formats the report as JSON.
     pub(crate) fn json(&self) -> String {
-        serde_json::to_string_pretty(self).expect("numbers and texts are JSON")
+        serde_json::to_string_pretty(self).expect("the report can be serialised as JSON")
     }
 }
 
@@ -144,10 +144,10 @@ fn round(value: f64) -> String {
 mod tests {
     use super::*;
 
-    fn figures(per_second: f64, ms: f64) -> Figures {
-        let mut figures = Figures::default();
+    fn figures(per_second: f64, ms: f64) -> Measurements {
+        let mut figures = Measurements::default();
         figures.add("profiles per CPU second", per_second, "1/s");
-        figures.push(Figure { cpu_ms: Some(ms / 2.0), ..Figure::new("flame graph", ms, "ms") });
+        figures.push(Measurement { cpu_ms: Some(ms / 2.0), ..Measurement::new("flame graph", ms, "ms") });
         figures.add("pushes refused", 0.0, "");
         figures
     }
@@ -163,7 +163,7 @@ mod tests {
 
     #[test]
     fn one_server_has_no_ratios() {
-        let report = Report::new(1, 0, figures(254.0, 50.0), Figures::default());
+        let report = Report::new(1, 0, figures(254.0, 50.0), Measurements::default());
         for figure in report.figures.0 {
             assert_eq!((figure.reference, figure.times_better, figure.cpu_times_better), (None, None, None));
         }

@@ -7,19 +7,19 @@ use anyhow::ensure;
 use prost::bytes::Bytes;
 
 use crate::process::{CpuReading, ServerProcess, folder_bytes};
-use crate::report::Figures;
+use crate::report::Measurements;
 
 pub(crate) const PROTOBUF: &str = "application/proto";
 pub(crate) const JSON: &str = "application/json";
 
-/// Any server that implements the push and query API.
+/// A server under test. It can be any implementation of the push and query API.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) url: String,
     pub(crate) tenant: String,
     pub(crate) process: Option<ServerProcess>,
     pub(crate) data: Option<PathBuf>,
-    pub(crate) figures: Figures,
+    pub(crate) figures: Measurements,
 }
 
 impl Server {
@@ -29,12 +29,12 @@ impl Server {
         Ok(Connection { http: builder.no_proxy().build()?, url: self.url.clone(), tenant: self.tenant.clone() })
     }
 
-    /// The CPU time so far, or `None` if the processes are not known.
-    pub(crate) fn cpu(&self) -> anyhow::Result<Option<CpuReading>> {
-        self.process.as_ref().map(ServerProcess::cpu).transpose()
+    /// Returns the CPU time that the server has used so far, or `None` if its process ids were not given.
+    pub(crate) fn read_cpu_time(&self) -> anyhow::Result<Option<CpuReading>> {
+        self.process.as_ref().map(ServerProcess::read_cpu_time).transpose()
     }
 
-    /// Reports an amount of memory, if the processes are known.
+    /// Adds the memory figure that `bytes` reads to the report, if the server's process ids were given.
     pub(crate) fn report_memory(
         &mut self,
         name: &str,
@@ -46,7 +46,7 @@ impl Server {
         Ok(())
     }
 
-    /// Reports the size of the data folder, if it is known.
+    /// Adds the size of the data folder to the report, if the folder was given.
     pub(crate) fn report_bytes_at_rest(&mut self, profiles: usize) -> anyhow::Result<()> {
         if let Some(folder) = &self.data {
             let bytes = folder_bytes(folder)? as f64;
@@ -66,14 +66,14 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    /// Returns the body of the response, or an error with its status and text.
+    /// Sends a POST request and returns the response body. If the status is not a success, the error includes the status and the body.
     pub(crate) async fn post(&self, path: &str, content_type: &str, body: Bytes) -> anyhow::Result<Bytes> {
         let url = format!("{}{path}", self.url.trim_end_matches('/'));
         let request = self.http.post(&url).header("content-type", content_type).header("x-scope-orgid", &self.tenant);
         let response = request.body(body).send().await?;
         let status = response.status();
         let bytes = response.bytes().await?;
-        ensure!(status.is_success(), "{status} from {url}: {}", String::from_utf8_lossy(&bytes));
+        ensure!(status.is_success(), "{url} returned status {status}: {}", String::from_utf8_lossy(&bytes));
         Ok(bytes)
     }
 }

@@ -1,6 +1,7 @@
-//! Times a query on all servers in turn, so that a machine whose speed changes affects them alike.
+//! Times a query on all servers in turn, so that changes in the machine's speed affect all servers equally.
 //!
-//! The range moves with every run, as it does for a person who watches the last 15 minutes. A server cannot repeat its previous answer.
+//! The time range moves with every run, as it does when a user refreshes a view of the last 15 minutes. A server therefore cannot return
+//! its previous response from a cache.
 
 use std::time::Instant;
 
@@ -8,18 +9,18 @@ use anyhow::Context as _;
 
 use crate::fleet::INTERVAL_NS;
 use crate::process::CpuReading;
-use crate::queries::{Query, Range, Summary};
-use crate::report::{Figure, percentile};
+use crate::queries::{Query, ResponseSummary, TimeRangeMs};
+use crate::report::{Measurement, percentile};
 use crate::server::{Connection, Server};
 
 /// Runs a query once over the whole range, and then `runs` times over later ranges. Adds a figure to each server, and returns the summaries
 /// of the first answers.
-pub(crate) async fn measure(
+pub(crate) async fn measure_query(
     query: &Query,
-    range: Range,
+    range: TimeRangeMs,
     runs: usize,
     servers: &mut [Server],
-) -> anyhow::Result<Vec<Summary>> {
+) -> anyhow::Result<Vec<ResponseSummary>> {
     let mut timings = servers.iter().map(Timing::new).collect::<anyhow::Result<Vec<_>>>()?;
     for run in 0..=runs.max(1) {
         for (timing, server) in timings.iter_mut().zip(servers.iter()) {
@@ -29,8 +30,9 @@ pub(crate) async fn measure(
     timings.into_iter().zip(servers).map(|(timing, server)| timing.report(query, server)).collect()
 }
 
-/// Moves a range by one interval of the profiles for each run. It starts again when it has moved by half of its length.
-fn moved((start, end): Range, run: usize) -> Range {
+/// Shifts a range forward by one profile interval per run. The shift wraps around at half of the range's length, so that the range still
+/// covers data.
+fn moved((start, end): TimeRangeMs, run: usize) -> TimeRangeMs {
     let shift = run as i64 * (INTERVAL_NS / 1_000_000) % ((end - start) / 2).max(1);
     (start + shift, end + shift)
 }
@@ -39,7 +41,8 @@ fn moved((start, end): Range, run: usize) -> Range {
 struct Timing {
     connection: Connection,
     times_ms: Vec<f64>,
-    /// One reading before each run. The CPU time of a run lasts until the next one, so it includes work after the response.
+    /// The server's CPU time before each run. A run is charged all CPU time until the next reading, which includes work that follows the
+    /// response.
     readings: Vec<CpuReading>,
     first_answer: Option<prost::bytes::Bytes>,
 }
@@ -49,9 +52,9 @@ impl Timing {
         Ok(Self { connection: server.connect()?, times_ms: Vec::new(), readings: Vec::new(), first_answer: None })
     }
 
-    async fn run(&mut self, query: &Query, range: Range, server: &Server) -> anyhow::Result<()> {
+    async fn run(&mut self, query: &Query, range: TimeRangeMs, server: &Server) -> anyhow::Result<()> {
         let request = (query.request)(range);
-        self.readings.extend(server.cpu()?);
+        self.readings.extend(server.read_cpu_time()?);
         let begun = Instant::now();
         let answer = self.connection.post(&query.path, query.content_type, request).await?;
         self.times_ms.push(begun.elapsed().as_secs_f64() * 1e3);
@@ -59,19 +62,20 @@ impl Timing {
         Ok(())
     }
 
-    fn report(mut self, query: &Query, server: &mut Server) -> anyhow::Result<Summary> {
-        self.readings.extend(server.cpu()?);
+    fn report(mut self, query: &Query, server: &mut Server) -> anyhow::Result<ResponseSummary> {
+        self.readings.extend(server.read_cpu_time()?);
         let cpu_ms: Vec<f64> = self.readings.windows(2).map(|pair| pair[1].seconds_since(&pair[0]) * 1e3).collect();
         let answer = self.first_answer.unwrap_or_default();
         let answer_bytes = Some(answer.len());
-        let summary = (query.summarise)(answer).with_context(|| format!("decode the answer to {}", query.name))?;
-        server.figures.push(Figure {
+        let summary = (query.summarise)(answer)
+            .with_context(|| format!("cannot decode the response to the query '{}'", query.name))?;
+        server.figures.push(Measurement {
             cpu_ms: cpu_ms.get(1..).map(|later| percentile(later, 0.5)),
             first_ms: self.times_ms.first().copied(),
             first_cpu_ms: cpu_ms.first().copied(),
             answer: Some(summary.text.clone()),
             answer_bytes,
-            ..Figure::new(query.name, percentile(&self.times_ms[1..], 0.5), "ms")
+            ..Measurement::new(query.name, percentile(&self.times_ms[1..], 0.5), "ms")
         });
         Ok(summary)
     }

@@ -27,7 +27,7 @@ impl Server {
             .arg(format!("--storage.filesystem.dir={}", data.display()))
             .stdout(Stdio::null())
             .spawn()
-            .expect("the server is built: run `make test`, or set FLAMELAKE_BIN");
+            .expect("cannot start the server binary: run `make test`, or set FLAMELAKE_BIN");
         Self { process, url: format!("http://127.0.0.1:{port}"), data }
     }
 
@@ -36,7 +36,7 @@ impl Server {
         let begun = Instant::now();
         while !http.get(format!("{}/ready", self.url)).send().await.is_ok_and(|response| response.status().is_success())
         {
-            assert!(begun.elapsed() < Duration::from_secs(60), "the server does not become ready");
+            assert!(begun.elapsed() < Duration::from_secs(60), "the server did not become ready within 60 s");
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }

@@ -15,8 +15,8 @@ pub fn root() -> PathBuf {
 
 /// Returns the paths of the tracked files, relative to [`root`]. Fails if git is not installed or the folder is not a checkout.
 pub fn tracked_files() -> anyhow::Result<Vec<PathBuf>> {
-    let output = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output().context("run git")?;
-    ensure!(output.status.success(), "git ls-files: {}", String::from_utf8_lossy(&output.stderr));
+    let output = Command::new("git").args(["ls-files", "-z"]).current_dir(root()).output().context("cannot run git")?;
+    ensure!(output.status.success(), "`git ls-files` failed: {}", String::from_utf8_lossy(&output.stderr));
     let text = String::from_utf8(output.stdout).context("a file name is not UTF-8")?;
     // Git still lists a deleted file until the deletion is staged.
     Ok(text
@@ -55,9 +55,10 @@ pub fn crates() -> anyhow::Result<Vec<Crate>> {
         .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
         .current_dir(root())
         .output()
-        .context("run cargo metadata")?;
-    ensure!(output.status.success(), "cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Metadata = serde_json::from_slice(&output.stdout).context("read cargo metadata")?;
+        .context("cannot run `cargo metadata`")?;
+    ensure!(output.status.success(), "`cargo metadata` failed: {}", String::from_utf8_lossy(&output.stderr));
+    let metadata: Metadata =
+        serde_json::from_slice(&output.stdout).context("cannot parse the output of `cargo metadata`")?;
     Ok(metadata.packages.into_iter().map(|package| package.into_crate(&metadata.workspace_root)).collect())
 }
 

@@ -1,38 +1,38 @@
-//! Which crate may depend on which. A new dependency changes the design, so justify it in a commit of its own.
+//! Checks which crate may depend on which. A new dependency changes the design, so justify it in a commit of its own.
 
 /// The folders of `crates`, lowest first. A crate depends only on crates of its own layer and of lower ones.
 const LAYERS: &[&str] = &["values", "foundation", "storage", "net", "services", "roles", "clients", "server", "tools"];
 
 const ROLES: &[&str] = &["distributor", "ingester", "store-gateway", "querier", "compactor"];
 
-/// All dependencies of the crate `name`, or `None` if the table does not list that crate.
+/// Returns the allowed dependencies of the crate `name`, or `None` if the table does not list that crate.
 #[rustfmt::skip]
 fn allowed(name: &str) -> Option<&'static [&'static str]> {
     Some(match name {
-        // values: no I/O and no async code.
+        // The `values` layer has no I/O and no async code.
         "model" => &[],
         "pprof" => &["model"],
         "formats" => &["model", "pprof"],
         "analysis" => &["model"],
         "wire" => &["model"],
-        // foundation: knows tenants and limits, but no profiles.
+        // The `foundation` layer handles tenants and limits, but not profiles.
         "config" => &["model"],
         "runtime" => &[],
         "telemetry" => &["config", "runtime"],
-        // storage: works without a server.
+        // The `storage` layer works without a running server.
         "object-storage" => &["config", "model", "runtime"],
         "symbols" => &["model", "pprof"],
         "block" => &["model", "object-storage", "runtime", "symbols"],
         "journal" => &["config", "model", "object-storage", "runtime"],
         "catalog" => &["block", "config", "model", "object-storage", "runtime"],
         "query-engine" => &["block", "model", "pprof", "runtime", "symbols"],
-        // net: knows no storage.
+        // The `net` layer does not depend on storage.
         "api" => &["model", "pprof", "wire"],
         "outgoing" => &[],
         "auth" => &["config", "model", "outgoing", "runtime", "wire"],
         "rpc" => &["auth", "config", "model", "runtime", "telemetry", "wire"],
         "ring" => &["config", "model", "runtime", "wire"],
-        // services: they reach the roles only through the traits in `api::roles`.
+        // Crates in the `services` layer call the roles only through the traits in `api::roles`.
         "admin" => &["api", "auth", "block", "catalog", "config", "model", "object-storage", "rpc", "runtime", "telemetry", "wire"],
         "debuginfo" => &["api", "config", "model", "object-storage", "outgoing", "query-engine", "rpc", "runtime", "symbols"],
         "findings" => &["analysis", "api", "config", "model", "object-storage", "outgoing", "rpc", "runtime", "wire"],
@@ -41,7 +41,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "tenant-documents" => &["analysis", "api", "config", "model", "object-storage", "pprof", "rpc", "runtime", "symbols"],
         "vcs" => &["api", "auth", "config", "model", "outgoing", "rpc", "runtime"],
         "web" => &[],
-        // roles: no role depends on another.
+        // In the `roles` layer, no role depends on another.
         "distributor" => &["analysis", "api", "config", "formats", "model", "pprof", "rpc", "runtime", "telemetry", "wire"],
         "ingester" => &[
             "api", "block", "catalog", "config", "debuginfo", "journal", "model", "object-storage", "pprof", "query-engine", "rpc",
@@ -50,11 +50,11 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
         "store-gateway" => &["api", "block", "config", "debuginfo", "model", "object-storage", "query-engine", "rpc", "runtime"],
         "querier" => &["analysis", "api", "catalog", "config", "model", "pprof", "promql", "rpc", "runtime", "telemetry", "wire"],
         "compactor" => &["analysis", "api", "block", "catalog", "config", "model", "object-storage", "query-engine", "rpc", "runtime", "symbols", "wire"],
-        // clients: they use only the public API.
+        // The `clients` layer uses only the public API.
         "client" => &["analysis", "api", "config", "model", "outgoing", "pprof", "runtime", "wire"],
         "mcp" => &["analysis", "client", "config", "model", "runtime"],
         "cli" => &["analysis", "api", "auth", "client", "config", "formats", "mcp", "model", "outgoing", "runtime", "telemetry", "wire"],
-        // server: builds the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
+        // The `server` layer assembles the roles. `flamelake admin` also reads blocks, catalogs and logs without a running server.
         "backup" => &["admin", "block", "catalog", "compactor", "ingester", "journal", "model", "object-storage", "runtime"],
         "cluster" => &["api", "ingester", "model", "ring", "rpc", "runtime", "store-gateway"],
         "flamelake" => &[
@@ -62,7 +62,7 @@ fn allowed(name: &str) -> Option<&'static [&'static str]> {
             "distributor", "findings", "formats", "ingester", "journal", "mcp", "model", "object-storage", "querier", "recording-rules", "ring", "rpc",
             "runtime", "store-gateway", "telemetry", "tenant-documents", "vcs", "web", "wire",
         ],
-        // tools: the simulation builds the roles itself. The other tools reach a server only over the network.
+        // In the `tools` layer, the simulation assembles the roles itself. The other tools reach a server only over the network.
         "sim" => &[
             "api", "catalog", "cluster", "compactor", "config", "distributor", "ingester", "journal", "model", "object-storage",
             "querier", "ring", "rpc", "runtime", "store-gateway", "testkit",
@@ -81,13 +81,15 @@ fn crates_know_each_other_as_the_table_says() {
     let mut wrong = Vec::new();
     for one in flamelake_tidy::crates().unwrap() {
         let Some(allowed) = allowed(&one.name) else {
-            wrong.push(format!("{} has no line in this table", one.name));
+            wrong.push(format!("the crate {} is missing from the table of allowed dependencies", one.name));
             continue;
         };
         let unknown = one.dependencies.iter().filter(|known| !allowed.contains(&known.as_str()));
-        wrong.extend(unknown.map(|known| format!("{} -> {known} is no allowed arrow", one.name)));
+        wrong.extend(unknown.map(|known| format!("{} must not depend on {known}", one.name)));
         let unused = allowed.iter().filter(|known| !one.dependencies.iter().any(|used| used == *known));
-        wrong.extend(unused.map(|known| format!("{} -> {known} is allowed and not used: take it out", one.name)));
+        wrong.extend(
+            unused.map(|known| format!("{} does not depend on {known}: remove that entry from the table", one.name)),
+        );
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
@@ -111,7 +113,7 @@ fn every_dependency_is_used() {
             one.dependencies.iter().filter(|known| !is_named(known)).map(|known| format!("{} -> {known}", one.name)),
         );
     }
-    assert!(unused.is_empty(), "no file outside of tests/ names these:\n{}", unused.join("\n"));
+    assert!(unused.is_empty(), "these dependencies are not used outside of tests/:\n{}", unused.join("\n"));
 }
 
 #[test]

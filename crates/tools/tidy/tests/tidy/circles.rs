@@ -173,7 +173,7 @@ fn modules_of_a_crate_know_each_other_in_one_direction() {
         let own = files.iter().filter_map(|(path, text)| Some((path.strip_prefix(&source).ok()?, text.as_str())));
         found.extend(find_cycles(&modules(own)).into_iter().map(|circle| format!("{}: {circle}", one.name)));
     }
-    assert!(found.is_empty(), "these lead back to themselves:\n{}", found.join("\n"));
+    assert!(found.is_empty(), "these modules are part of a dependency cycle:\n{}", found.join("\n"));
 }
 
 #[test]

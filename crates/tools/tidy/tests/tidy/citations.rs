@@ -29,9 +29,9 @@ fn citations_lead_to_headings() {
         let Ok(text) = std::fs::read_to_string(root().join(&path)) else { continue };
         for (number, line) in text.lines().enumerate() {
             let lost = citations(line).into_iter().filter(|citation| !target_exists(citation, &mut headings));
-            let lost = lost.map(|Citation { page, heading }| format!("there is no {page}#{heading}"));
+            let lost = lost.map(|Citation { page, heading }| format!("{page}#{heading} does not exist"));
             let elsewhere = EXTERNAL_DOCUMENTS.iter().filter(|document| line.contains(*document));
-            let elsewhere = elsewhere.map(|document| format!("readers do not have {document:?}"));
+            let elsewhere = elsewhere.map(|document| format!("{document:?} cites a document outside the repository"));
             wrong.extend(lost.chain(elsewhere).map(|why| format!("{}:{}: {why}", path.display(), number + 1)));
         }
     }
@@ -64,7 +64,7 @@ fn citations(line: &str) -> Vec<Citation<'_>> {
 
 /// Returns the anchors that GitHub and mdBook generate for the headings of a page.
 fn headings(page: &Path) -> HashSet<String> {
-    let text = std::fs::read_to_string(page).expect("the page was there");
+    let text = std::fs::read_to_string(page).expect("the page exists and is readable");
     let mut in_code = false;
     let mut headings = HashSet::new();
     for line in text.lines() {

@@ -2,7 +2,7 @@
 
 use flamelake_tidy::{root, rust_files, tracked_files};
 
-/// A longer file usually does two jobs and should be split.
+/// Maximum number of lines in a Rust file. A longer file usually does two jobs and should be split.
 const LINES_MAX: usize = 700;
 
 fn report(title: &str, wrong: &[String]) {
@@ -21,7 +21,10 @@ fn every_file_says_why_it_exists() {
 #[test]
 fn modules_are_files_of_their_name() {
     let found = rust_files().unwrap().into_iter().filter(|(path, _)| path.ends_with("mod.rs"));
-    report("name.rs and name/, never mod.rs", &found.map(|(path, _)| path.display().to_string()).collect::<Vec<_>>());
+    report(
+        "these modules use mod.rs: use name.rs beside the folder name/ instead",
+        &found.map(|(path, _)| path.display().to_string()).collect::<Vec<_>>(),
+    );
 }
 
 #[test]
@@ -29,7 +32,7 @@ fn files_stay_readable() {
     let long = rust_files().unwrap().into_iter().map(|(path, text)| (path, text.lines().count()));
     let long =
         long.filter(|(_, lines)| *lines > LINES_MAX).map(|(path, lines)| format!("{} has {lines}", path.display()));
-    report(&format!("longer than {LINES_MAX} lines: split by idea"), &long.collect::<Vec<_>>());
+    report(&format!("these files are longer than {LINES_MAX} lines: split them by topic"), &long.collect::<Vec<_>>());
 }
 
 /// Absolute paths of a developer's machine are private, and they are wrong on every other machine.
@@ -47,7 +50,7 @@ fn no_file_names_a_machine() {
             }
         }
     }
-    report("paths of one machine", &wrong);
+    report("these lines contain an absolute path of a developer's machine", &wrong);
 }
 
 /// Returns true if `path` occurs at the start of a word. A match within a URL, as in `https://host/home/page`, does not count.
@@ -80,5 +83,5 @@ fn time_comes_through_the_clock() {
         let found = lines.filter(|(_, line)| banned.iter().any(|call| line.contains(call)));
         wrong.extend(found.map(|(number, line)| format!("{name}:{}: {}", number + 1, line.trim())));
     }
-    report("take a runtime::clock::Clock instead", &wrong);
+    report("these lines read the system clock: use a runtime::clock::Clock instead", &wrong);
 }
