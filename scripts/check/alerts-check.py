@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Checks deploy/alerts: promtool finds no fault; every metric exists on a real server; every alert has a severity, a runbook that is
-there, and a case that fires it and one that does not (deploy/alerts/tests/cases.yaml). Needs promtool and PyYAML."""
+"""Checks the rules in deploy/alerts. promtool must accept them, and every metric that they use must exist on a real server. Every alert needs a
+severity, a runbook, a test case that fires it and a test case that does not (deploy/alerts/tests/cases.yaml).
+
+Requires promtool and PyYAML."""
 import json
 import pathlib
 import re
@@ -17,12 +19,12 @@ import exercised
 import runbooks
 
 FOLDER = exercised.ROOT / "deploy/alerts"
-# What Prometheus itself adds.
+# Metrics that Prometheus generates itself, so the server does not export them.
 OF_PROMETHEUS = {"up"}
 
 
 def metrics_of(expression: str) -> set[str]:
-    """Names of an expression: words that are followed by a selector, a range or an operator and are no function or label."""
+    """Returns the metric names that a PromQL expression uses, ignoring function names and label names."""
     bare = re.sub(r'"[^"]*"', '""', expression)
     bare = re.sub(r"\{[^}]*\}", "", bare)
     bare = re.sub(r"\b(by|ignoring|on|without|group_left|group_right)\s*\([^)]*\)", "", bare)
@@ -33,7 +35,7 @@ def unknown_metrics(rules: list[dict[str, Any]], known: set[str]) -> Iterator[st
     recorded = {rule["record"] for rule in rules if "record" in rule}
     for rule in rules:
         for name in metrics_of(rule["expr"]) - known - recorded - OF_PROMETHEUS:
-            yield f"{rule.get('alert') or rule['record']}: no server has the metric {name}"
+            yield f"{rule.get('alert') or rule['record']}: the server does not export the metric {name}"
 
 
 def faults(rules: list[dict[str, Any]], cases: dict[str, Any]) -> Iterator[str]:
@@ -52,11 +54,12 @@ def faults(rules: list[dict[str, Any]], cases: dict[str, Any]) -> Iterator[str]:
         if not case.get("fires") or not case.get("silent"):
             yield f"{name}: needs a case that fires it and one that does not in tests/cases.yaml"
     for name in set(cases) - {rule.get("alert") for rule in rules}:
-        yield f"{name}: a case without an alert"
+        yield f"{name}: tests/cases.yaml has a case for this alert, but the alert does not exist"
 
 
 def promtool_tests(rule: dict[str, Any], case: dict[str, Any], folder: pathlib.Path) -> str:
-    """Writes the test of one alert beside a file with that alert alone: promtool evaluates all rules of a file at every minute."""
+    """Writes the promtool test of one alert, and a rules file with only that alert. Separate files are faster, because promtool evaluates all rules
+    of a file for every simulated minute."""
     name = rule["alert"]
     rules = folder / f"{name}.rules.yaml"
     rules.write_text(json.dumps({"groups": [{"name": name, "rules": [rule]}]}))

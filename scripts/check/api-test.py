@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Checks the answers of a real server against the OpenAPI document. A field that the document lacks is a failure, and so is a route with a
-typed answer that was not called. FLAMELAKE_BIN names the server."""
+"""Checks the responses of a real server against the OpenAPI document. The test fails if a response has a field that the document lacks, or if a route
+with a typed response was never called. FLAMELAKE_BIN is the path of the server binary."""
 import base64
 import json
 import pathlib
@@ -17,7 +17,7 @@ from api_server import COMPARISON, TENANT, push_versions, start_server
 
 DOCUMENT = json.loads((exercised.ROOT / "crates/server/flamelake/openapi.json").read_text())
 OPERATIONS = {it["operationId"]: (method.upper(), path, it) for path, item in DOCUMENT["paths"].items() for method, it in item.items()}
-# These need GitHub, an identity provider or a binary with symbols, which the integration tests have.
+# These operations require GitHub, an identity provider or a binary with symbols, so the integration tests cover them instead.
 NOT_CALLED = ("VCS_", "create_session", "Debuginfo_UploadFinished")
 
 
@@ -39,7 +39,7 @@ def find_schema(message: dict[str, Any]) -> Any:
 
 def validate(name: str, value: Any, schema: Any) -> None:
     errors = [f"{it.json_path}: {it.message[:300]}" for it in jsonschema.Draft202012Validator({**schema, "components": COMPONENTS}).iter_errors(value)]
-    assert not errors, f"{name} differs from the document: {errors}"
+    assert not errors, f"{name} does not match the OpenAPI document: {errors}"
 
 
 class Api:
@@ -51,7 +51,7 @@ class Api:
         method, path, operation = OPERATIONS[operation_id]
         form = operation.get("requestBody", {}).get("content", {}).get("application/x-www-form-urlencoded")
         known = form["schema"]["properties"] if form else [it["name"] for it in operation.get("parameters", [])]
-        assert set(parameters) <= set(known), f"{operation_id} lacks some of {list(parameters)}"
+        assert set(parameters) <= set(known), f"{operation_id} does not document all of the parameters {list(parameters)}"
         query = urllib.parse.urlencode({name: it for name, it in parameters.items() if f"{{{name}}}" not in path}, doseq=True)
         headers = {"Authorization": f"Bearer {self.token}", "X-Scope-OrgID": TENANT, "Content-Type": "application/json"}
         if body is not None:
@@ -96,7 +96,7 @@ def call_methods(call: Api) -> None:
     profile = base64.b64encode(exercised.PROFILE.read_bytes()).decode()
     file = call("AdHocProfile_Upload", {"name": "cpu.pprof", "profile": profile})["id"]
     rule = call("RecordingRules_UpsertRecordingRule", {"metricName": "profiles_cpu", "matchers": [f'{{__profile_type__="{exercised.TYPE}"}}']})["rule"]["id"]
-    # Of two fields with one number the last counts, so appending field 9 gives the profile a new time.
+    # If a protobuf field occurs twice, the last value wins. Appending field 9 (`time_nanos`) therefore changes the profile's time.
     recent = base64.b64encode(exercised.PROFILE.read_bytes() + b"\x48" + exercised.varint(time.time_ns())).decode()
     labels = [{"name": "__name__", "value": "process_cpu"}, {"name": "service_name", "value": "till"}]
     build = {"gnuBuildId": "0123456789abcdef"}

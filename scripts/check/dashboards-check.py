@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Asks every query of every dashboard of a real Prometheus that scrapes a working server: each must be good and have data. Traces are on (to
-nobody), so that what it scrapes is OpenMetrics; it must have taken exemplars from it. Needs prometheus. Takes about 15 seconds."""
+"""Runs every query of every dashboard on a real Prometheus that scrapes a busy server. Each query must be valid and return data.
+
+Tracing is enabled, without a receiver, so that the server exposes OpenMetrics. Prometheus must then have scraped exemplars. Requires prometheus, and
+takes about 15 seconds."""
 import json
 import pathlib
 import subprocess
@@ -38,7 +40,7 @@ def ask(url: str, query: str) -> str | None:
 
 
 def exemplars(url: str) -> str | None:
-    """Why none is there."""
+    """Returns None if Prometheus has an exemplar with a trace id, and an error message otherwise."""
     query = urllib.parse.urlencode({"query": "flamelake_request_duration_seconds_bucket", "start": time.time() - 600, "end": time.time() + 60})
     found = json.loads(exercised.ask(f"{url}/api/v1/query_exemplars?{query}")[1]).get("data") or []
     traces = {each["labels"].get("trace_id") for series in found for each in series["exemplars"]}
@@ -56,8 +58,8 @@ def main() -> None:
         process = subprocess.Popen(["prometheus", f"--config.file={config}", f"--storage.tsdb.path={scratch}/data",
                                     f"--web.listen-address=127.0.0.1:{port}", "--log.level=error", "--enable-feature=exemplar-storage"])
         try:
-            end, faults = time.time() + 40, ["not asked yet"]
-            # The counters must move between two scrapes, so the work goes on until all panels have something to show.
+            end, faults = time.time() + 40, ["no dashboard query has run yet"]
+            # Rates need counters that change between two scrapes, so keep generating load until every panel has data.
             while faults and time.time() < end:
                 exercised.exercise(url, rounds=2)
                 time.sleep(1)

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Installs the Debian package on a disposable machine with systemd. It must start nothing by itself, serve once it is enabled, and stop when it is removed.
+# Installs the Debian package on a disposable machine with systemd. The service must not start on installation, must serve requests once it is
+# enabled, and must stop when the package is removed.
 set -euo pipefail
-expect_stopped() { if systemctl is-active --quiet flamelake; then echo "deb-test: the service runs $1"; exit 1; fi; }
+expect_stopped() { if systemctl is-active --quiet flamelake; then echo "deb-test: the service is unexpectedly running $1"; exit 1; fi; }
 apt-get install --yes "$1"
 expect_stopped "after the installation"
 systemctl enable --now flamelake

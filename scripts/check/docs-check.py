@@ -1,10 +1,13 @@
 #!/usr/bin/env python3
-"""Runs the documentation: every `sh` block of every page (those marked `sh,norun` need something of the reader's), in the order of the page,
-against a real server, and the five minutes of the README from a clean clone. Names of keys in all pages must exist.
+"""Tests the documentation by running every `sh` block of every page, in order, against a real server. Blocks marked `sh,norun` depend on the reader's
+environment and are skipped. The README's quick start runs in a clean clone. Every configuration key that a page mentions must exist.
 
-Each page has a network of its own in which port 4040 is free and the hosts of the examples are this machine; where that cannot be had
-(`unshare`), blocks are not run, and it says so. The runbooks are run by runbooks-check.py. Usage: docs-check.py [PAGE…]
-FLAMELAKE_BIN: the server. DOCS_BUILD=1: the clean clone really builds it (minutes); else its build finds this one."""
+Each page runs in its own network namespace, in which port 4040 is free and the host names of the examples resolve to loopback. If `unshare` is not
+available, the script reports that and runs no blocks. runbooks-check.py tests the runbooks.
+
+Usage: docs-check.py [PAGE…]
+FLAMELAKE_BIN: the server binary.
+DOCS_BUILD=1: build the server in the clean clone, which takes minutes. Otherwise the clone uses FLAMELAKE_BIN."""
 import base64
 import contextlib
 import gzip
@@ -23,9 +26,10 @@ import exercised
 
 ROOT = exercised.ROOT
 RUNBOOKS = ROOT / "docs/runbooks"
-# Names of other machines in examples.
+# An /etc/hosts line that maps the host names of the examples to loopback.
 HOSTS = "127.0.0.1 localhost flamelake pyroscope shop querier collector\n"
-# The recipes of docs/agents.md profile these programs, whose function `checkout` uses 0.2 cores. It must show that within 25 %, or a sum.
+# The recipes of docs/agents.md profile these programs, whose function `checkout` uses 0.2 cores. Each recipe must measure that within 25 %, unless
+# its profile gives only a sum and not a rate.
 RECIPES = ROOT / "scripts/check/recipes"
 BEFORE_RECIPES = f"""set -e
 kill $!
@@ -68,7 +72,8 @@ def known_keys() -> set[str]:
 
 
 def named_keys(text: str) -> Iterator[str]:
-    """What looks like a key in code of any kind: `server.http-listen-port`, `--log.level=debug`, `ring.etcd.tls-{a,b}`."""
+    """Yields everything in inline code and code blocks that looks like a configuration key, such as `server.http-listen-port`, `--log.level=debug` or
+    `ring.etcd.tls-{a,b}`."""
     code = re.findall(r"`([^`\n]+)`", re.sub(r"^```.*?^```", "", text, flags=re.S | re.M)) + re.findall(r"^```\w*(?:,\w+)?\n(.*?)^```", text, re.S | re.M)
     for part in code:
         for name in re.findall(r"(?<![\w./$@-])(?:--)?([a-z]+(?:[.-][a-z0-9]+)*\.[a-z0-9-]+(?:\{[a-z0-9,-]+\})?)(?=[\s=:;,)`'\"]|$)", part):
@@ -79,12 +84,12 @@ def named_keys(text: str) -> Iterator[str]:
 def key_faults(path: pathlib.Path, keys: set[str]) -> Iterator[str]:
     sections = {key.split(".")[0] for key in keys}
     for name in sorted(set(named_keys(path.read_text()))):
-        # Only what begins as a key does and goes on as one: `log.rs` is a file, `querier.v1` a package.
+        # Skip names that only resemble a key: `log.rs` is a file, and `querier.v1` is a protobuf package.
         if name.split(".")[0] not in sections or re.search(r"\.(rs|tsx?|md|yaml|json|py|sh|service|env|v\d.*)$", name):
             continue
         normal = name.replace("_", "-")
         if normal not in keys and name not in keys and not any(key.startswith(normal + ".") for key in keys):
-            yield f"no key is called {name}"
+            yield f"the configuration key {name} does not exist"
 
 
 def can_have_a_network() -> bool:
@@ -92,7 +97,8 @@ def can_have_a_network() -> bool:
 
 
 def bash(script: str, env: dict[str, str], cwd: pathlib.Path, timeout: float = 600) -> tuple[str | int, str]:
-    """Ends everything that the script left running, by its process group."""
+    """Runs a bash script, and returns its exit status and output. Afterwards it kills the script's process group, to stop any background
+    processes."""
     with tempfile.NamedTemporaryFile("w") as hosts, tempfile.TemporaryFile("w+") as output:
         hosts.write(HOSTS)
         hosts.flush()
@@ -109,7 +115,7 @@ def bash(script: str, env: dict[str, str], cwd: pathlib.Path, timeout: float = 6
 
 
 def page_script(path: pathlib.Path) -> str:
-    """The page's blocks as one script; a block that is a server goes on beside the next ones."""
+    """Joins the `sh` blocks of a page into one script. A block that starts a server runs in the background."""
     script = "set -eo pipefail\ncurl() { command curl --fail-with-body --max-time 60 \"$@\"; }\n"
     for number, block in enumerate(blocks(path.read_text()), 1):
         script += f"echo '--- block {number}'\n"
@@ -123,7 +129,8 @@ def page_script(path: pathlib.Path) -> str:
 
 
 def with_server(script: str) -> str:
-    """For pages that suppose a server, what is stored in it, and a program `shop` with pprof at port 6060 (this very one, at work)."""
+    """Prepends the setup that most pages assume: a server with some profiles, and a program `shop` that serves pprof on port 6060. A second, busy
+    Flamelake server plays the part of `shop`."""
     push = f"flamelake push --now --label service_name=shop {exercised.PROFILE}"
     return ("flamelake --storage.filesystem.dir=data --log.level=error >server.log 2>&1 &\n" + READY.format(port=4040) +
             f"{push} --label version=1 >/dev/null\n{push} --label version=2 >/dev/null\n"
@@ -145,22 +152,22 @@ def environment(folder: str) -> tuple[dict[str, str], pathlib.Path]:
     bin_folder.mkdir()
     os.symlink(exercised.binary(), bin_folder / "flamelake")
     venv = os.environ.get("FLAMELAKE_VENV", os.path.expanduser("~/.cache/flamelake/venv"))
-    # The answers of examples are for people at a terminal.
+    # Disable colours, which the commands would otherwise print for a terminal.
     return os.environ | {"PATH": f"{bin_folder}:{venv}/bin:{os.environ['PATH']}", "NO_COLOR": "1"}, bin_folder
 
 
 def quick_start(folder: str) -> tuple[str | int, str]:
-    """The README from a clean clone; the code of the script and what it said."""
+    """Runs the README's quick start in a clean clone. Returns the exit status and the output."""
     clone = pathlib.Path(folder, "clone")
     subprocess.run(["git", "-c", "safe.directory=*", "clone", "--quiet", str(ROOT), str(clone)], check=True)
-    # The page as it is, not as it was committed, and what it leads through.
+    # Test the README and the Makefile of the working tree, not their committed versions.
     for path in ("README.md", "Makefile"):
         (clone / path).write_bytes((ROOT / path).read_bytes())
     env, bin_folder = environment(folder)
     if os.environ.get("DOCS_BUILD"):
         subprocess.run(["make", "build"], cwd=clone, check=True)
     else:
-        # Its build is done: the binary lies where cargo would have put it.
+        # Skip the build by placing the existing binary where cargo would have written it.
         target = pathlib.Path(folder, "target")
         (target / "release").mkdir(parents=True)
         os.symlink(exercised.binary(), target / "release/flamelake")
@@ -168,7 +175,7 @@ def quick_start(folder: str) -> tuple[str | int, str]:
             (bin_folder / name).write_text("#!/bin/sh\nexit 0\n")
             (bin_folder / name).chmod(0o755)
         env["CARGO_TARGET_DIR"] = str(target)
-    # The server's folder is that of the clone; nothing here may come from elsewhere.
+    # The quick start must use the binary in the clone's own build folder, so remove the other one from PATH.
     (bin_folder / "flamelake").unlink()
     return bash(page_script(clone / "README.md"), env, clone, timeout=900)
 
@@ -192,7 +199,7 @@ def main() -> None:
     keys, failed, ran = known_keys(), 0, 0
     can_run = can_have_a_network()
     if not can_run:
-        print("docs: no network of its own can be had here (unshare, ip): blocks are not run")
+        print("docs: cannot create a network namespace (requires unshare and ip), so the code blocks are not run")
     found = pages()
     for path in found:
         name, text = path.relative_to(ROOT), path.read_text()
@@ -202,7 +209,7 @@ def main() -> None:
             print(*re.findall(r"^recipe: .*\n", output, re.M), sep="", end="")
             ran += len(blocks(text))
             if code:
-                faults.append(f"its blocks end with {code}:\n{output[-1500:]}")
+                faults.append(f"its code blocks failed with status {code}:\n{output[-1500:]}")
         failed += bool(faults)
         for fault in faults:
             print(f"docs: {name}: {fault}")

@@ -5,7 +5,7 @@ cd "$(dirname "$0")/../.."
 end=$(( $(date +%s) + ${FUZZ_SECONDS:-60} )); round=0
 while :; do
   round=$((round + 1)); export FLAMELAKE_SEED=$(( (RANDOM << 15) + RANDOM )) FLAMELAKE_FUZZ_INPUTS=${FUZZ_INPUTS:-50000}
-  # Damaged blocks make the Parquet library panic, which the reader catches: no backtrace for each.
+  # Damaged blocks make the Parquet library panic, and the reader catches these panics. Do not print a backtrace for each one.
   export RUST_BACKTRACE=0
   echo "fuzz: round $round, FLAMELAKE_SEED=$FLAMELAKE_SEED"
   cargo test --release --locked --workspace --exclude flamelake-integration-tests --quiet fuzz_ -- --nocapture | grep -vE '^running 0|^$|ok\. 0 passed' || exit 1

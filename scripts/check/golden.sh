@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Plays the recorded requests of ../shared/golden to a fresh server. Usage: scripts/check/golden.sh [SCENARIO…]
+# Replays the recorded requests of ../shared/golden against a fresh server, and compares the responses. Usage: scripts/check/golden.sh [SCENARIO…]
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 shared=${FLAMELAKE_SHARED:-../shared}

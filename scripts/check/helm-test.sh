@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
-# Tests the chart, the alerts, the dashboards and the documentation's links. Installs what it needs, and skips with a line what it cannot have.
-# With CHART_PODS=1 also starts the whole chart as processes, and rolls it under load (40 s more).
+# Tests the chart, the alerts, the dashboards and the documentation's links. It installs the tools that it needs, and prints a message for each test
+# that it skips because a tool is unavailable.
+# With CHART_PODS=1, it also runs the chart's pods as local processes and restarts them one by one under load, which takes 40 s more.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 scripts/lib/install-tools.sh chart
@@ -17,7 +18,7 @@ fi
 python3 scripts/generate/dashboards.py --check || failed=1
 python3 scripts/check/links-check.py || failed=1
 if [ ! -x "$FLAMELAKE_BIN" ]; then
-  echo "helm-test: $FLAMELAKE_BIN is missing, alerts, dashboards and runbooks are not tried on a server"
+  echo "helm-test: $FLAMELAKE_BIN is missing, alerts, dashboards and runbooks are not tested against a server"
 else
   python3 scripts/check/runbooks-check.py || failed=1
   python3 scripts/check/docs-check.py || failed=1

@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Builds the image of deploy/docker/Dockerfile for this machine and runs it as a cluster would: nobody's user, read-only root, no capabilities. It must
-# keep what was pushed over a kill, and end well. IMAGE: one that is built already. BUILD_ARGS: more for `buildah build`.
-# Needs root and what `scripts/lib/install-tools.sh image` installs. A quarter of an hour, most of it compiling.
+# Builds the image of deploy/docker/Dockerfile for this machine, and runs it as a cluster would: as a non-root user, with a read-only root file system
+# and no capabilities. Pushed profiles must survive a SIGKILL, and the server must shut down cleanly.
+# IMAGE: test this existing image instead of building one. BUILD_ARGS: extra arguments for `buildah build`.
+# Requires root and the tools of `scripts/lib/install-tools.sh image`. Takes 15 minutes, mostly for compiling.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 source scripts/lib/containers.sh
@@ -13,30 +14,30 @@ if [ -z "${IMAGE:-}" ]; then
   buildah build --quiet --layers --network host ${BUILD_ARGS:-} --file deploy/docker/Dockerfile --tag "$image" . >/dev/null
 fi
 
-echo "image-test: who it runs as, and the modes of its files"
+echo "image-test: checking the image's user and file modes"
 scripts/check/image-files.sh podman "$image"
 
-# No network but its own loopback: whatever it needs is in the image. Its own command line is the client.
+# The container has no network except loopback, so the image must be self-contained. The client is the `flamelake` command in the same container.
 start() {
   podman run --detach --name "$name" --read-only --cap-drop ALL --security-opt no-new-privileges --network none --volume "$name:/data" "$image" >/dev/null
-  until_well query types || { podman logs "$name" >&2; fail "it does not get ready"; }
+  until_well query types || { podman logs "$name" >&2; fail "the server did not become ready"; }
 }
 
-echo "image-test: with its own command: a push, an answer, the page, a kill, the same answer"
+echo "image-test: checking a push, a query and the web UI, and that the data survives a SIGKILL"
 start
 push image-test
 top_of image-test > "$scratch/before"
-[ "$(wc -l < "$scratch/before")" -gt 1 ] || fail "the answer is empty"
+[ "$(wc -l < "$scratch/before")" -gt 1 ] || fail "the query returned no rows"
 process="$(podman inspect --format '{{.State.Pid}}' "$name")"
 nsenter "--net=/proc/$process/ns/net" curl --silent --fail http://127.0.0.1:4040/ > "$scratch/page"
-grep -q '<script' "$scratch/page" || fail "the page is not in it"
+grep -q '<script' "$scratch/page" || fail "the image does not serve the web UI"
 podman kill --signal KILL "$name" >/dev/null
 podman wait "$name" >/dev/null
 podman rm "$name" >/dev/null
 start
-top_of image-test | diff "$scratch/before" - || fail "after a kill the answer is another one"
+top_of image-test | diff "$scratch/before" - || fail "the query result changed after the SIGKILL"
 
-echo "image-test: it ends when it is told to"
+echo "image-test: checking that the server shuts down cleanly"
 podman stop --time 60 "$name" >/dev/null
-[ "$(podman inspect --format '{{.State.ExitCode}}' "$name")" = 0 ] || fail "it did not end well"
+[ "$(podman inspect --format '{{.State.ExitCode}}' "$name")" = 0 ] || fail "the server did not exit with status 0"
 echo "image-test: passed, $(podman image inspect --format '{{.Size}}' "$image" | awk '{printf "%.0f MB", $1 / 1e6}')"

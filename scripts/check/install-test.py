@@ -1,9 +1,11 @@
 #!/usr/bin/env python3
-"""Installs Flamelake as its users do, each way into an empty folder, and does the main job there, outside of the checkout: a server starts, a profile is
-pushed and read back, the web UI is there. Usage: install-test.py [archive] [deb] [cargo]; without names the first two.
+"""Installs Flamelake in each supported way into an empty folder outside the checkout, and runs a smoke test there: the server starts, a profile is
+pushed and read back, and the web UI is served.
 
-Archive and package come from scripts/release/package.sh (PACKAGES: their folder, default dist). `cargo` builds the last commit by `cargo install --git`, which takes
-minutes. The image is tested by scripts/check/image-test.sh, the chart by helm/tests."""
+Usage: install-test.py [archive] [deb] [cargo]. The default is `archive deb`.
+
+scripts/release/package.sh builds the archive and the Debian package. PACKAGES is their folder (default: dist). `cargo` builds the last commit with
+`cargo install --git`, which takes minutes. The image is tested by scripts/check/image-test.sh, and the chart by helm/tests."""
 import os
 import pathlib
 import re
@@ -46,7 +48,8 @@ def archive(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
 
 
 def deb(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
-    """Unpacked, not installed: that needs root (docs/install.md). With the settings that it brings."""
+    """Unpacks the Debian package, because installing it would require root (docs/install.md). Returns the binary and the flags for the packaged
+    settings."""
     package = the_one(f"flamelake_*_{ARCHITECTURE}.deb")
     run("dpkg-deb", "--extract", package, folder, folder=folder)
     control = run("dpkg-deb", "--field", package, folder=folder)
@@ -58,7 +61,7 @@ def deb(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
 
 
 def cargo(folder: pathlib.Path) -> tuple[pathlib.Path, list[str]]:
-    # With this machine's Rust, and what it has compiled of other crates.
+    # Uses this machine's Rust toolchain, and reuses the dependencies that it has already compiled.
     subprocess.run(["cargo", "install", "--quiet", "--locked", "--git", f"file://{ROOT}", "--root", folder, "flamelake"], cwd=folder, check=True)
     return folder / "bin/flamelake", []
 
@@ -71,7 +74,7 @@ def ready(url: str, server: subprocess.Popen[bytes]) -> None:
             return
         except (urllib.error.URLError, OSError):
             time.sleep(0.1)
-    raise AssertionError("the server does not get ready")
+    raise AssertionError("the server did not become ready")
 
 
 def main_job(binary: pathlib.Path, flags: list[str], folder: pathlib.Path) -> None:
@@ -86,7 +89,7 @@ def main_job(binary: pathlib.Path, flags: list[str], folder: pathlib.Path) -> No
         ready(url, server)
         run(binary, "push", "--url", url, "--now", profile, "--label", "service_name=installed", folder=folder)
         top = run(binary, "query", "--url", url, "--type", exercised.TYPE, "--query", '{service_name="installed"}', "--output", "csv", "top", folder=folder)
-        assert "main.work" in top or "work" in top, f"what was pushed is not there: {top!r}"
+        assert "main.work" in top or "work" in top, f"the query does not return the pushed profile: {top!r}"
         run(binary, "canary", "--once", "--url", url, folder=folder)
         with urllib.request.urlopen(url, timeout=10) as answer:
             page = answer.read().decode()
@@ -99,7 +102,7 @@ def main_job(binary: pathlib.Path, flags: list[str], folder: pathlib.Path) -> No
     finally:
         server.terminate()
         code = server.wait(60)
-    assert code == 0, f"the server ends with {code}"
+    assert code == 0, f"the server exited with status {code}"
 
 
 def demo(binary: pathlib.Path, folder: pathlib.Path) -> str:
@@ -108,8 +111,8 @@ def demo(binary: pathlib.Path, folder: pathlib.Path) -> str:
     with subprocess.Popen([binary, "demo", "--no-browser"], cwd=folder, env={"TMPDIR": str(folder)}, stdout=subprocess.PIPE, text=True) as process:
         try:
             url = next(line for line in process.stdout or [] if line.startswith("http://")).split("/?")[0]
-            assert "ApplyDiscounts" in run(binary, "findings", "--url", url, folder=folder), "the demo lacks its regression"
-            assert "<script" in exercised.ask(f"{url}/admin")[1], "the web UI is of an earlier release"
+            assert "ApplyDiscounts" in run(binary, "findings", "--url", url, folder=folder), "the demo's findings do not include the ApplyDiscounts regression"
+            assert "<script" in exercised.ask(f"{url}/admin")[1], "/admin does not serve the web UI; the build may be from an earlier release"
         finally:
             process.terminate()
     return version

@@ -16,12 +16,12 @@ def pages() -> list[pathlib.Path]:
 
 
 def prose(text: str) -> str:
-    """Without code, in which brackets mean something else."""
+    """Returns the text without code blocks and inline code, in which brackets are not links."""
     return re.sub(r"`[^`\n]*`", "", re.sub(r"^```.*?^```", "", text, flags=re.S | re.M))
 
 
 def anchors(path: pathlib.Path) -> set[str]:
-    """As GitHub and mdBook make them of headings."""
+    """Returns the anchors that GitHub and mdBook generate for the headings of a page."""
     found = set()
     for heading in re.findall(r"^#+ (.*)$", re.sub(r"^```.*?^```", "", path.read_text(), flags=re.S | re.M), re.M):
         text = re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", heading).strip().lower()

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Linters and type checkers of everything that is not Rust. Linters see the tests too, type checkers only the source.
+# Runs the linters and type checkers for everything except Rust. The linters also check tests, while the type checkers check only non-test code.
 set -euo pipefail
 
 cd "$(dirname "$0")/../.."

@@ -1,6 +1,8 @@
 #!/usr/bin/env python3
-"""Runs every `sh` block of the runbooks, each section against a fresh server with a little data. Arguments select pages or sections by name.
-Blocks marked `sh,norun` need kubectl and the like and are not run. Names of metrics in the pages must exist too. FLAMELAKE_BIN: the server."""
+"""Runs every `sh` block of the runbooks, each section against a fresh server with a little data. Blocks marked `sh,norun` require tools such as
+kubectl, and are skipped. Every metric that a runbook mentions must exist.
+
+Arguments select pages or sections by name. FLAMELAKE_BIN is the path of the server binary."""
 import concurrent.futures
 import os
 import pathlib
@@ -14,7 +16,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 import runbooks
 
-# What a counter with labels shows only once it counts, or only a cluster has.
+# Metrics that the test server does not export, because they appear only after their first increment or only in a cluster.
 FOREIGN = {"flamelake_querier_replans_total"}
 
 
@@ -25,7 +27,7 @@ def metric_faults(text: str, known: set[str]) -> Iterator[str]:
                 yield f"no metric begins with {name}"
     for name in re.findall(r"`(flamelake_[a-z_]+)`", text):
         if name not in known and name not in FOREIGN:
-            yield f"no metric is called {name}"
+            yield f"the metric {name} does not exist"
 
 
 def run(text: str, known: set[str]) -> list[str]:
@@ -39,7 +41,7 @@ def run(text: str, known: set[str]) -> list[str]:
         env = os.environ | {"PATH": f"{bin_folder}:{os.environ['PATH']}", "URL": url, "PUSH": url, "RING": url, "ADMIN": url, "TENANT": "anonymous", "PROFILE": str(exercised.PROFILE),
                             "STORE": f"--storage.filesystem.dir={data}", "STORE_OFFLINE": f"--storage.filesystem.dir={data}"}
         for block in runbooks.blocks(text):
-            # curl's own success is not enough: an unknown route must fail.
+            # By default, curl succeeds even on an HTTP error. Make it fail, so that an unknown route is detected.
             script = "set -eo pipefail\ncurl() { command curl --fail-with-body \"$@\"; }\n" + block
             done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=env, timeout=60)
             if done.returncode:

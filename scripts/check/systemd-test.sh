@@ -1,14 +1,14 @@
 #!/usr/bin/env bash
-# Starts the units of deploy/systemd under a real systemd, in a container without network, with all that they forbid: one process, then every role of a
-# cluster. They must keep what was pushed over a kill, come back by themselves, and end well. FLAMELAKE_BIN: the server.
-# Needs root and what `scripts/lib/install-tools.sh image` and `test` install. Two minutes.
+# Runs the units of deploy/systemd, with all their sandboxing, under a real systemd in a container without network. It tests a single process first,
+# and then every role of a cluster. After a SIGKILL, each unit must restart by itself with the pushed data intact. It must also stop cleanly.
+# FLAMELAKE_BIN: the server binary. Requires root and the tools of `scripts/lib/install-tools.sh image` and `test`. Takes two minutes.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 source scripts/lib/containers.sh
 containers systemd-test curl
 tools="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}"
 binary="${FLAMELAKE_BIN:-${CARGO_TARGET_DIR:-$HOME/.cache/flamelake/target}/release/flamelake}"
-[ -x "$binary" ] || fail "$binary is missing: make build"
+[ -x "$binary" ] || fail "$binary is missing: run 'make build'"
 scripts/lib/image-bases.sh systemd
 inside() { podman exec --interactive "$name" "$@"; }
 install_into() { # SOURCE TARGET
@@ -19,21 +19,21 @@ well_again() { [ "$(process "$1")" != "$2" ] && [ "$(process "$1")" != 0 ] && we
 process() { inside systemctl show --property MainPID --value "$1"; }
 ends_well() {
   inside systemctl stop "$1"
-  [ "$(inside systemctl show --property Result --value "$1")" = success ] || fail "$1 did not end well"
+  [ "$(inside systemctl show --property Result --value "$1")" = success ] || fail "$1 did not stop cleanly"
 }
 give_up() {
   inside journalctl --no-pager --lines 30 >&2
   fail "$*"
 }
-# Kills the unit and looks whether the answer is the same when systemd has started it again.
+# Kills a unit, waits until systemd has restarted it, and checks that a query returns the same result as before.
 survives() { # UNIT SERVICE
   local before
   top_of "$2" > "$scratch/before"
-  [ "$(wc -l < "$scratch/before")" -gt 1 ] || give_up "the answer is empty"
+  [ "$(wc -l < "$scratch/before")" -gt 1 ] || give_up "the query returned no rows"
   before="$(process "$1")"
   inside systemctl kill --signal KILL "$1"
-  until_well well_again "$1" "$before" || give_up "$1 does not come back"
-  top_of "$2" | diff "$scratch/before" - || give_up "after a kill of $1 the answer is another one"
+  until_well well_again "$1" "$before" || give_up "$1 did not restart after the SIGKILL"
+  top_of "$2" | diff "$scratch/before" - || give_up "the query result changed after $1 was killed"
 }
 
 podman run --detach --name "$name" --systemd always --privileged --network none localhost/flamelake-systemd >/dev/null
@@ -45,8 +45,8 @@ inside systemctl daemon-reload
 echo "systemd-test: flamelake.service"
 install_into /dev/null /etc/flamelake/flamelake.yaml
 inside systemctl start flamelake
-until_well well flamelake || give_up "it does not get ready"
-[ "$(inside stat --format %u "/proc/$(process flamelake)")" != 0 ] || fail "it runs as root"
+until_well well flamelake || give_up "flamelake.service did not become ready"
+[ "$(inside stat --format %u "/proc/$(process flamelake)")" != 0 ] || fail "flamelake.service runs as root"
 push one-process
 survives flamelake one-process
 ends_well flamelake
@@ -76,7 +76,7 @@ for role in "${roles[@]}"; do
   inside systemctl start "flamelake@$role" || give_up "flamelake@$role does not start"
   port=$((port + 1))
 done
-until_well push roles || give_up "the cluster takes no push"
+until_well push roles || give_up "the cluster does not accept pushes"
 for role in ingester querier distributor; do survives "flamelake@$role" roles; done
 for role in "${roles[@]}"; do ends_well "flamelake@$role"; done
 echo "systemd-test: passed"

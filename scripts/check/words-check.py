@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Lists sentences that readers stumble over, by the patterns of scripts/check/words.toml: in Markdown, in the chart's comments, in all Rust
-comments and in messages. `words-check.py PATH…` checks only these files and folders."""
+"""Reports unclear wording in Markdown pages, the chart's comments, Rust comments and messages, using the patterns of scripts/check/words.toml.
+`words-check.py PATH…` checks only the given files and folders."""
 import bisect
 import pathlib
 import re
@@ -13,7 +13,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 READ = ["*.md", "docs/**/*.md", "web/README.md", "helm/**/*.md", "helm/**/*.yaml", "helm/**/NOTES.txt", "crates/**/*.rs",
         "integration-tests/src/**/*.rs", "integration-tests/tests/**/*.rs"]
 SKIP = re.compile(r"/(?:node_modules|target)/")
-# Only developers see the strings of tests and tools, and many of them are test data.
+# The strings of tests and tools are not checked, because only developers see them and many of them are test data.
 WITHOUT_MESSAGES = re.compile(r"/(?:tools|tests|benches|integration-tests)/|/(?:tests|build)\.rs$")
 RUST = re.compile(r'(?P<comment>//[^\n]*)|r(?P<fence>#*)"(?P<raw>.*?)"(?P=fence)|"(?P<text>(?:\\.|[^"\\])*)"|\'(?:\\.[^\']*|[^\'\\])\'', re.S)
 
@@ -24,7 +24,7 @@ class Block(NamedTuple):
     text: str
 
     def prose(self) -> str:
-        """On one line, with code blanked out: it is not English. Every character keeps its place."""
+        """Returns the text on one line, with code and link targets blanked out. Every character keeps its position."""
         return re.sub(r"`[^`]+`|\]\([^)\s]+\)", lambda code: "`" * len(code[0]), self.text.replace("\n", " "))
 
 
@@ -45,14 +45,15 @@ def markdown(text: str) -> Iterator[Block]:
 
 
 def comments(text: str, mark: str) -> Iterator[Block]:
-    """Neighbouring lines that start with `mark` are one text."""
+    """Yields each run of consecutive lines that start with `mark` as one block."""
     for match in re.finditer(rf"(?:^[ \t]*{mark}[^\n]*\n?)+", text, re.M):
         plain = re.sub(rf"^[ \t]*{mark} ?", "", match[0], flags=re.M)
         yield Block(text.count("\n", 0, match.start()) + 1, plain)
 
 
 def rust_comments(text: str) -> Iterator[Block]:
-    """The paragraphs of all comments. Doc comments are Markdown, so the comments are read as a page in which all code is left blank."""
+    """Yields the paragraphs of all comments. Doc comments are Markdown, so the file is parsed as a Markdown page in which all lines of code are
+    blank."""
     lines, line, position = [""] * (text.count("\n") + 1), 0, 0
     for match in RUST.finditer(text):
         if match["comment"]:
@@ -64,7 +65,7 @@ def rust_comments(text: str) -> Iterator[Block]:
 
 
 def messages(text: str) -> Iterator[Block]:
-    """String literals of at least three words, without those of tests at the end of a file and of what cannot happen."""
+    """Yields the string literals of at least three words, except for those in unit tests and in `.expect(…)` calls."""
     text = re.split(r"^#\[cfg\(test\)\]\s*mod \w+ \{", text, maxsplit=1, flags=re.M)[0]
     for match in RUST.finditer(text):
         said = match["raw"] or match["text"] or ""
@@ -105,7 +106,7 @@ def faults(path: pathlib.Path, patterns: list[Pattern], allowed: list[str]) -> I
 
 
 def chosen(arguments: list[str]) -> list[pathlib.Path]:
-    """The files to check, as seen from the folder of the caller."""
+    """Returns the files to check. Arguments are relative to the current directory."""
     read = {path for glob in READ for path in ROOT.glob(glob) if path.is_file() and not SKIP.search(str(path.relative_to(ROOT.parent)))}
     if not arguments:
         return sorted(read)

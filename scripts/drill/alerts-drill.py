@@ -1,11 +1,14 @@
 #!/usr/bin/env python3
-"""Fires every alert for real, and follows its runbook: a cluster with a Prometheus that has the rules of deploy/alerts, a user who pushes and
-one who asks. One cause after the other is brought about; its alerts must fire; the code blocks of their runbooks are run against the sick
-cluster and must show what is wrong; the cause is removed as the runbook says, its other blocks are run, and the cluster must be well again:
-the alerts gone, nothing critical, a push read back whole at every front.
+"""Triggers every alert on a real cluster, and tests its runbook. The cluster runs with a Prometheus that has the rules of deploy/alerts, a client
+that pushes and a client that queries. For each fault in turn:
 
-Times of the rules are a twentieth (15 minutes are 45 seconds), where a rule waits for an hour or longer a 240th.
-Usage: scripts/drill/alerts-drill.py [CAUSE…]. FLAMELAKE_BIN: the server. Takes about 75 minutes."""
+1. The fault is injected, and its alerts must fire.
+2. The diagnostic commands of their runbooks run against the broken cluster, and must show the problem.
+3. The fault is removed as the runbook describes, and the runbook's other commands run.
+4. The cluster must recover: the alerts resolve, no critical alert fires, and every front-end process returns a new push in full.
+
+The durations in the rules are divided by 20 (15 minutes become 45 seconds), or by 240 if a rule waits for an hour or longer.
+Usage: scripts/drill/alerts-drill.py [CAUSE…]. FLAMELAKE_BIN is the path of the server binary. Takes about 75 minutes."""
 import contextlib
 import datetime
 import itertools
@@ -33,15 +36,15 @@ import runbooks
 from cluster import Cluster
 
 FACTOR, FACTOR_OF_HOURS = 20, 240
-# Queries of half a minute do not end often enough for a twentieth.
+# Smaller speed-up factors for some alerts. Queries that take 30 s finish too rarely for a window that is 20 times shorter.
 FACTORS = {"FlamelakeQuerySlow": 5}
 SECONDS = {"s": 1, "m": 60, "h": 3600}
-# The machine may be busy with other things.
+# Seconds to wait for an alert to fire, and for the cluster to recover. They are generous, because the machine may be busy.
 PATIENCE, PATIENCE_TO_RECOVER = 420, 300
 
 
 def faster(text: str) -> str:
-    """The rules with shorter times, and the one threshold that is a time."""
+    """Returns the alert rules with shortened durations, including the thresholds that are themselves durations."""
     def rule(part: str) -> str:
         name = (re.findall(r"- alert: (\w+)", part) or [""])[0]
         factor = FACTORS.get(name, FACTOR_OF_HOURS if re.search(r"^ *for: \d+h", part, re.M) else FACTOR)
@@ -51,7 +54,7 @@ def faster(text: str) -> str:
 
 
 class Watch:
-    """The Prometheus."""
+    """The Prometheus server that scrapes the cluster and evaluates the alert rules."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.port, folder = exercised.free_port(), cluster.folder
@@ -67,7 +70,7 @@ class Watch:
                       f"--web.listen-address=127.0.0.1:{self.port}", "--log.level=error")
 
     def firing(self) -> dict[str, str]:
-        """Severity by name; a Prometheus that does not answer says nothing."""
+        """Returns the severity of each firing alert by name. Retries while Prometheus is unreachable, and exits if it stays so."""
         for _ in range(60):
             try:
                 alerts = json.loads(exercised.ask(f"http://127.0.0.1:{self.port}/api/v1/alerts")[1])["data"]["alerts"]
@@ -80,19 +83,19 @@ class Watch:
 
 
 class Runbook:
-    """The commands of an alert's runbook that a machine can run, by their step."""
+    """The runnable commands of an alert's runbook, grouped by step."""
 
     def __init__(self, alert: str, environment: dict[str, str]) -> None:
         self.alert, self.environment, self.blocks = alert, environment, list(runbooks.commands(alert))
 
     def run(self, sections: Collection[str], may_fail: bool = False) -> tuple[int, str, list[str]]:
-        """(how many ran, what they said, faults)."""
+        """Runs the code blocks of the given steps. Returns the number of blocks that ran, their output, and the failures."""
         told, count = "", 0
         faults: list[str] = []
         for title, block in self.blocks:
             if title not in sections:
                 continue
-            # Where a command may fail, the later ones of its block must still run.
+            # If commands are allowed to fail, omit `set -e` so that the rest of the block still runs.
             script = ("" if may_fail else "set -eo pipefail\n") + "curl() { command curl --fail-with-body --max-time 60 \"$@\"; }\n" + block
             try:
                 done = subprocess.run(["bash", "-c", script], capture_output=True, text=True, env=self.environment, timeout=150)
@@ -105,12 +108,13 @@ class Runbook:
         return count, told, faults
 
 
-# Removes a cause, as a person would by the runbook.
+# A function that removes a fault, as an operator would by following the runbook.
 Undo = Callable[[], Any]
 
 
 class Cause:
-    """Something that goes wrong. `alerts` and what the runbook's commands must say of each while it does."""
+    """A decorator that registers a fault to inject. `alerts` maps each expected alert to a regular expression that the output of its runbook must
+    match during the fault."""
 
     all: "list[Cause]" = []
 
@@ -150,7 +154,7 @@ def files(cluster: Cluster, pattern: str) -> list[pathlib.Path]:
 
 
 def live_block(cluster: Cluster, profiles_min: int = 50) -> pathlib.Path:
-    """The folder of the newest block that the catalog names, and that has rows of the users: others hold only a few of tests."""
+    """Returns the folder of the newest live block with at least `profiles_min` profiles. Smaller blocks hold only the drill's own test pushes."""
     listed = subprocess.run([exercised.binary(), "admin", "blocks", "list", "anonymous", *cluster.store()], capture_output=True, text=True, check=True)
     rows = [line.split() for line in listed.stdout.splitlines()[1:]]
     live = {row[0] for row in rows if len(row) > 8 and int(row[7]) >= profiles_min}
@@ -163,7 +167,7 @@ def push(cluster: Cluster, service: str, front: str = "front-0") -> bool:
 
 
 class Crowd:
-    """Does the same in many threads until it is told to stop."""
+    """Repeats one action in many threads until `stop` is called."""
 
     def __init__(self, count: int, act: Callable[[], Any], pause: float = 0.0) -> None:
         self.over = threading.Event()
@@ -184,7 +188,8 @@ class Crowd:
             thread.join()
 
 
-# What each cause gives back removes it, as a person would by the runbook; what that gives back, if it can be called, is done when all is well.
+# Each function below injects a fault, and returns a function that removes it as the runbook describes. If that function returns a callable, the drill
+# calls it after the cluster has recovered.
 @Cause({"FlamelakeDown": "it does not answer"}, where="front-1")
 def querier_dies(cluster: Cluster, _: drills.Users) -> Undo:
     cluster.stop("front-1", signal.SIGKILL)
@@ -213,7 +218,7 @@ def ingester_dies(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeLeasesLost": "flamelake_ring_leases_lost_total [1-9]", "FlamelakeLogsSealed": "flamelake_ingester_logs_reopened_total [1-9]"}, where="busiest")
 def ingester_is_paused(cluster: Cluster, users: drills.Users) -> Undo:
-    # Only who is pushed to finds out that its log was sealed.
+    # An ingester notices that its log was sealed only when it receives a push, so pause the busiest one.
     users.busiest = drills.busiest(cluster)
     paused(cluster, users.busiest, 16, 3)
     return lambda: None
@@ -227,7 +232,7 @@ def etcd_is_away(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeRingWiped": "flamelake_ring_snapshots_refused_total"})
 def etcd_sleeps(cluster: Cluster, _: drills.Users) -> Undo:
-    # Longer than the leases: they all end when it wakes.
+    # Pause etcd for longer than the lease time, so that all leases expire when it resumes.
     paused(cluster, "etcd", 30, 1)
     return lambda: None
 
@@ -273,7 +278,7 @@ def queriers_have_no_room(cluster: Cluster, users: drills.Users) -> Undo:
 
 
 class RulesReceiver:
-    """A Prometheus that takes the samples of recording rules, and the queriers that send them there."""
+    """A Prometheus that receives the samples of recording rules, and the queriers that are configured to send them."""
 
     def __init__(self, cluster: Cluster, users: drills.Users) -> None:
         self.cluster, self.run = cluster, users.run
@@ -292,7 +297,7 @@ class RulesReceiver:
         exercised.make_rule(self.cluster.url("front-0"), "drilled_cpu")
 
     def times(self) -> list[float]:
-        """Of the samples that are there."""
+        """Returns the timestamps of the samples that Prometheus has received."""
         query = urllib.parse.urlencode({"query": f'drilled_cpu{{service_name="{self.run}"}}[1h]'})
         try:
             found = json.loads(exercised.ask(f"{self.url}/api/v1/query?{query}")[1])["data"]["result"]
@@ -303,7 +308,7 @@ class RulesReceiver:
     def until_sent(self, count: int, seconds: float = 120) -> None:
         end = time.time() + seconds
         while len(self.times()) < count or self.times()[-1] < time.time() - 5 * RULES_EVERY:
-            assert time.time() < end, f"samples of rules do not come: {len(self.times())}"
+            assert time.time() < end, f"timed out waiting for the samples of recording rules; samples received: {len(self.times())}"
             time.sleep(1)
 
 
@@ -323,7 +328,7 @@ def receiver_of_rules_is_away(cluster: Cluster, users: drills.Users) -> Undo:
         receiver.until_sent(8)
         times = receiver.times()
         gaps = {round(after - before) for before, after in itertools.pairwise(times)}
-        assert gaps == {RULES_EVERY}, f"windows are missing, or there twice: {times}"
+        assert gaps == {RULES_EVERY}, f"windows of the recording rule are missing or duplicated: {times}"
     return undo
 
 
@@ -350,9 +355,10 @@ def agents_stop(cluster: Cluster, users: drills.Users) -> Undo:
 
 @Cause({"FlamelakeInflightHigh": "inflight_bytes"})
 def log_hangs_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
-    # A slow log is not enough: pushes end in waves there, and between two the bytes in work are few. The first segment is written at the start.
+    # The log must hang, not just be slow: with a slow log, pushes complete in waves and few bytes are in flight between them. Hang the second
+    # segment, because the first is written at startup.
     all_again(cluster, INGESTERS, "--testing.storage-faults=write /00000000000000000002 hang")
-    # One tenant has at most half, so it takes several; the users go on by the other front.
+    # One tenant may use at most half of the limit, so several tenants push. The drill's regular clients continue through the other front-end process.
     again(cluster, "front-0", "--distributor.inflight-bytes-max=4KB", "--auth.multitenancy-enabled=true")
     tenants = itertools.cycle(["team-a", "team-b", "team-c", "team-d"])
 
@@ -364,7 +370,7 @@ def log_hangs_and_many_push(cluster: Cluster, _: drills.Users) -> Undo:
 
     def undo() -> None:
         many.stop()
-        # Whose log hangs does not stop in order: nothing that it acknowledged is in it alone.
+        # An ingester whose log hangs cannot shut down cleanly, so kill it. That is safe, because everything that it acknowledged is durable.
         for name in INGESTERS:
             cluster.stop(name, signal.SIGKILL)
             cluster.role(name)
@@ -387,7 +393,7 @@ def connections_fill_the_files(cluster: Cluster, _: drills.Users) -> Undo:
                 with contextlib.suppress(OSError):
                     held.append(socket.create_connection(("127.0.0.1", port), 1))
             time.sleep(0.05)
-            # Those that were closed make room for others; this process may not open many itself.
+            # Close the oldest connections to make room for new ones, because this script has an open-file limit too.
             while len(held) > 400:
                 held.pop(0).close()
     thread = threading.Thread(target=flood)
@@ -397,7 +403,7 @@ def connections_fill_the_files(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeVersionsDiffer": "000000"}, where="store-gateway-1")
 def two_versions_run(cluster: Cluster, _: drills.Users) -> Undo:
-    """The same binary with another revision written into it, as long as the old one: what differs is what it says of itself."""
+    """Simulates a second version with a copy of the binary whose revision string is replaced by another of the same length."""
     said = subprocess.run([exercised.binary(), "--version"], capture_output=True, text=True).stdout
     revision = re.findall(r"\((\w+)\)", said)[0].encode()
     other = cluster.folder / "flamelake-other"
@@ -420,7 +426,7 @@ def back_up(cluster: Cluster, folder: pathlib.Path) -> None:
 
 @Cause({"FlamelakeBackupFailed": "flamelake_backup_last_failure_timestamp_seconds 1"}, where="compactor-0")
 def backup_fails(cluster: Cluster, _: drills.Users) -> Undo:
-    # A backup refuses a folder that holds other files.
+    # A backup fails if its target folder contains unrelated files.
     occupied = cluster.folder / "backup"
     shutil.rmtree(occupied, ignore_errors=True)
     occupied.mkdir()
@@ -428,7 +434,7 @@ def backup_fails(cluster: Cluster, _: drills.Users) -> Undo:
     back_up(cluster, occupied)
 
     def undo() -> None:
-        # Only a success in the same place ends the alert.
+        # The alert resolves only after a successful backup to the same location.
         (occupied / "letter.txt").unlink()
         back_up(cluster, occupied)
 
@@ -448,12 +454,12 @@ def limits_file_breaks(cluster: Cluster, _: drills.Users) -> Undo:
     limits.write_text("overrides: {}\n")
     again(cluster, "front-0", f"--runtime-config.file={limits}")
     limits.write_text("overrides: {anonymous: {ingestion_rat: 1}}\n")
-    # Put right without a restart.
+    # Fix the file. The server reloads it without a restart.
     return lambda: limits.write_text("overrides: {}\n")
 
 
 def certificate(folder: pathlib.Path, before: int, after: int) -> None:
-    """In force since `before` seconds ago, for `after` more."""
+    """Writes a certificate that became valid `before` seconds ago and expires in `after` seconds."""
     ca = folder / "authority"
     shutil.rmtree(ca, ignore_errors=True)
     ca.mkdir()
@@ -470,7 +476,7 @@ def certificate(folder: pathlib.Path, before: int, after: int) -> None:
     run("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=localhost", "-keyout", ca / "key", "-out", ca / "csr")
     run("ca", "-config", ca / "ca.cnf", "-batch", "-notext", "-selfsign", "-keyfile", ca / "key", "-in", ca / "csr", "-startdate", first, "-enddate", last,
         "-out", ca / "pem")
-    # The key first: a reader between the two sees files that do not fit, and keeps what it has.
+    # Copy the key first. If the server reloads between the two copies, it sees mismatched files and keeps its previous certificate.
     shutil.copy(ca / "key", folder / "own.key")
     shutil.copy(ca / "pem", folder / "own.pem")
 
@@ -480,7 +486,7 @@ def certificate_ends(cluster: Cluster, _: drills.Users) -> Undo:
     certificate(cluster.folder, 1200, 120)
     again(cluster, "store-gateway-1", f"--server.admin-listen-port={exercised.free_port()}", "--server.admin-listen-address=127.0.0.1",
           f"--server.admin-tls-cert-path={cluster.folder}/own.pem", f"--server.admin-tls-key-path={cluster.folder}/own.key")
-    # Renewed without a restart.
+    # Renew the certificate. The server reloads it without a restart.
     return lambda: certificate(cluster.folder, 60, 90 * 86400)
 
 
@@ -489,7 +495,7 @@ def block_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
     path = live_block(cluster) / "samples.parquet"
     good = path.read_bytes()
     path.write_bytes(b"x" * len(good))
-    all_again(cluster, GATEWAYS)  # caches know it still
+    all_again(cluster, GATEWAYS)  # Restart to drop the cached copies of the block.
     return lambda: path.write_bytes(good)
 
 
@@ -507,7 +513,7 @@ def block_is_deleted(cluster: Cluster, _: drills.Users) -> Undo:
 def block_cannot_be_merged(cluster: Cluster, _: drills.Users) -> Undo:
     for name in COMPACTORS:
         cluster.stop(name)
-    # Two that nothing has merged yet.
+    # Flush while the compactors are stopped, so that the new block is still waiting to be merged.
     assert exercised.ask(cluster.url("ingester-0") + "/ingester/flush", "POST")[0] == 204
     path = live_block(cluster, profiles_min=0) / "samples.parquet"
     good = path.read_bytes()
@@ -557,7 +563,7 @@ def merges_fail(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeCatalogDamaged": "catalog_damaged_objects_total"}, where="compactor-0", may_fail=["FlamelakeCatalogDamaged"])
 def commit_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
-    # The newest: those below a checkpoint are not read any more.
+    # Damage the newest commit, because commits before a checkpoint are no longer read.
     path = max(files(cluster, "tenants/anonymous/catalog/*.json"))
     good = path.read_bytes()
     path.write_bytes(good[: len(good) // 2])
@@ -567,7 +573,7 @@ def commit_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeDirectoryUnreadable": "directory_readable 0"}, where="compactor-0")
 def directory_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
-    """The runbook repairs it."""
+    """Damages the directory of tenants. The commands of the runbook repair it."""
     folder = files(cluster, "tenants/anonymous/catalog/*.json")[0].parents[3] / "admin/changes"
     folder.mkdir(parents=True, exist_ok=True)
     (folder / f"{len(list(folder.iterdir())) + 1:020}.json").write_text("{")
@@ -576,7 +582,7 @@ def directory_is_damaged(cluster: Cluster, _: drills.Users) -> Undo:
 
 @Cause({"FlamelakeLogDamaged": "damage"}, where="all ingesters")
 def log_is_damaged(cluster: Cluster, users: drills.Users) -> Undo:
-    """The rows of a service of its own are lost by it: what the users pushed became blocks before."""
+    """Damages a log segment. Only rows of a separate service are lost, because the regular clients' rows are flushed to blocks first."""
     users.held.set()
     time.sleep(2)
     for name in INGESTERS:
@@ -586,13 +592,13 @@ def log_is_damaged(cluster: Cluster, users: drills.Users) -> Undo:
         assert push(cluster, "victim")
     victim = max(INGESTERS, key=lambda name: drills.metric(cluster, name, "flamelake_ingester_profiles_total") - before[name])
     cluster.stop(victim, signal.SIGKILL)
-    # One in the middle: what stands at the end may be a torn write, which nobody was promised.
+    # Damage a segment in the middle. Damage at the end of the log could be an unacknowledged torn write, and would not be reported.
     path = files(cluster, f"log/{victim}/*/*")[-4]
     path.write_bytes(b"x" * path.stat().st_size)
     cluster.role(victim)
     cluster.ready(victim)
     users.held.clear()
-    # As the runbook says: first everything whole becomes blocks, then a restart takes the mark away.
+    # Follow the runbook: first flush all intact rows to blocks, then restart to clear the damage flag.
     return lambda: ([exercised.ask(cluster.url(name) + "/ingester/flush", "POST") for name in INGESTERS], all_again(cluster, INGESTERS))
 
 
@@ -616,7 +622,7 @@ def disk_of_a_log_fills(cluster: Cluster, _: drills.Users) -> Undo:
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=64m", "flamelake-drill", disk], check=True)
 
     def moved_to(*flags: str) -> None:
-        """As docs/operations/cluster.md says."""
+        """Shuts down the ingester and restarts it with new flags, as docs/operations/cluster.md describes."""
         assert exercised.ask(cluster.url("ingester-0") + "/ingester/shutdown", "POST")[0] == 204
         again(cluster, "ingester-0", *flags)
     moved_to(f"--log.url=file://{disk}/log")
@@ -660,7 +666,7 @@ def blocks_come_faster_than_merges(cluster: Cluster, _: drills.Users) -> Undo:
                 exercised.ask(cluster.url(name) + "/ingester/flush", "POST")
                 behind = drills.metric(cluster, "compactor-0", 'flamelake_compactor_blocks{level="0"}') + drills.metric(
                     cluster, "compactor-1", 'flamelake_compactor_blocks{level="0"}')
-            # Enough: it must only go on growing.
+            # Slow down once the backlog is large enough. It only has to keep growing.
             time.sleep(3 if behind > 1050 else 0)
     threads = [threading.Thread(target=make, args=(name,)) for name in INGESTERS * 2]
     for thread in threads:
@@ -689,18 +695,18 @@ class Drill:
                      "all compactors": COMPACTORS}.get(cause.where, [cause.where])
             told = ""
             for name in where:
-                # Where nobody says which process it is, one of them shows it.
+                # If the fault does not affect one specific process, it is enough that the output for any one of them shows it.
                 ran, said, failed = Runbook(alert, self.environment(name)).run(sections, may_fail=sick and (alert in cause.may_fail or len(where) > 1))
                 count, told, faults = count + ran, told + said, faults + failed
             if sick and not re.search(shows, told):
-                faults.append(f"{alert}: nothing like {shows!r} in what the runbook's commands say: {told[-600:]}")
+                faults.append(f"{alert}: the output of the runbook's commands does not match {shows!r}: {told[-600:]}")
         return count, faults
 
     def round_trip(self) -> str:
-        """A push by one front is read back whole at each; why not."""
+        """Pushes one profile, and checks that every front-end process returns it in full. Returns an error message, or an empty string on success."""
         service = f"well-{uuid.uuid4().hex[:8]}"
         if not push(self.cluster, service):
-            return "a push fails"
+            return "the test push failed"
         now = int(time.time() * 1000)
         body = {"profileTypeID": drills.TYPE, "labelSelector": f'{{service_name="{service}"}}', "start": now - 3_600_000, "end": now + 60_000}
         for front in FRONTS:
@@ -713,7 +719,7 @@ class Drill:
             except OSError as error:
                 return f"a query at {front} fails: {error}"
             if total != drills.VALUE_NS or partial:
-                return f"{front} answers {total}, partial: {partial}"
+                return f"{front} returned a wrong or partial result: total {total}, partial: {partial}"
         return ""
 
     def illness(self, alerts: Collection[str]) -> str:
@@ -760,19 +766,20 @@ def main() -> None:
     failed = fired = 0
     for name in sorted(rules - {alert for cause in Cause.all for alert in cause.alerts}):
         failed += 1
-        print(f"alerts: FAILED: {name} has no cause here")
+        print(f"alerts: FAILED: this drill has no fault that triggers {name}")
     with tempfile.TemporaryDirectory() as folder:
         try:
             with Cluster(folder, flags=["--compactor.cleanup-interval=5s", "--ingester.flush-interval=30s"]) as cluster:
                 drill = Drill(cluster)
                 with drills.Users(cluster) as users:
-                    time.sleep(60)  # so that blocks are there
+                    time.sleep(60)  # Wait until the first blocks have been written.
                     early = drill.watch.firing()
                     print(f"alerts: before anything: {sorted(early) or 'silence'}", flush=True)
                     for cause in wanted:
                         got, bad = drill.play(cause, users)
                         failed, fired = failed + bad, fired + got
-                # Nothing is lost through all of it. A push whose outcome was unclear and that its user repeated may be there twice until a merge.
+                # No acknowledged push may be lost during the whole drill. A push that was retried after an unclear outcome may be stored twice until
+                # the next merge.
                 stored = (users.total(timeout=120) or 0) // drills.VALUE_NS
                 repeated = len(users.push_failures)
                 print(f"alerts: {users.acknowledged} pushes acknowledged, {stored} stored, {repeated} tries repeated", flush=True)

@@ -1,9 +1,13 @@
 #!/usr/bin/env python3
-"""Starts a whole cluster on this machine, as processes on loopback: three etcds, an S3 server (versitygw), and every role more than once.
-Ends them all at Ctrl-C. Usage: scripts/drill/cluster-up.py [KEY=VALUE…], settings of every process.
+"""Starts a whole cluster on this machine as processes on loopback: three etcd members, an S3 server (versitygw), and several instances of every role.
+Ctrl-C stops them all.
 
-DATA: where data and logs lie (./data-cluster). PORT: of the first process (4040); the next ones listen on the ports above it, their gRPC ports lie 1000 higher.
-ETCD_PORT (23790), S3_PORT (9099). FLAMELAKE_BIN: the server."""
+Usage: scripts/drill/cluster-up.py [KEY=VALUE…]. The settings apply to every process.
+
+DATA: the folder for data and server logs (default: ./data-cluster).
+PORT: the HTTP port of the first process (default: 4040). The other processes use the following ports, and each gRPC port is 1000 higher.
+ETCD_PORT (default: 23790), S3_PORT (default: 9099): the ports of etcd and the S3 server.
+FLAMELAKE_BIN: the server binary."""
 import os
 import pathlib
 import signal
@@ -17,7 +21,7 @@ ETCDS = 3
 
 
 def fixed_ports(first: int, etcd: int, s3: int) -> dict[str, int]:
-    """So that they are the same at the next start, which etcd needs."""
+    """Assigns fixed ports to all processes, because etcd requires the same addresses after a restart."""
     ports = {"s3": s3}
     for n in range(ETCDS):
         ports |= {f"etcd-{n}": etcd + n, f"etcd-{n}/peer": etcd + 10 + n}

@@ -1,8 +1,12 @@
 #!/usr/bin/env python3
-"""Drills with a stopwatch: a cluster as processes with the defaults of production, a sender and an asker that never pause, a disaster, and
-the account: what users saw, for how long, what was lost. Prints the rows of docs/operations/drills.md.
-Usage: scripts/drill/drills.py [DRILL…]; PUSHED_BEFORE is how long users push before the disaster, in seconds (60), BUCKET_OUTAGE its length (600).
-FLAMELAKE_BIN: the server; FLAMELAKE_PREVIOUS: an older one, to upgrade from and to roll back to."""
+"""Timed failure drills. Each drill runs a cluster of processes with production defaults, keeps pushing and querying, and injects one failure. It
+reports which errors the clients saw, for how long, and how much data was lost, as rows for docs/operations/drills.md.
+
+Usage: scripts/drill/drills.py [DRILL…]
+PUSHED_BEFORE: seconds of pushes before the failure (default: 60).
+BUCKET_OUTAGE: seconds for which the bucket is unavailable in that drill (default: 600).
+FLAMELAKE_BIN: the server binary.
+FLAMELAKE_PREVIOUS: an older server binary, to upgrade from and to roll back to."""
 import base64
 import json
 import os
@@ -26,13 +30,13 @@ import exercised
 from cluster import Cluster
 
 TYPE = "process_cpu:cpu:nanoseconds:cpu:nanoseconds"
-# Of the shipped test profile.
+# The total CPU time in the test profile that ships with the chart.
 VALUE_NS = 420_000_000
 PAUSE = 0.1
 
 
 class Users:
-    """One who pushes and repeats until it is taken, and one who asks; both note when they were not served."""
+    """Two simulated clients: one pushes and retries until each push is accepted, and one queries. Both record the times of their failures."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.fronts = [cluster.url("front-0"), cluster.url("front-1")]
@@ -41,7 +45,7 @@ class Users:
         self.query_failures: list[float] = []
         self.slowest_push = 0.0
         self.errors: set[str] = set()
-        # The ingester that they push to most, where a drill looks for it.
+        # The name of the ingester that receives the most pushes. Set only by the drills that need it.
         self.busiest = ""
         self.over, self.held = threading.Event(), threading.Event()
         self.threads = [threading.Thread(target=self.push), threading.Thread(target=self.ask)]
@@ -57,7 +61,7 @@ class Users:
             thread.join()
 
     def post(self, n: int, path: str, body: dict[str, Any], timeout: float = 10) -> dict[str, Any] | None:
-        """As a balancer does it: who does not answer at all is left out, and the next one is tried at once."""
+        """Sends a request as a load balancer would: if a front-end process is unreachable, the next one is tried at once."""
         for front in (self.fronts * 2)[n % len(self.fronts):][:len(self.fronts)]:
             request = urllib.request.Request(front + path, data=json.dumps(body).encode(), headers={"content-type": "application/json"})
             try:
@@ -105,7 +109,7 @@ class Users:
 
 
 def stamped(raw: str) -> str:
-    """The profile with the time of now: field 9 of pprof, later ones win."""
+    """Returns the profile with its time set to now. It appends pprof field 9, because the last value of a protobuf field wins."""
     value, bytes_ = time.time_ns(), bytearray(base64.b64decode(raw) + bytes([9 << 3]))
     while value > 127:
         bytes_.append(value & 127 | 128)
@@ -122,7 +126,7 @@ def metric(cluster: Cluster, name: str, which: str) -> float:
 
 
 def busiest(cluster: Cluster) -> str:
-    """The ingester that users push to, so that there is something to lose."""
+    """Returns the ingester that has received the most profiles, so that its failure puts data at risk."""
     ingesters = [name for name in cluster.roles if name.startswith("ingester")]
     return max(ingesters, key=lambda name: metric(cluster, name, "flamelake_ingester_profiles_total"))
 
@@ -218,7 +222,7 @@ def log_on_disk(cluster: Cluster, name: str) -> list[str]:
     return [f"--log.url=file://{cluster.folder}/disk-{name}/log", "--ingester.flush-interval=30s"] if name.startswith("ingester") else []
 
 
-# What a drill starts with that is not the defaults.
+# The tables below list the drills that differ from the defaults in their flags, expected data loss or starting binary.
 Drill = Callable[[Cluster], None]
 FLAGS_OF: dict[Drill, Callable[[Cluster, str], list[str]]] = {disk_loss: log_on_disk}
 LOSES: set[Drill] = {disk_loss}
@@ -236,7 +240,7 @@ def drill(disaster: Drill) -> bool:
             time.sleep(int(os.environ.get("PUSHED_BEFORE", "60")))
             before, began = len(users.push_failures) + len(users.query_failures), time.time()
             disaster(cluster)
-        # What was accepted must be there; a push that its user repeated may be there twice until a merge (the one exception to P2).
+        # Every acknowledged push must be stored. A retried push may be stored twice until the next merge.
         stored = users.total(timeout=60) or 0
     title = (disaster.__doc__ or "").format(outage=os.environ.get("BUCKET_OUTAGE", "600"), version=version_of(exercised.binary()),
                                     previous=version_of(os.environ.get("FLAMELAKE_PREVIOUS") or exercised.binary()))
@@ -251,7 +255,7 @@ def drill(disaster: Drill) -> bool:
 def main() -> None:
     drills = {each.__name__: each for each in (node_loss, node_pause, zone_loss, disk_loss, etcd_restore, rolling_restart, upgrade, rollback, bucket_outage)}
     if not os.environ.get("FLAMELAKE_PREVIOUS"):
-        print("drills: FLAMELAKE_PREVIOUS names no older binary: no upgrade is tried", file=sys.stderr)
+        print("drills: FLAMELAKE_PREVIOUS is not set to an older binary, so the upgrade drills are skipped", file=sys.stderr)
         del drills["upgrade"], drills["rollback"]
     good = [drill(drills[name]) for name in sys.argv[1:] or drills]
     sys.exit(not all(good))

@@ -1,10 +1,12 @@
 #!/usr/bin/env python3
-"""Measures what queries notice when one of two processes over one bucket is lost: how many fail, how long the slowest takes, and whether each answer is whole.
+"""Measures how queries are affected when one of two processes that share a bucket is lost: how many queries fail, how long the slowest takes, and
+whether every result is complete.
 
-    scripts/drill/lost-ingester.py kill|pause|stop [SECONDS_OF_PUSHES] [SECONDS_WATCHED] [FLAG...]
+Usage: scripts/drill/lost-ingester.py kill|pause|stop [SECONDS_OF_PUSHES] [SECONDS_WATCHED] [FLAG...]
 
-Starts etcd, an S3 server and two `--target=all` on loopback, each bucket request 25 ms slower, and ends them. Needs `scripts/lib/install-tools.sh test` and a server binary (FLAMELAKE_BIN).
-TENANTS: how many push and ask in turn, instead of one."""
+It runs etcd, an S3 server and two `--target=all` processes on loopback, and adds 25 ms to each bucket request. Requires `scripts/lib/install-tools.sh
+test` and a server binary (FLAMELAKE_BIN).
+TENANTS: the number of tenants that push and query in turn (default: one)."""
 import http.client
 import json
 import os
@@ -34,7 +36,7 @@ def request(at: int, method: str, path: str, tenant: str, body: bytes | None = N
 
 
 class Pushes:
-    """Clients that push one profile after the other to both processes in turn, and what was acknowledged, by tenant."""
+    """Clients that push profiles alternately to both processes, and count the acknowledged pushes per tenant."""
 
     def __init__(self, ports: dict[str, int]) -> None:
         self.ports, self.lock, self.stopped, self.begun = ports, threading.Lock(), threading.Event(), int(time.time())
@@ -68,7 +70,7 @@ class Pushes:
 
 
 def own_values(body: bytes) -> dict[str, int]:
-    """Value of each function by itself."""
+    """Returns the self value of each function in a flame graph response."""
     bars = json.loads(body)["flamebearer"]
     values: dict[str, int] = {}
     for level in bars["levels"]:
@@ -80,7 +82,8 @@ def own_values(body: bytes) -> dict[str, int]:
 
 
 def watch(cluster: Cluster, pushes: Pushes, seconds: float) -> tuple[int, int, float, int, float]:
-    """Asks `b` again and again: queries, failures, when the last was, answers that are not whole, the slowest."""
+    """Queries process `b` repeatedly. Returns the number of queries, the number of failures, the time of the last failure, the number of incomplete
+    results, and the longest duration."""
     asked, failed, last, wrong, slowest, begun = 0, 0, 0.0, 0, 0.0, time.time()
     path = f"/pyroscope/render?query={CPU}&from={(pushes.begun - 3600) * 1000}&until={(pushes.begun + 3600) * 1000}&max-nodes=1000000&format=json"
     while time.time() < begun + seconds:
@@ -111,7 +114,7 @@ def main() -> int:
         cluster.processes["a"].send_signal({"kill": signal.SIGKILL, "pause": signal.SIGSTOP, "stop": signal.SIGTERM}[how])
         asked, failed, last, wrong, slowest = watch(cluster, pushes, watched)
         pushes.stopped.set()
-        print(f"{how} after {seconds:.0f} s and {before} profiles of {max(TENANTS, 1)} tenants: {asked} queries, {failed} failed (the last after {last:.1f} s), {wrong} not whole, the slowest took {slowest:.2f} s")
+        print(f"{how} after {seconds:.0f} s and {before} profiles of {max(TENANTS, 1)} tenants: {asked} queries, {failed} failed (the last after {last:.1f} s), {wrong} incomplete, the slowest took {slowest:.2f} s")
         return failed or wrong
 
 

@@ -1,7 +1,12 @@
 #!/usr/bin/env python3
-"""Is a server in a small container ever killed for memory? Default settings, but for the rate limit of a tenant, which would refuse the load; each limit in turn, and in each the same day: the load of docs/benchmarks.md by 64
-connections, 40 uploads of 30 MB at once, a flame graph of all services while blocks are merged. Prints a table, which docs/operations/memory.md sums up.
-Usage: scripts/drill/small-containers.py [MIB…], default 256 512 1024. Linux with cgroups, as root; needs `make build` (FLAMELAKE_BIN, and flamelake-loadgen beside it)."""
+"""Checks that a server in a small container is never killed for lack of memory. The server has its default settings, except for the tenant rate
+limit, which would reject the load.
+
+For each memory limit, it runs the load of docs/benchmarks.md over 64 connections, 40 concurrent uploads of 30 MB, and flame graphs of all services
+while blocks are merged. It prints a table, which docs/operations/memory.md summarises.
+
+Usage: scripts/drill/small-containers.py [MIB…] (default: 256 512 1024). Requires Linux with cgroups, root, and `make build` (FLAMELAKE_BIN, with
+flamelake-loadgen in the same folder)."""
 import collections
 import contextlib
 import os
@@ -26,7 +31,7 @@ LOADGEN = pathlib.Path(os.environ.get("FLAMELAKE_LOADGEN", pathlib.Path(exercise
 
 
 class Container:
-    """A control group with a limit on memory, version 1 or 2."""
+    """A cgroup (v1 or v2) with a memory limit."""
 
     def __init__(self, limit: int) -> None:
         root = pathlib.Path("/sys/fs/cgroup")
@@ -42,7 +47,7 @@ class Container:
         (self.folder / "cgroup.procs").write_text(str(os.getpid()))
 
     def kills(self) -> int:
-        """How often the kernel ended a process of it for want of memory."""
+        """Returns the number of processes in the cgroup that the kernel's OOM killer has killed."""
         text = (self.folder / ("memory.oom_control" if self.first else "memory.events")).read_text()
         return int(dict(line.split() for line in text.splitlines()).get("oom_kill", 0))
 
@@ -55,7 +60,7 @@ class Container:
 
 
 def stacks() -> bytes:
-    """30 MB of folded stacks, as a long recording of a large program has them."""
+    """Generates 30 MB of folded stacks, like a long recording of a large program."""
     lines, size, count = [], 0, 0
     while size < UPLOAD_BYTES:
         at = count % STACKS
@@ -73,14 +78,14 @@ class Day:
         self.url, self.process = url, process
 
     def status(self, path: str, method: str = "GET", body: bytes | None = None) -> int:
-        """0 if there is no answer, as from a server that was killed."""
+        """Sends a request and returns its HTTP status, or 0 if there is no response, for example because the server was killed."""
         try:
             return exercised.ask(self.url + path, method, body)[0]
         except OSError:
             return 0
 
     def load(self) -> str:
-        """The standard load, from 64 connections."""
+        """Pushes the standard load over 64 connections, and returns a summary for the table."""
         done = subprocess.run([LOADGEN, "--url", self.url, "--runs", "1", "--flush"], capture_output=True, text=True, timeout=600)
         pushed, refused = re.search(r"^(\d+) profiles", done.stderr, re.M), re.search(r"^(\d+) of \d+ pushes were refused", done.stderr, re.M)
         return f"{pushed[1]} profiles, {refused[1] if refused else 'none'} refused" if pushed else done.stderr.strip()[-80:]
@@ -99,7 +104,7 @@ class Day:
         return statuses(answers)
 
     def questions(self) -> str:
-        """Blocks are cut and merged while a day of everything is asked for."""
+        """Queries a whole day of all services while blocks are flushed and merged."""
         answers: collections.Counter[int] = collections.Counter()
         for _ in range(10):
             self.status("/ingester/flush", "POST")

@@ -17,7 +17,8 @@ This page is generated from the OpenAPI document, which the server serves at `/a
 
 
 def name_type(schema: Any, used: list[str]) -> str:
-    """Adds the types that get a table to `used`. The messages of `proto/` have dots in their names, and get none."""
+    """Returns the display name of a schema's type, and adds the types that need their own table to `used`. Messages from `proto/`, whose names
+    contain dots, do not get a table."""
     if not isinstance(schema, dict) or not schema.keys() & {"$ref", "anyOf", "type"}:
         return "any"
     if "$ref" in schema:
@@ -79,12 +80,12 @@ def describe_type(name: str, used: list[str]) -> Iterator[str]:
 def main() -> None:
     used = ["ServerError", "IngestResponse"]
     parts = [HEAD, DOCUMENT["info"]["description"], *(part for tag in DOCUMENT["tags"] for part in describe_tag(tag, used)), "## Types\n"]
-    # The list grows with the types that these contain.
+    # `describe_type` appends nested types to `used` during the loop, so they are described too.
     parts += [part for name in used for part in describe_type(name, used)]
     if "--check" not in sys.argv:
         TARGET.write_text("\n".join(parts))
     elif TARGET.read_text() != "\n".join(parts):
-        sys.exit("docs/http-api.md is behind openapi.json: run make docs")
+        sys.exit("docs/http-api.md does not match openapi.json: run make docs")
 
 
 if __name__ == "__main__":

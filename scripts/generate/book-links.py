@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""A preprocessor of mdBook: links from a page of docs/ to files outside of it become links to the repository."""
+"""An mdBook preprocessor that rewrites links from docs/ to files outside of docs/, so that they point to the repository."""
 import json
 import pathlib
 import posixpath

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Writes helm/flamelake/values.schema.json: the shape of the chart's values, with the server's keys and limits as
-docs/configuration.md has them, so that a wrong one is refused before anything is installed. --check compares only."""
+"""Writes helm/flamelake/values.schema.json, the JSON schema of the chart's values. It includes the server's keys and limits from
+docs/configuration.md, so that Helm rejects an invalid key before it installs anything. With --check, it only compares."""
 import json
 import pathlib
 import re
@@ -26,7 +26,7 @@ TYPES = {
 
 
 def keys() -> Iterator[tuple[str, str, str | None]]:
-    """(key, type, short name of the limit or None) of every row of the page."""
+    """Yields the key, the type and the short name of the limit (or None) for every row of docs/configuration.md."""
     for line in (ROOT / "docs/configuration.md").read_text().partition("\n## Server\n")[2].splitlines():
         row = re.match(r"\| `([a-z0-9.-]+)` \| ([\w ]+) \|", line)
         if row:
@@ -42,13 +42,13 @@ def limits() -> dict[str, Any]:
 
 
 def spellings(properties: dict[str, Any]) -> dict[str, Any]:
-    """Keys with dashes, which may as well be written with underscores."""
+    """Returns an object schema that accepts each key with either dashes or underscores."""
     patterns = {"^" + name.replace("-", "[-_]") + "$": shape for name, shape in properties.items()}
     return {"type": "object", "additionalProperties": False, "patternProperties": patterns}
 
 
 def server_keys() -> dict[str, Any]:
-    """The nested YAML of the server; `-` and `_` are the same there."""
+    """Returns the schema of the server's nested YAML configuration, in which `-` and `_` are interchangeable."""
     tree: dict[str, Any] = {}
     for key, kind, _ in keys():
         at = tree
@@ -57,7 +57,7 @@ def server_keys() -> dict[str, Any]:
             at = at.setdefault(level, {})
         at[leaf] = TYPES.get(kind, SCALAR)
     tree["limits"] = None
-    # As files of Pyroscope have it.
+    # Pyroscope's configuration files have this key at the top level.
     tree["multitenancy-enabled"] = TYPES["bool"]
 
     def shape(node: dict[str, Any] | None) -> dict[str, Any]:
@@ -129,7 +129,7 @@ def schema() -> dict[str, Any]:
     port = lambda keys, **more: obj({"existingSecret": TEXT, "keys": obj({name: TEXT for name in ("cert", "key", *keys)})} | more)
     client = {"tenant": TEXT, "podAnnotations": TEXT_MAP, "podLabels": TEXT_MAP, "token": obj({"existingSecret": secret("key")}),
               "clientCertificate": obj({"existingSecret": secret("key")})}
-    # Parts of the Pyroscope chart that are none of ours may be there if they are off.
+    # Components of the Pyroscope chart that this chart lacks are accepted only if they are disabled.
     off = {"type": "object", "properties": {"enabled": {"const": False}}, "required": ["enabled"]}
     agent = client | {"enabled": BOOL, "resources": RESOURCES, "securityContext": ANY, "nodeSelector": TEXT_MAP, "affinity": ANY,
                       "tolerations": OBJECTS, "priorityClassName": TEXT}
@@ -208,7 +208,7 @@ def main() -> None:
     defaults = re.sub(r"^defaultsOf: .*", f"defaultsOf: {version}", values.read_text(), flags=re.M)
     for path, text in {
         values: defaults,
-        # Templates cannot read values.yaml itself.
+        # Helm templates cannot read values.yaml as a file, so they get a copy of the defaults.
         TARGET.with_name("files") / "defaults.yaml": "# Written from values.yaml by `make docs`.\n" + re.sub(r"^ *(#.*)?\n", "", defaults, flags=re.M),
         TARGET: json.dumps(schema(), indent=1) + "\n",
         chart: re.sub(r"^(version|appVersion): .*", rf"\1: {version}", chart.read_text(), flags=re.M),

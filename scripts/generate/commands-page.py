@@ -39,7 +39,7 @@ def main() -> None:
     if "--check" not in sys.argv:
         TARGET.write_text(page)
     elif TARGET.read_text() != page:
-        sys.exit("docs/commands.md is behind the help: run make docs")
+        sys.exit("docs/commands.md does not match the output of --help: run make docs")
 
 
 if __name__ == "__main__":

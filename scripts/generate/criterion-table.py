@@ -1,5 +1,7 @@
 #!/usr/bin/env python3
-"""Two baselines of criterion as a table in Markdown: what changed by more than a tenth first, the rest folded away.
+"""Compares two criterion baselines in a Markdown table. Benchmarks that changed by more than 10 % come first, and the rest are in a collapsed
+section.
+
 Usage: scripts/generate/criterion-table.py CRITERION_FOLDER BEFORE AFTER"""
 import json
 import pathlib
@@ -9,7 +11,7 @@ NOTEWORTHY = 0.10
 
 
 def means(folder: pathlib.Path, baseline: str) -> dict[str, float]:
-    """Name of each benchmark to nanoseconds."""
+    """Returns the mean time of each benchmark in nanoseconds, by name."""
     found = {}
     for path in folder.glob(f"**/{baseline}/estimates.json"):
         about = json.loads((path.parent / "benchmark.json").read_text())

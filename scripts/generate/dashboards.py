@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
-"""Writes deploy/dashboards/*.json, and copies them and the alerts into the chart (helm/flamelake/files). --check compares only.
-A panel is a title, a unit and queries; layout, colours and variables are the same everywhere and stand here once."""
+"""Writes deploy/dashboards/*.json, and copies the dashboards and the alerts into the chart (helm/flamelake/files). With --check, it only compares.
+
+Each panel is defined by a title, a unit and queries. The layout, colours and variables are shared by all dashboards."""
 import json
 import pathlib
 import sys
@@ -20,7 +21,7 @@ WRITTEN = 'direction="written"'
 ERRORS = 'outcome=~"error|timed_out|out_of_space"'
 
 
-# What a panel shows, before it is placed.
+# The definition of a panel, without its position on the dashboard.
 Panel = dict[str, Any]
 
 
@@ -44,7 +45,7 @@ def latency(title: str, metric: str, *matchers: str, by: str = "") -> Panel:
 
 
 def or_zero(query: str) -> str:
-    """Counters with labels are absent until they count."""
+    """Makes a query return 0 instead of no data, because a counter with labels is absent until its first increment."""
     return f"{query} or vector(0)"
 
 
@@ -248,7 +249,7 @@ def board(name: str, title: str, rows: dict[str, list[Panel]]) -> dict[str, Any]
 
 
 def files() -> dict[pathlib.Path, str]:
-    """Path to text of everything that this script owns."""
+    """Returns the contents of every file that this script generates, by path."""
     wanted = {FOLDER / f"{name}.json": json.dumps(board(name, *spec), indent=1) + "\n" for name, spec in BOARDS.items()}
     in_chart = {ROOT / "helm/flamelake/files/dashboards" / path.name: text for path, text in wanted.items()}
     in_chart |= {ROOT / "helm/flamelake/files/alerts" / path.name: path.read_text() for path in (ROOT / "deploy/alerts").glob("*.yaml")}

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
-"""Writes docs/metrics.md from what a working server says at /metrics (names, types, HELP, labels). Metrics that had nothing to count come
-from the source. --check compares only. FLAMELAKE_BIN: the server."""
+"""Writes docs/metrics.md from the /metrics output of a busy server: names, types, help texts and labels. Metrics that have not appeared there yet are
+taken from the source code. With --check, it only compares. FLAMELAKE_BIN is the path of the server binary."""
 import pathlib
 import re
 import sys
@@ -33,7 +33,7 @@ Names are stable: a metric that will be removed is announced in the release note
 
 
 def of_scrape(text: str) -> dict[str, tuple[str, str, set[str]]]:
-    """name -> (type, help, labels)."""
+    """Returns the type, help text and labels of each metric in a scrape, by name."""
     types, helps = exercised.names(text), dict(re.findall(r"^# HELP (\S+) (.*)$", text, re.M))
     found = {}
     for name, kind in types.items():
@@ -45,7 +45,8 @@ def of_scrape(text: str) -> dict[str, tuple[str, str, set[str]]]:
 
 
 def of_source() -> dict[str, tuple[str, str, set[str]]]:
-    """name -> (type, help, labels) of literals: for what no scrape shows yet. Labels stand as literals after the name."""
+    """Returns the type, help text and labels of each metric that the Rust source defines with string literals. This covers metrics that a scrape does
+    not show yet."""
     found = {}
     for path in (exercised.ROOT / "crates").glob("*/*/src/**/*.rs"):
         for name, text, after in re.findall(r'"(flamelake_\w+)",\s*"([^"]+)"(?=(.{0,150}))', path.read_text(), re.S):
@@ -75,7 +76,7 @@ def main() -> None:
     if "--check" not in sys.argv:
         TARGET.write_text(text)
     elif not TARGET.exists() or TARGET.read_text() != text:
-        sys.exit("docs/metrics.md is old: run scripts/generate/metrics-page.py")
+        sys.exit("docs/metrics.md is out of date: run scripts/generate/metrics-page.py")
 
 
 if __name__ == "__main__":

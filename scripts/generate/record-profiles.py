@@ -43,7 +43,7 @@ def run(folder: pathlib.Path, *command: str | pathlib.Path) -> str:
 
 
 def count(samples: Iterable[Sample]) -> Figures:
-    """A recursive function counts once per stack in its total."""
+    """Computes the total, and each function's self and total cost. A recursive function counts once per stack in its total."""
     functions: dict[str, list[int]] = collections.defaultdict(lambda: [0, 0])
     for stack, cost in samples:
         if cost:
@@ -110,7 +110,8 @@ def go(folder: pathlib.Path) -> Iterator[Recording]:
 
 
 def java_name(method: dict[str, Any]) -> str:
-    """The class of a lambda has a different suffix in every run, which Flamelake replaces with `_`."""
+    """Returns a method's name as Flamelake stores it. The class of a lambda has a different suffix in every run, which Flamelake replaces with
+    `_`."""
     class_name = re.sub(r"\$\$Lambda.*", "$$Lambda_", method["type"]["name"]).replace(".", "/")
     return f"{class_name}.{method['name']}"
 
@@ -175,7 +176,7 @@ def node(folder: pathlib.Path) -> Iterator[Recording]:
 
 
 def speedscope_samples(text: str) -> Iterator[Sample]:
-    """Both profilers write seconds."""
+    """Yields the samples of a speedscope file. Both py-spy and pyinstrument write their weights in seconds."""
     document = json.loads(text, parse_float=decimal.Decimal)
     names = [frame["name"] for frame in document["shared"]["frames"]]
     for profile in document["profiles"]:
@@ -220,10 +221,10 @@ def python(folder: pathlib.Path) -> Iterator[Recording]:
 def check_anonymous(name: str, content: bytes, folder: pathlib.Path) -> None:
     plain = gzip.decompress(content) if name.endswith(".gz") else content
     paths = [str(folder), str(pathlib.Path.home()) + "/", os.getcwd() + "/"]
-    # A short or common name also occurs in function names.
+    # Ignore short host and user names, because they would also match parts of function names.
     names = [word for word in (socket.gethostname(), getpass.getuser()) if len(word) > 4]
     if found := [word for word in paths + names if word.encode() in plain]:
-        raise SystemExit(f"{name} names this machine: {found}")
+        raise SystemExit(f"{name} contains a path, host name or user name of this machine: {found}")
 
 
 def main() -> None:
@@ -236,7 +237,7 @@ def main() -> None:
         (FOLDER / name).write_bytes(content)
         print(f"{name}: {len(content)} bytes by {tool}")
     expected = json.dumps({name: {"tool": tool, "types": types} for name, tool, _, types in recordings}, indent=1, sort_keys=True)
-    # One line per function.
+    # Put each function's pair of numbers on one line.
     (FOLDER / "expected.json").write_text(re.sub(r"\[\s+(\d+),\s+(\d+)\s+\]", r"[\1, \2]", expected) + "\n")
 
 

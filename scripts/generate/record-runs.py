@@ -1,8 +1,11 @@
 #!/usr/bin/env python3
-"""Records the programs in crates/values/analysis/testdata/runs, their builds in turns, and every second round beside a busy loop.
+"""Records profiles of the programs in crates/values/analysis/testdata/runs. The builds of each program run in turn, and every second round runs
+alongside a busy loop.
 
-The profiles pass through a server, so that they have the names that it stores. Each build becomes one file of compressed folded stacks,
-with an empty line between runs. Needs Go, Node.js, pip, FLAMELAKE_BIN and ten minutes. Usage: scripts/generate/record-runs.py FOLDER
+The profiles pass through a server, so that they have the function names that the server stores. Each build becomes one file of compressed folded
+stacks, with an empty line between runs. Requires Go, Node.js, pip and FLAMELAKE_BIN, and takes ten minutes.
+
+Usage: scripts/generate/record-runs.py FOLDER
 FOLDER keeps the builds and the original profiles. If it has profiles already, they are only converted."""
 import gzip
 import shutil
@@ -28,7 +31,7 @@ BUILDS = {
     "node": "base slower minified base minified-again mix",
     "python": "base slower base mix",
 }
-# How often the slower build checks each amount. That adds about a fifth to the whole run.
+# How many times the slower build checks each amount. The extra checks make the whole run about 20 % slower.
 CHECKS = 3
 
 
@@ -45,7 +48,7 @@ def build() -> None:
     run(f"npm install --prefix . {NODE_PACKAGES} && pip install --target site-packages {PYTHON_PACKAGES}", BUILD)
     shutil.copy(HERE / "ledger.js", BUILD)
     shutil.copy(HERE / "ledger.py", BUILD)
-    # One more function at the start gives all others other short names.
+    # Adding one function at the start makes the minifier assign different short names to all other functions.
     for name, start in [("minified", ""), ("minified-again", "function title() { return 'ledger' }; process.title = title()")]:
         run(f'(echo "{start}"; cat ledger.js) | node_modules/.bin/esbuild --bundle --minify --platform=node --outfile={name}.js', BUILD)
 

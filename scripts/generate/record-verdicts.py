@@ -19,12 +19,12 @@ HERE = exercised.ROOT / "crates/values/analysis/testdata/verdicts"
 BUILD = Path(sys.argv[1]).resolve() / "build"
 OUT = Path(sys.argv[1]).resolve() / "out"
 PROFILE_SECONDS = 15
-# Each version of the service runs for this many profiles.
+# The number of profiles that are recorded for each version of the service.
 PROFILES = 48
 UUID_BUILDS = {"base": [], "regexp": uuid_module.REGEXP_IN_EACH_CALL, "sprintf": uuid_module.SPRINTF_IN_URN, "added": uuid_module.ADDED_BENCHMARK}
 # The base build runs twice as often, so that it can be compared with itself.
 UUID_ROUND = ["base", "regexp", "sprintf", "base", "added"]
-# The slow benchmark of UnmarshalJSON and the parallel ones are among these.
+# These flags select, among others, the slow UnmarshalJSON benchmark and the parallel benchmarks.
 UUID_FLAGS = ["-test.run=^$", "-test.bench=JSON|String|URN|New$|SHA1|Parse$", "-test.benchtime=300000x"]
 
 

@@ -18,7 +18,7 @@ AGENT = "io.pyroscope:agent:2.9.2"
 
 
 def build(folder: pathlib.Path) -> dict[str, list[str]]:
-    """Returns the command of each language."""
+    """Builds the test programs, and returns the command that runs each one, by language."""
     def run(*command: str | pathlib.Path) -> None:
         subprocess.run(command, cwd=folder, check=True, stdout=subprocess.DEVNULL)
     run("go", "build", "-o", "waste", FOLDER / "waste.go")

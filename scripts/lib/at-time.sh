@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
-# Runs a command whose wall clock begins at FLAMELAKE_TEST_TIME, in UTC and in any form that `date` reads. `make test AT=…` runs each test so.
-# The processes that it starts share that clock. Programs in Go and the times of files keep the real one.
+# Runs a command with a fake wall clock that starts at FLAMELAKE_TEST_TIME (in UTC, in any format that `date` accepts). `make test AT=…` runs each
+# test this way. Child processes share the fake clock. Go programs and file timestamps still use the real one.
 set -euo pipefail
 library="${FLAMELAKE_TOOLS:-$HOME/.cache/flamelake/bin}/libfaketimeMT.so.1"
 [ -f "$library" ] || library=/usr/lib/x86_64-linux-gnu/faketime/libfaketimeMT.so.1
 [ -f "$library" ] || { echo "libfaketime is not installed: run scripts/lib/install-tools.sh test" >&2; exit 2; }
 start=$(date -u -d "$FLAMELAKE_TEST_TIME" +%s)
-# A test that shifts the clock of its servers names another file, which the variable FAKETIME would override.
+# Pass the offset in a file and not in the variable FAKETIME. That variable would override the files with which some tests shift the clocks of their
+# servers.
 clock=$(mktemp)
 trap 'rm -f "$clock"' EXIT
 printf '%+d\n' $((start - $(date +%s))) > "$clock"

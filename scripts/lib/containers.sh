@@ -1,6 +1,7 @@
 # shellcheck shell=bash
-# For scripts that build and run containers: `source scripts/lib/containers.sh; containers NAME TOOL…` leaves the script with a line where a tool is missing,
-# and sets $scratch. The container NAME and its volume are removed now and at the end.
+# Helpers for scripts that build and run containers. Usage: `source scripts/lib/containers.sh; containers NAME TOOL…`
+# `containers` exits the script with a message if a tool is missing, and sets $scratch to a temporary folder. It removes the container NAME and its
+# volume, both immediately and when the script exits.
 containers() {
   name="$1"
   for tool in buildah podman runc debootstrap "${@:2}"; do
@@ -8,7 +9,7 @@ containers() {
   done
   [ "$(id -u)" = 0 ] || { echo "$name: needs root, nothing is tested"; exit 0; }
   scratch="$(mktemp -d)"
-  # No more than this machine allows; runc, as crun refuses machines that have cgroups of both versions.
+  # Keep the ulimits within what this machine allows. Use runc, because crun fails on machines that have both cgroup v1 and v2.
   export CONTAINERS_CONF="$scratch/containers.conf"
   printf '[containers]\ndefault_ulimits = ["nofile=%s:%s", "nproc=4096:4096"]\n[engine]\nruntime = "runc"\n' "$(ulimit -Hn)" "$(ulimit -Hn)" > "$CONTAINERS_CONF"
   trap 'remove; rm -rf "$scratch"' EXIT
@@ -22,7 +23,7 @@ fail() {
   echo "$name: $*"
   exit 1
 }
-# Until the command succeeds, 300 times at most.
+# Retries a command until it succeeds, at most 300 times.
 until_well() {
   for _ in $(seq 300); do
     "$@" >/dev/null 2>&1 && return
@@ -30,7 +31,7 @@ until_well() {
   done
   return 1
 }
-# The client of the container's own server, which may have two ports.
+# `push` and `query` run the client inside the container. Their ports differ if the distributor and the querier are separate processes.
 push_port=4040 query_port=4040
 push() { # SERVICE
   podman exec --interactive "$name" flamelake push --url "http://127.0.0.1:$push_port" --now - --label "service_name=$1" < helm/flamelake/files/test.pprof

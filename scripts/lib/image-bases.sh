@@ -1,7 +1,9 @@
 #!/usr/bin/env bash
-# Puts the images that deploy/docker/Dockerfile builds on together from Debian's packages, under their names, where no registry can be asked:
-# distroless is made of those packages (github.com/GoogleContainerTools/distroless, cc/README.md), those of Rust and Node of them and of this
-# machine's own Rust and Node. Usage: scripts/lib/image-bases.sh distroless rust node, or systemd: a Debian that boots. Needs root, buildah and debootstrap.
+# Provides the base images of deploy/docker/Dockerfile on machines that cannot reach a registry, by assembling them from Debian packages under the
+# same names. The distroless image consists only of such packages (github.com/GoogleContainerTools/distroless, cc/README.md). The Rust and Node images
+# also get this machine's Rust and Node.
+# Usage: scripts/lib/image-bases.sh IMAGE…, where IMAGE is distroless, rust, node or systemd (a bootable Debian). Requires root, buildah and
+# debootstrap.
 set -euo pipefail
 distroless=gcr.io/distroless/cc-debian12:nonroot rust=docker.io/library/rust:1.95-bookworm node=docker.io/library/node:20-bookworm-slim systemd=localhost/flamelake-systemd
 mirror="${DEBIAN_MIRROR:-http://deb.debian.org/debian}"
@@ -10,7 +12,7 @@ scratch="$(mktemp -d)"
 trap 'rm -rf "$scratch"' EXIT
 
 have() { buildah inspect --type image "$1" >/dev/null 2>&1 || timeout 60 buildah pull --quiet "$1" >/dev/null 2>&1; }
-# Unpacked, never configured: no script of a package runs, and there is no shell.
+# The packages are only unpacked: their install scripts do not run, and the image has no shell.
 make_distroless() {
   mkdir -p "$scratch/root/etc/ssl/certs" "$scratch/root/tmp" "$scratch/debs"
   (cd "$scratch/debs" && apt-get download -qq base-files netbase tzdata ca-certificates libc6 libssl3 libgcc-s1 libgomp1 libstdc++6)
@@ -21,7 +23,7 @@ make_distroless() {
   chmod 1777 "$scratch/root/tmp"
   commit "$scratch/root" "$distroless" --user 65532 --env PATH="$path" --env SSL_CERT_FILE=/etc/ssl/certs/ca-certificates.crt
 }
-# Certificates and npm's settings are this machine's, as it may ask registries through a mirror of its own.
+# Copies this machine's CA certificates and npm settings into the image, because the machine may reach registries through a mirror.
 debian() {
   local root="$1"
   debootstrap --variant=minbase --include="ca-certificates,$2" bookworm "$root" "$mirror" >/dev/null
@@ -42,7 +44,7 @@ make_node() {
   ln -s ../lib/node_modules/npm/bin/npm-cli.js "$scratch/node/usr/local/bin/npm"
   commit "$scratch/node" "$node" --env PATH="$path" --env NODE_EXTRA_CA_CERTS=/etc/ssl/certs/ca-certificates.crt
 }
-# Without authorities: what runs there must not need any that it does not use.
+# This image has no CA certificates on purpose, to show that the server does not require them when it does not use TLS.
 make_systemd() {
   debootstrap --variant=minbase --include=systemd,systemd-sysv,dbus bookworm "$scratch/systemd" "$mirror" >/dev/null
   commit "$scratch/systemd" "$systemd" --cmd /sbin/init
@@ -55,5 +57,5 @@ commit() {
   buildah commit --quiet --rm "$container" "$name" >/dev/null
 }
 for each in "$@"; do
-  have "${!each}" || { echo "image-bases: ${!each} is not to be had, and is put together from Debian's packages"; "make_$each"; }
+  have "${!each}" || { echo "image-bases: cannot pull ${!each}, so it is assembled from Debian's packages"; "make_$each"; }
 done

@@ -1,14 +1,15 @@
-"""Ports for programs that are started with one, as `ports.rs` of the crate testkit gives them, which says why."""
+"""Allocates ports for programs that need their port before they start. It follows the scheme of `ports.rs` in the testkit crate, which explains
+it."""
 import os
 import socket
 import sys
 
-# UDP, since the programs listen by TCP.
+# A port is reserved by holding a UDP socket on it, which leaves the TCP port free for the program.
 HELD: list[socket.socket] = []
 
 
 def free_port() -> int:
-    """A TCP port of 127.0.0.1 that no other test gets while this process lives."""
+    """Returns a free TCP port on 127.0.0.1, and reserves it against other tests until this process exits."""
     first = 10_000 + os.getpid() % 1_000 * 22
     for port in [*range(first, 32_000), *range(10_000, first)]:
         held = socket.socket(type=socket.SOCK_DGRAM)
@@ -22,4 +23,4 @@ def free_port() -> int:
             continue
         HELD.append(held)
         return port
-    sys.exit("no port is free")
+    sys.exit("no port between 10000 and 32000 is free")

@@ -9,12 +9,12 @@ STEP = re.compile(r"^\*\*(How to tell|What to do|It is over when)", re.M)
 
 
 def blocks(text: str) -> list[str]:
-    """The code blocks that are marked `sh`. Those marked `sh,norun` need something that only the reader has."""
+    """Returns the code blocks that are marked `sh`. Blocks marked `sh,norun` depend on the reader's environment and are left out."""
     return re.findall(r"^```sh\n(.*?)^```", text, re.S | re.M)
 
 
 class Section(NamedTuple):
-    """One alert or situation: a heading of the second level with its text."""
+    """The runbook of one alert or situation: a second-level heading and its text."""
     page: str
     title: str
     text: str
@@ -37,7 +37,8 @@ def of_alert(alert: str) -> Section | None:
 
 
 def commands(alert: str) -> Iterator[tuple[str, str]]:
-    """Each block of an alert with its step. If a step says `Follow [AnotherAlert]`, all blocks of that alert belong to the step too."""
+    """Yields the step name and the code of each block in an alert's runbook. If a step says `Follow [AnotherAlert]`, all blocks of that alert belong
+    to the step too."""
     section = of_alert(alert)
     if section is None:
         raise LookupError(f"{alert} has no section in {FOLDER}")

@@ -71,7 +71,7 @@ def collect(commands: list[str]) -> int:
     for command in failed:
         print(f"FAILED: {command}")
     print(summary(skips))
-    # A test in another language may only append its line, so the rule for CI is checked here too.
+    # Tests in other languages may append to the file directly and bypass `report`, so the rule for CI is also checked here.
     return 1 if failed or any(is_failure(kind) for kind, _, _ in skips) else 0
 
 

@@ -15,7 +15,7 @@ def report(kind: str, test: str, reason: str) -> str:
 
 
 def collect(*commands: str, ci: str = "") -> tuple[int, str]:
-    """The exit code and the output after the commands."""
+    """Runs `skips.py collect` with the commands, and returns its exit code and its summary."""
     done = subprocess.run([*SCRIPT, "collect", *commands], env=os.environ | {"CI": ci}, capture_output=True, text=True)
     return done.returncode, done.stdout.rsplit("\n\n", 1)[1]
 

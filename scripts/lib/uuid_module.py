@@ -1,4 +1,4 @@
-"""Checks out github.com/google/uuid with changes. Its 15 benchmarks are quick to build, so they are used to try the gate."""
+"""Checks out github.com/google/uuid and applies edits to it. Its 15 benchmarks are quick to build, so they are used to test `flamelake gate`."""
 import json
 import shutil
 import subprocess

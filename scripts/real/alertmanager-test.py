@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""Checks findings as alerts in real Alertmanagers: replicas, a restart, a dismissal, the end, and a tenant with its own destination.
+"""Checks that findings arrive as alerts in real Alertmanagers. It covers replicas, a restart, resolved and dismissed findings, and a tenant with its
+own Alertmanager.
 
-Needs Debian's package prometheus-alertmanager. FLAMELAKE_BIN names the server."""
+Requires Debian's package prometheus-alertmanager. FLAMELAKE_BIN is the path of the server binary."""
 import contextlib
 import json
 import pathlib
@@ -35,7 +36,7 @@ def address(port: int) -> str:
 
 
 def expect(what: str, port: int, wanted: list[str]) -> None:
-    """Waits until the active alerts are these, each as tenant, namespace and team."""
+    """Waits until the active alerts equal `wanted`, in which each alert is written as `tenant namespace team`."""
     seen, deadline = None, time.monotonic() + 60
     while seen != wanted:
         if time.monotonic() > deadline:
@@ -53,7 +54,7 @@ def post(url: str, tenant: str, body: str = "") -> str:
 
 
 def push(url: str, tenant: str, cells: range, factor: int) -> str:
-    """One of three pods spends `factor` times as much in one function. Returns the id of the finding."""
+    """Pushes profiles in which one of three pods spends `factor` times as much in one function. Returns the id of the resulting finding."""
     for cell in cells:
         for pod, cost in enumerate([factor, 1, 1]):
             query = {"name": f"shop.cpu{{pod=p{pod},namespace=prod,team=cart}}", "from": NOW + cell * 600, "until": NOW + cell * 600 + 600}

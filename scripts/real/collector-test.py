@@ -25,7 +25,7 @@ from cluster import TOOLS, Processes
 PAGE = (exercised.ROOT / "docs/agents.md").read_text().split("\n## OpenTelemetry\n")[1].split("\n## ")[0]
 EXAMPLE = PAGE.split("```yaml\n")[1].split("```")[0]
 FLAGS = re.findall(r"`(--feature-gates=[^`]+)`", PAGE)
-# For each exporter, the compressions in its row of the table.
+# The compression algorithms that the page's table lists for each exporter.
 COMPRESSIONS = {name: re.findall(r"`(\w+)`", row) for name, row in re.findall(r"^\| `(otlp_\w+)` \|(.*)", PAGE, re.MULTILINE)}
 TENANT = "team-a"
 JSON = {"content-type": "application/json"}
@@ -61,12 +61,13 @@ class Pipeline(Processes):
         self.ready("server")
 
     def start_collector(self, exporters: dict[str, dict[str, Any]]) -> None:
-        """`exporters` names those of the pipeline, with settings that are merged into the example."""
+        """Starts the Collector with the example's configuration. `exporters` maps each exporter of the pipeline to settings that override the
+        example."""
         example = EXAMPLE
         for address, name in (("flamelake:4040", "server"), ("localhost:4317", "grpc"), ("localhost:4318", "collector")):
             assert address in example, f"the example no longer has {address}"
             example = example.replace(address, f"127.0.0.1:{self.port(name)}")
-        # The Collector's own metrics would take a fixed port.
+        # Disable the Collector's own metrics, which would listen on a fixed port.
         service = {"pipelines": {"profiles": {"exporters": list(exporters)}}, "telemetry": {"metrics": {"level": "none"}}}
         (self.folder / "example.yaml").write_text(example)
         (self.folder / "test.yaml").write_text(json.dumps({"exporters": exporters, "service": service}))
@@ -84,7 +85,7 @@ class Pipeline(Processes):
     def wait_for(self, what: str, is_done: Callable[[], bool]) -> None:
         end = time.monotonic() + WAIT_SECONDS
         while not is_done():
-            assert time.monotonic() < end and self.processes["collector"].poll() is None, f"waited in vain for {what}"
+            assert time.monotonic() < end and self.processes["collector"].poll() is None, f"timed out waiting for {what}"
             time.sleep(0.5)
 
     def send(self, request: bytes) -> None:
@@ -101,7 +102,7 @@ class Pipeline(Processes):
         assert "Dropping data" not in self.log(), "the Collector has dropped profiles"
 
     def totals(self, tenant: str) -> dict[str, int]:
-        """What a query finds for each service."""
+        """Queries the server, and returns the total of each service."""
         now_ms = time.time_ns() // 1_000_000
         query = {"profileTypeID": exercised.TYPE, "labelSelector": "{}", "start": now_ms - 3_600_000, "end": now_ms + 60_000, "step": 60,
                  "groupBy": ["service_name"]}
@@ -135,7 +136,7 @@ def check_rate_limit(exporter: str) -> str:
         run.wait_for("a failed attempt while the server is down", lambda: "Will retry" in run.log())
         run.start_server(*RATE_LIMIT)
         run.wait_for_accepted(1)
-        # One request is sent twice, as by an agent that has missed the answer.
+        # One request is sent twice, as an agent would do if the response were lost.
         for request in [*requests[1:], requests[1]]:
             run.send(request)
         run.wait_for_accepted(len(requests) + 1)
@@ -171,7 +172,7 @@ def check_compressions() -> str:
 def main() -> None:
     subprocess.run([exercised.ROOT / "scripts/lib/install-tools.sh", "collector"], check=True)
     checks: list[Callable[[], str]] = [check_compressions, *(functools.partial(check_rate_limit, name) for name in COMPRESSIONS)]
-    # The checks mostly wait for the pauses between the Collector's attempts.
+    # Run the checks in parallel, because they mostly wait for the Collector's retry delays.
     with concurrent.futures.ThreadPoolExecutor(len(checks)) as pool:
         results = [pool.submit(check) for check in checks]
     for result in results:

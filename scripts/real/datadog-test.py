@@ -29,7 +29,7 @@ SETTINGS = {"DD_PROFILING_ENABLED": "true", "DD_VERSION": "1.2", "DD_INSTRUMENTA
 
 
 def credentials(service: str, url: str, token: str, key: str) -> dict[str, str]:
-    """The settings of docs/agents.md#datadog. `key` is a token with the form that Java's library requires."""
+    """Returns the environment variables that docs/agents.md#datadog describes. `key` is a token in the format that the Java library requires."""
     if service == "java":
         return {"DD_TRACE_AGENT_URL": url, "DD_PROFILING_AGENTLESS": "true", "DD_PROFILING_URL": f"{url}/profiling/v1/input", "DD_API_KEY": key,
                 "DD_PROFILING_START_FORCE_FIRST": "true", "DD_PROFILING_UPLOAD_PERIOD": "3", "DD_LOG_LEVEL": "warn"}
@@ -56,7 +56,7 @@ def check(service: str, url: str, token: str, key: str) -> None:
     seen = read(kind, f',span_id="{int(span):016x}"')["sum"] / 1e9
     print(f"{service}: the span has {seen:.2f} s of {float(seconds):.2f} s")
     assert abs(seen / float(seconds) - 1) < 0.25 and read(memory)["sum"] > 0
-    assert began_ms <= read(kind)["first_ms"] <= ended_ms - 1000 * float(seconds), "a profile has the time of its start"
+    assert began_ms <= read(kind)["first_ms"] <= ended_ms - 1000 * float(seconds), "a profile's timestamp must be its start time"
     assert service != "java" or read(kind, ',thread_name="main"')["sum"] / 1e9 > seen
 
 

@@ -1,7 +1,8 @@
 #!/usr/bin/env python3
-"""A stripped program gets its names from Debian's debuginfod. That server listens on all interfaces, so all runs in a network namespace.
+"""Checks that the server resolves the function names of a stripped program through Debian's debuginfod. debuginfod listens on all interfaces, so the
+test runs in a network namespace.
 
-FLAMELAKE_BIN names the server."""
+FLAMELAKE_BIN is the path of the server binary."""
 import json
 import os
 import pathlib
@@ -20,7 +21,7 @@ SOURCE = "int compute_prices(int n) { return 3 * n; }\nint main(int n, char **wo
 
 
 def build(folder: pathlib.Path) -> tuple[str, int]:
-    """Leaves a stripped program and its debug file. Returns the build id, and the address of the function."""
+    """Builds a stripped program and its debug file. Returns the build id, and the address of the test function."""
     run = lambda *command: subprocess.run(command, cwd=folder, input=SOURCE, capture_output=True, text=True, check=True).stdout
     run("gcc", "-g", "-Wl,--build-id", "-x", "c", "-o", "shop", "-")
     address = next(line.split()[0] for line in run("nm", "shop").splitlines() if line.endswith(" compute_prices"))
@@ -30,7 +31,7 @@ def build(folder: pathlib.Path) -> tuple[str, int]:
 
 
 def export(build_id: str, address: int) -> bytes:
-    """One sample, as the eBPF profiler of OpenTelemetry sends it."""
+    """Builds an OTLP request with one sample, as the OpenTelemetry eBPF profiler would send it."""
     dictionary = {
         "stringTable": ["", "cpu", "nanoseconds", "shop", "process.executable.build_id.gnu"],
         "attributeTable": [{}, {"keyStrindex": 4, "value": {"stringValue": build_id}}],
@@ -45,7 +46,7 @@ def check(folder: pathlib.Path) -> None:
     (build_id, address), port = build(folder), free_port()
     with subprocess.Popen(["debuginfod", "-F", f"--port={port}", "--database=:memory:", str(folder)], env={"PATH": os.defpath}, stderr=subprocess.DEVNULL) as debuginfod:
         try:
-            # It may not have scanned the folder when it is asked first.
+            # Retry quickly, because debuginfod may not have scanned its folder yet at the first request.
             flags = [f"--symbolizer.debuginfod-urls=http://127.0.0.1:{port}", "--symbolizer.debuginfod-retry-interval=1s"]
             with exercised.server(*flags) as url:
                 answer = exercised.ask(f"{url}/v1development/profiles", "POST", export(build_id, address), {"content-type": "application/json"})
@@ -57,7 +58,7 @@ def check(folder: pathlib.Path) -> None:
                 assert [row["binary"] for row in read()["unnamed_binaries"]] == ["shop"]
                 end = time.monotonic() + 60
                 while "unnamed_binaries" in (report := read()):
-                    assert time.monotonic() < end, "no names came"
+                    assert time.monotonic() < end, "timed out waiting for the function names from debuginfod"
                     time.sleep(0.2)
                 assert [(row["function"], row["self"]["sum"]) for row in report["functions"]] == [("compute_prices", 10**9)], report
         finally:

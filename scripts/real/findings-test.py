@@ -23,7 +23,8 @@ def flamelake(url: str, *words: str) -> subprocess.CompletedProcess[str]:
 
 
 def check(url: str) -> bool:
-    # The watch finds its tenants in the bucket, and judges the versions that still run without a refresh.
+    # Flush first, because the background search for findings discovers tenants in the bucket. It evaluates the versions that are still running
+    # without an explicit refresh.
     exercised.ask(f"{url}/ingester/flush", "POST", b"")
     live = [flamelake(url, "release", service, "1.2.0", "--wait", "--interval", "1s", "--timeout", "1m") for service in ("go-shop", "java-shop")]
     listed = flamelake(url, "findings", "--refresh", "2d", "--all")

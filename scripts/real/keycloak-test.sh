@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
-# People sign in through a real Keycloak in a browser, set up by the blocks of docs/sign-on.md (web/e2e/real/keycloak.spec.mjs).
-# FLAMELAKE_BIN: the server. Arguments go to Playwright.
+# Tests sign-on in a browser against a real Keycloak, which is set up with the code blocks of docs/sign-on.md (web/e2e/real/keycloak.spec.mjs).
+# FLAMELAKE_BIN: the server binary. Arguments are passed to Playwright.
 set -euo pipefail
 cd "$(dirname "$0")/../.."
 version=26.7.3

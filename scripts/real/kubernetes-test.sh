@@ -15,13 +15,14 @@ if $node run true 2>/dev/null; then
   echo "kubernetes-test: a node is already running: stop it with \`$node down\`" >&2
   exit 1
 fi
-# A program keeps its name in the image, and the chart starts /usr/bin/flamelake.
+# The image keeps the file name of a program, and the chart starts /usr/bin/flamelake. So link the binary under that name.
 named="$(mktemp -d)"
 ln -s "$(realpath "$server")" "$named/flamelake"
 trap '$node down; rm -r "$named"' EXIT
 $node up
 
-# Under a registry of their own: a pod that ignores global.imageRegistry does not start. The etcd is conda-forge's, whatever its tag says.
+# Import the images under a made-up registry, so that a pod which ignores global.imageRegistry fails to start. The etcd image contains conda-forge's
+# etcd, regardless of its tag.
 registry=mirror.invalid
 for tag in old new; do
   $node image "$registry/flamelake/flamelake:$tag" \

@@ -72,7 +72,7 @@ def live_blocks(tenant: pathlib.Path) -> list[dict[str, Any]]:
 
 
 def fill(url: str, tenant: pathlib.Path, pushed: Totals) -> None:
-    """Pushes until the list has shards and a new block, while the sources of the merges are still in the folder."""
+    """Pushes until the list of live blocks has shards and a new block, while the source blocks of the merges have not been deleted yet."""
     chance, end = random.Random(SEED), time.monotonic() + WITHIN_SECONDS
     while time.monotonic() < end:
         before = time.time_ns()
@@ -126,7 +126,7 @@ def read_spark(tenant: pathlib.Path) -> Totals:
         views = runpy.run_path(str(FORMATS / "tenant_spark.py"))
         views["create_views"](spark, str(tenant))
         for view in [*views["VIEWS"], *(f"flamelake_{table}" for table in views["TABLES"])]:
-            # This decodes every column.
+            # Writing to the `noop` sink makes Spark decode every column.
             spark.table(view).write.format("noop").mode("overwrite").save()
         return as_totals(row for query in (BY_FUNCTION, BY_SPAN, BY_SERVICE) for row in spark.sql(query).collect())
     finally:

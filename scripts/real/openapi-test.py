@@ -18,7 +18,7 @@ VENV = pathlib.Path.home() / ".cache/flamelake/openapi-venv"
 
 
 def generate(document: str, folder: pathlib.Path) -> dict[str, Any]:
-    """Returns the module of each operation."""
+    """Generates the Python client from an OpenAPI document, and returns the module of each operation."""
     (folder / "openapi.json").write_text(document)
     command = [str(VENV / "bin/openapi-python-client"), "generate", f"--path={folder}/openapi.json", "--meta=none", f"--output-path={folder}/generated"]
     subprocess.run(command, check=True, env={**os.environ, "PATH": f"{VENV}/bin:{os.environ['PATH']}"})
@@ -45,7 +45,7 @@ def main() -> None:
 
         customer = connect(url, secret, headers={"X-Scope-OrgID": TENANT})
         report = api["get_readings"].sync(client=customer, query='cpu{version="1"}', include=[models.Part.FUNCTIONS], limit=1)
-        # 300 samples of 10 ms in each 10 s.
+        # The test data has 300 samples of 10 ms per 10 s, which is 0.3 cores.
         assert [(row.function, round(row.self_.value, 9)) for row in report.functions] == [("main.show", 0.3)], report
         comparison = api["compare"].sync(client=customer, body=models.CompareRequest.from_dict(COMPARISON))
         assert comparison.changed[0].function == "main.pay" and abs(comparison.changed[0].same_work.relative - 0.5) < 0.02, comparison

@@ -36,7 +36,7 @@ def start_programs(processes: Processes) -> None:
 
 
 def kill_programs(processes: Processes) -> list[float]:
-    """Returns the age and the CPU time of the busy program."""
+    """Kills the scraped programs, and returns the busy program's last reported age and CPU time in seconds."""
     processes.stop_together(MODES, signal.SIGKILL)
     return [float(number) for number in (processes.logs / "busy.log").read_text().splitlines()[-1].split()]
 

@@ -1,7 +1,10 @@
 #!/usr/bin/env python3
-"""Builds earlier releases, and upgrades a cluster of each one process at a time, rolls it back, and upgrades it again. Meanwhile tenants push, and
-every answer is checked against a ledger. Then the tenants move to the newest format, and members of that release join late.
-FLAMELAKE_BIN: the server. FLAMELAKE_PREVIOUS: an older one, instead of building them. Needs the history of the repository."""
+"""Tests rolling upgrades. For each earlier release, it builds that release, upgrades a cluster one process at a time, rolls it back, and upgrades it
+again. Meanwhile tenants push, and every query result is checked against the pushes. Finally the tenants move to the newest format, and processes of
+the old release try to join.
+
+FLAMELAKE_BIN: the server binary.
+FLAMELAKE_PREVIOUS: an older binary to use instead of building the releases, which requires the git history."""
 import json
 import os
 import pathlib
@@ -16,7 +19,7 @@ sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1] / "lib"))
 import exercised
 from cluster.cluster import ROLES, Cluster
 
-# 0.1.3 is the last release with an older format, and 0.2.0 the last one of all.
+# The commits of 0.1.3, the last release with an older storage format, and of 0.2.0.
 RELEASES = ["42040e6f", "6f1a37d5"]
 NEWEST_FORMAT = 3
 ORDER = ["store-gateway-0", "store-gateway-1", "compactor-0", "compactor-1", "ingester-0", "ingester-1", "ingester-2", "front-0", "front-1"]
@@ -26,12 +29,12 @@ FLAGS = ["--auth.multitenancy-enabled=true", "--validation.reject-older-than=0",
          "--compactor.blocks-per-merge-max=3", "--catalog.checkpoint-every=8", "--catalog.delete-delay=40s"]
 TENANTS = ["t0", "t1", "t2", "t3"]
 DAY = 86400
-# One sample of /ingest, in nanoseconds.
+# The CPU time of one sample that is pushed to /ingest, in nanoseconds.
 SAMPLE = 10_000_000
 
 
 def build_release(commit: str) -> str:
-    """Without optimisation, which is quickest, and only once."""
+    """Builds the server of an earlier commit without optimisation, which is quickest. The binary is cached."""
     folder = pathlib.Path.home() / ".cache/flamelake/releases" / commit
     if not (folder / "flamelake").exists():
         print(f"upgrade: building release {commit} (minutes, once)", flush=True)
@@ -46,7 +49,8 @@ def build_release(commit: str) -> str:
 
 
 class Ledger(threading.Thread):
-    """Pushes profile after profile, each with a function of its own, and queries after each. Every second one is from an earlier day."""
+    """Keeps pushing profiles, each with a unique function name, and checks a query after each push. Every second profile has the time of an earlier
+    day."""
 
     def __init__(self, cluster: Cluster) -> None:
         super().__init__(daemon=True)
@@ -121,7 +125,7 @@ def upgrade(old: str, new: str) -> None:
         cluster.roles |= LATE
         for name in LATE:
             cluster.role(name, binary=old)
-            # It may refuse to start, but must not spoil an answer.
+            # A process of the old release may refuse to start, but it must not cause a wrong query result.
             exercised.is_ready(cluster.url(name), cluster.processes[name])
             ledger.go_on(f"answers beside {name}")
         ledger.is_done = True

@@ -2,7 +2,7 @@
 import java.util.*;
 
 public class Shop {
-    // It only computes, because the JDK's sampler misses time in the JVM's own routines, such as copying arrays.
+    // This function does pure computation, because the JDK's sampler misses time in the JVM's own routines, such as copying arrays.
     static int checkout(Random random) {
         int total = 0;
         for (int item = 0; item < 50_000; item++) total += random.nextInt(2000);
@@ -11,7 +11,7 @@ public class Shop {
 
     public static void main(String[] arguments) throws InterruptedException {
         Random random = new Random(1);
-        // A fifth of a core.
+        // Alternate between work and sleep, so that the program uses 0.2 cores.
         for (int step = 0; step < 20; step++) {
             for (long end = System.nanoTime() + 100_000_000L; System.nanoTime() < end; ) checkout(random);
             Thread.sleep(400);

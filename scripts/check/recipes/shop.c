@@ -15,7 +15,7 @@ __attribute__((noinline)) int checkout(void) {
 }
 
 int main(void) {
-    // A fifth of a core.
+    // Alternate between work and sleep, so that the program uses 0.2 cores.
     for (int step = 1; step <= 8; step++) {
         while (clock() < step * CLOCKS_PER_SEC / 10) checkout();
         nanosleep(&(struct timespec){0, 400000000}, NULL);

@@ -6,7 +6,7 @@ function checkout() {
   return format('%o', cart.slice(0, 50)).length + JSON.stringify(cart).length;
 }
 
-// A fifth of the time.
+// Keeps the program busy for a fifth of the time.
 function work(steps) {
   for (const end = Date.now() + 100; Date.now() < end; ) checkout();
   setTimeout(() => steps > 1 && work(steps - 1), 400);

@@ -11,7 +11,7 @@ def checkout() -> int:
     return len(json.dumps({"cart": cart, "total": str(total)}, indent=1))
 
 
-# A fifth of a core for ten seconds.
+# Use 0.2 cores for ten seconds.
 began, used = time.monotonic(), time.process_time()
 for step in range(1, 21):
     while time.process_time() - used < step * 0.1:

@@ -1,4 +1,5 @@
-"""A cluster of real processes on loopback, to try things out, to break and to measure. `Cluster` is the only thing that starts one from Python."""
+"""Runs a cluster of real processes on loopback, for experiments, failure drills and benchmarks. All Python scripts start their clusters through
+`Cluster`."""
 from cluster.cluster import ROLES, Cluster
 from cluster.processes import TOOLS, Processes
 

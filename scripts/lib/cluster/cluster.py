@@ -1,4 +1,4 @@
-"""Etcd, an S3 server and processes of ours that meet there."""
+"""A local cluster: etcd, an S3 server, and the Flamelake processes that use both."""
 import pathlib
 from collections.abc import Callable, Mapping, Sequence
 from typing import Self
@@ -6,19 +6,20 @@ from typing import Self
 import exercised
 from cluster.processes import TOOLS, Processes
 
-# Every role more than once: what each process runs, by its name.
+# The roles of each process, by process name. Every role has at least two instances.
 ROLES = {"front-0": "distributor,querier", "front-1": "distributor,querier", "ingester-0": "ingester", "ingester-1": "ingester", "ingester-2": "ingester",
          "store-gateway-0": "store-gateway", "store-gateway-1": "store-gateway", "compactor-0": "compactor", "compactor-1": "compactor"}
 LOOPBACK = "127.0.0.1"
 
 
 class Cluster(Processes):
-    """`with Cluster(folder) as cluster:` everything is ready inside, and gone after it. Processes may be stopped there and started again, with other flags
-    (`role`), another build, or not at all."""
+    """A context manager for a local cluster. Inside `with Cluster(folder) as cluster:`, all processes are ready, and they are stopped on exit. A test
+    may stop a process, and restart it with other flags or another build (see `role`)."""
 
     def __init__(self, folder: str | pathlib.Path, roles: Mapping[str, str] = ROLES, flags: Sequence[str] = (), *, binary: str | None = None,
                  flags_of: Callable[["Cluster", str], list[str]] = lambda _, _name: [], etcds: int = 1, ports: Mapping[str, int] | None = None) -> None:
-        """`flags` are for all processes of ours, `flags_of` gives those that one starts with. `ports` that are not given are free ones."""
+        """`flags` apply to all Flamelake processes, and `flags_of` returns the initial flags of one process. Ports that are not in `ports` are chosen
+        automatically."""
         super().__init__(folder, ports)
         self.roles, self.flags, self.flags_of = dict(roles), list(flags), flags_of
         self.binary = binary or exercised.binary()
@@ -38,7 +39,7 @@ class Cluster(Processes):
         self.end()
 
     def start_all(self) -> None:
-        """Waits for nobody."""
+        """Starts all processes, without waiting until they are ready."""
         for name in self.etcds:
             self.etcd(name)
         self.s3()
@@ -59,13 +60,13 @@ class Cluster(Processes):
                    "posix", objects)
 
     def role(self, name: str, *flags: str, before: Sequence[str] = (), binary: str | None = None) -> None:
-        """Starts a process of ours; `before` is what starts the command, `binary` another build."""
+        """Starts a Flamelake process of the cluster. `before` is a wrapper command to run it with, and `binary` selects another build."""
         endpoints = ",".join(f"{LOOPBACK}:{self.port(etcd)}" for etcd in self.etcds)
         self.start(name, *before, binary or self.binary, f"--target={self.roles[name]}", *self.listen(name), f"--ring.instance-id={name}",
                    f"--ring.instance-addr={LOOPBACK}", f"--ring.etcd.endpoints={endpoints}", *self.store(), *self.flags, *flags)
 
     def alone(self, name: str, *flags: str) -> None:
-        """Starts a process of all roles that is no member: its data lies in a folder of its own."""
+        """Starts a standalone process with all roles. It does not join the cluster, and it stores its data in its own folder."""
         self.start(name, self.binary, "--target=all", *self.listen(name), f"--storage.filesystem.dir={self.folder / name}", *self.flags, *flags)
 
     def listen(self, name: str) -> list[str]:
@@ -73,12 +74,12 @@ class Cluster(Processes):
                 f"--server.grpc-listen-address={LOOPBACK}", f"--server.grpc-listen-port={self.port(name + '/grpc')}"]
 
     def store(self) -> list[str]:
-        """Where the bucket is; also flags of `flamelake admin`."""
+        """Returns the flags that configure the cluster's bucket. `flamelake admin` accepts them too."""
         return ["--storage.backend=s3", f"--storage.s3.endpoint={LOOPBACK}:{self.port('s3')}", "--storage.s3.bucket-name=profiles",
                 "--storage.s3.access-key-id=flamelake", "--storage.s3.secret-access-key=flamelake-secret", "--storage.s3.insecure=true",
                 "--storage.s3.force-path-style=true"]
 
     def stop_in_order(self) -> None:
-        """Roles first, so that they can commit and leave."""
+        """Stops the Flamelake processes before etcd and the S3 server, so that they can commit their data and leave the ring."""
         self.stop_together(list(self.roles))
         self.stop_together(list(self.processes))

@@ -1,4 +1,4 @@
-"""Child processes by name. Each has a log of its own and ports that it keeps when it is started again."""
+"""Manages child processes by name. Each process has its own log file, and keeps its ports across restarts."""
 import os
 import pathlib
 import signal
@@ -11,12 +11,12 @@ import exercised
 
 # Where scripts/lib/install-tools.sh puts etcd and the S3 server.
 TOOLS = pathlib.Path(os.environ.get("FLAMELAKE_TOOLS", os.path.expanduser("~/.cache/flamelake/bin")))
-# For what is stopped in order: an ingester commits everything first.
+# Seconds to wait for a clean shutdown, during which an ingester flushes and commits all its data.
 STOPS_WITHIN = 120
 
 
 class Processes:
-    """Those that were started with `start` end with `end`, whatever happened to them."""
+    """A set of named child processes. `end` kills every process that was started with `start` and is still running."""
 
     def __init__(self, folder: str | pathlib.Path, ports: Mapping[str, int] | None = None) -> None:
         self.folder = pathlib.Path(folder).resolve()
@@ -26,7 +26,7 @@ class Processes:
         self.processes: dict[str, subprocess.Popen[bytes]] = {}
 
     def port(self, name: str) -> int:
-        """A free one, unless it was given."""
+        """Returns the port with this name, and allocates a free port on first use if none was configured."""
         if name not in self.ports:
             self.ports[name] = exercised.free_port()
         return self.ports[name]
@@ -35,7 +35,7 @@ class Processes:
         return f"http://127.0.0.1:{self.port(name)}"
 
     def start(self, name: str, *command: str | pathlib.Path) -> None:
-        """In a session of its own: Ctrl-C reaches only who started it, who ends all in order."""
+        """Starts a process in its own session, so that Ctrl-C reaches only this script, which then stops the processes in the right order."""
         with open(self.logs / f"{name}.log", "a") as log:
             self.processes[name] = subprocess.Popen(command, stdout=log, stderr=log, start_new_session=True)
 
@@ -55,7 +55,7 @@ class Processes:
         self.stop_together([name], how)
 
     def stop_together(self, names: Sequence[str], how: signal.Signals = signal.SIGTERM) -> None:
-        """Those that run."""
+        """Sends a signal to those of the named processes that are running, and waits until they have exited."""
         stopping = [name for name in names if name in self.processes]
         for name in stopping:
             self.processes[name].send_signal(how)
@@ -64,5 +64,5 @@ class Processes:
             del self.processes[name]
 
     def end(self) -> None:
-        """At once: nothing here is worth a farewell."""
+        """Kills all processes with SIGKILL. Their data is disposable, so a clean shutdown is not needed."""
         self.stop_together(list(self.processes), signal.SIGKILL)

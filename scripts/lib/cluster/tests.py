@@ -1,4 +1,5 @@
-"""`PYTHONPATH=scripts python3 -m unittest cluster.tests`, as `make test` does. Needs the server, etcd and versitygw; says that it skips without these."""
+"""Tests of the `cluster` package. `make test` runs them with `PYTHONPATH=scripts python3 -m unittest cluster.tests`. They require the server, etcd
+and versitygw, and report a skip otherwise."""
 import os
 import shutil
 import tempfile

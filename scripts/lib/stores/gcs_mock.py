@@ -31,7 +31,7 @@ class Response:
 @dataclasses.dataclass
 class Object:
     data: bytes
-    # Microseconds of the time of creation.
+    # The object's generation number, which is its creation time in microseconds.
     generation: int
     etag: str
 
@@ -57,7 +57,7 @@ def etag_of(data: bytes) -> str:
 
 
 class Bucket:
-    """The state, and one method for each request. The caller holds a lock."""
+    """The objects of the bucket, with one method for each kind of request. The caller must hold the lock."""
 
     def __init__(self) -> None:
         self.objects: dict[str, Object] = {}
@@ -176,7 +176,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         try:
             super().handle()
         except ConnectionError:
-            # Tests kill their clients.
+            # Tests kill their clients, so a broken connection is expected.
             return
 
     def log_message(self, format: str, *args: object) -> None:
@@ -235,4 +235,4 @@ class Handler(http.server.BaseHTTPRequestHandler):
                 return bucket.put(name, body, self.headers.get("x-goog-if-generation-match"))
             case "DELETE", True, _ if not query:
                 return bucket.delete(name)
-        raise Refusal(501, "NotImplemented", "The mock does not have this request.")
+        raise Refusal(501, "NotImplemented", "The mock does not implement this request.")

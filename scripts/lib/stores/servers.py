@@ -32,7 +32,7 @@ Settings = dict[str, str]
 
 
 class NotInstalled(Exception):
-    """A program is missing that scripts/lib/install-tools.sh gets with `installer`."""
+    """Raised if a store's program is missing. `scripts/lib/install-tools.sh` installs it with the tool `installer`."""
 
     def __init__(self, name: str, installer: str) -> None:
         super().__init__(f"{name} is not installed")

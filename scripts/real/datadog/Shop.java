@@ -26,7 +26,7 @@ public class Shop {
   public static void main(String[] arguments) throws InterruptedException {
     work(2);
     checkout();
-    // The profiler does not upload when the program ends, so it needs the rest of its period.
+    // The profiler does not upload when the program exits, so wait until its current upload period is over.
     Thread.sleep(9_000);
   }
 }

@@ -122,7 +122,7 @@ public final class Shop {
     static void send(Runnable request, double mean, double period) {
         double[] due = {0};
         Executors.newSingleThreadScheduledExecutor().scheduleAtFixedRate(() -> {
-            // Requests in step with the kernel's timer would always be sampled at the same point.
+            // Add a random delay, because requests that are synchronised with the kernel's timer would always be sampled at the same point.
             LockSupport.parkNanos(ThreadLocalRandom.current().nextLong(40_000_000));
             double at = System.currentTimeMillis() / 1000.0;
             due[0] += mean * (1 + 0.45 * Math.sin(2 * Math.PI * at / period)) * (1 + 0.25 * Math.sin(2 * Math.PI * at / 130)) / 20;
@@ -140,7 +140,7 @@ public final class Shop {
         long start = System.currentTimeMillis();
         for (int round = 1; round <= seconds / 2; round++) {
             Thread.sleep(Math.max(0, start + round * 2000L - System.currentTimeMillis()));
-            // In the replay, this is a collection of the old generation every 50 minutes.
+            // On the time scale of the replay, this collects the old generation every 50 minutes.
             if (round % 5 == 1) System.gc();
             try (Recording snapshot = new Recording()) {
                 snapshot.setSettings(recording.getSettings());
@@ -164,12 +164,12 @@ public final class Shop {
         rules = version.equals("1.0.0") ? 1500 : 3000;
         leaks = service.equals("sessions");
         if (service.equals("shop")) {
-            // A recorded second becomes minutes, so the compiler has to finish before the recording starts.
+            // Warm up the JIT compiler before the recording starts, because the replay stretches each recorded second to minutes.
             for (int round = 0; round < 400; round++) List.<Runnable>of(Shop::search, Shop::checkout, Shop::login).forEach(Runnable::run);
             send(Shop::search, 40, 23);
             send(Shop::checkout, 60, 37);
             send(Shop::login, 40, 59);
-            // The interval timer needs no right to perf events.
+            // Use the interval timer, which does not require permission to use perf events.
             PyroscopeAgent.start(new Config.Builder()
                 .setApplicationName("java-shop")
                 .setServerAddress(url)

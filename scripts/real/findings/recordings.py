@@ -1,4 +1,5 @@
-"""Records what the SDKs of shop.go and Shop.java send, and sends it again with other times. No value of a profile is changed."""
+"""Records the uploads that the SDKs of shop.go and Shop.java send, and replays them with new timestamps. The values of the profiles are not
+changed."""
 import base64
 import collections
 import email.message
@@ -25,7 +26,7 @@ AGENT = "io.pyroscope:agent:2.9.2"
 # The versions of the shop, and for how many seconds each is recorded. Only the second one changes the code.
 VERSIONS = {"1.0.0": 180, "1.1.0": 65, "1.2.0": 65}
 PODS = 2
-# The time from one upload to the next in the replay. The shop's later versions then last just long enough for a verdict.
+# The seconds between two uploads in the replay. With these steps, the shop's later versions run just long enough to get a verdict.
 SHOP_STEP, MEMORY_STEP = 75, 600
 
 
@@ -94,7 +95,7 @@ def fetch_agent(folder: pathlib.Path) -> pathlib.Path:
 
 
 def find_jdk() -> pathlib.Path:
-    """Older JDKs do not record the size of old objects."""
+    """Returns the home of a JDK 25 or later, because older JDKs do not record the size of old objects."""
     for home in [pathlib.Path(os.environ.get("JAVA_HOME", ".")), *sorted(pathlib.Path("/usr/lib/jvm").glob("*"))]:
         found = re.search(r'JAVA_VERSION="(\d+)', (home / "release").read_text()) if (home / "release").is_file() else None
         if found and int(found[1]) >= 25:
@@ -103,7 +104,7 @@ def find_jdk() -> pathlib.Path:
 
 
 def build(folder: pathlib.Path) -> list[list[str]]:
-    """Returns the commands of both programs."""
+    """Builds the Go and the Java program, and returns the command that runs each one."""
     for source in (HERE / "shop.go", *(exercised.ROOT / "integration-tests/clients/go").glob("go.*")):
         shutil.copy(source, folder)
     subprocess.run(["go", "build", "-o", "shop", "."], check=True, cwd=folder)
@@ -116,7 +117,7 @@ def build(folder: pathlib.Path) -> list[list[str]]:
 
 
 def shift_pprof(upload: Upload, start: int) -> bytes:
-    """A pprof profile states its own time. The last value of a protobuf field counts, so the new time is appended."""
+    """Sets the time of an uploaded pprof profile by appending the field again, because the last value of a protobuf field wins."""
     header = email.message.Message()
     header["content-type"] = upload.content_type
     boundary = b"\r\n--" + str(header.get_boundary()).encode()
@@ -132,7 +133,7 @@ def schedule(uploads: list[Upload], now: int) -> Iterator[tuple[Upload, int]]:
     """Gives each upload its new time. The versions of a service follow each other, and the last one ends now."""
     streams: dict[str, dict[str, dict[tuple[str, bytes], list[Upload]]]] = collections.defaultdict(dict)
     for upload in uploads:
-        # The Go SDK sends each kind of profile by itself. Only the description of its sample types tells which it is.
+        # The Go SDK sends each kind of profile in a separate upload. Only the `sample_type_config` part identifies the kind.
         kind = upload.body.partition(b'name="sample_type_config"')[2].partition(b"\r\n--")[0]
         streams[upload.service].setdefault(upload.label("version"), {}).setdefault((upload.label("pod"), kind), []).append(upload)
     for service, versions in streams.items():
@@ -141,12 +142,12 @@ def schedule(uploads: list[Upload], now: int) -> Iterator[tuple[Upload, int]]:
             count = max(map(len, versions[version].values()))
             end -= count * step
             for (pod, _), stream in versions[version].items():
-                # A busy machine lets an SDK miss uploads. The stream is spread over the time of its version all the same.
+                # An SDK can skip uploads on a busy machine, so spread the recorded ones evenly over the version's time range.
                 yield from ((upload, end + at * count // len(stream) * step + int(pod[-1])) for at, upload in enumerate(stream))
 
 
 def replay(file: pathlib.Path, url: str) -> int:
-    """Returns the number of uploads."""
+    """Sends the recorded uploads to the server with their new times, and returns their number."""
     uploads = [Upload(query, kind, base64.b64decode(body)) for query, kind, body in map(json.loads, file.read_text().splitlines())]
     for upload, start in sorted(schedule(uploads, int(time.time())), key=lambda pair: pair[1]):
         is_jfr = upload.query.get("format") == "jfr"

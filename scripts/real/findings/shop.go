@@ -142,14 +142,14 @@ func visit(w http.ResponseWriter, _ *http.Request) {
 	w.Write(page[:100])
 }
 
-// send requests a path at a rate that swings around its mean. All pods swing together, as behind a load balancer.
-// On a busy machine, it waits for some of the running requests, because a backlog would starve the profiler.
+// send requests a URL at a rate that oscillates around its mean. All pods oscillate in phase, as they would behind a load balancer. It limits the
+// number of concurrent requests, because on a busy machine a backlog would starve the profiler.
 func send(url string, mean, period float64, runningMax int) {
 	running := make(chan bool, runningMax)
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 100}}
 	due := 0.0
 	for now := range time.Tick(50 * time.Millisecond) {
-		// Requests in step with the kernel's timer would always be sampled at the same point.
+		// Add a random delay, because requests that are synchronised with the kernel's timer would always be sampled at the same point.
 		time.Sleep(time.Duration(rand.Intn(40_000)) * time.Microsecond)
 		at := float64(now.UnixMilli()) / 1000
 		for due += mean * (1 + 0.45*math.Sin(2*math.Pi*at/period)) * (1 + 0.25*math.Sin(2*math.Pi*at/130)) / 20; due >= 1; due-- {

@@ -11,13 +11,13 @@ from helm_release import Release, is_ready, require
 import exercised
 import runbooks
 
-# The role of "the process in question". A section that is not listed uses the role of its page, or else an ingester.
+# The role of the process against which each runbook runs. A section that is not listed uses the role of its page, or else an ingester.
 ROLES = {"compactor.md": "compactor", "delete.md": "compactor", "queries.md": "querier",
          "FlamelakeBlockDamaged": "store-gateway", "FlamelakeBlocksMissing": "store-gateway"}
 # The metrics of recording rules exist only if rules are enabled.
 RULES = {"flamelake": {"structuredConfig": {"tenant-settings": {"recording-rules": {"enabled": True}},
                                             "recording-rules": {"remote-write-url": "http://127.0.0.1:4040/unused"}}}}
-# The blocks of this page delete the data that the others need.
+# This page runs last, because its commands delete the data that the other pages need.
 LAST_PAGE = "delete.md"
 AWAIT_PORTS = 'for url in $URL $PUSH $RING $ADMIN; do curl -s -o /dev/null --retry 60 --retry-delay 1 --retry-connrefused $url/ready; done\n'
 
@@ -29,7 +29,7 @@ def manual_block(page: str, title: str) -> str:
 
 
 def environment(release: Release) -> dict[str, str]:
-    """That of an operator whose context has the namespace of the release."""
+    """Returns the environment of an operator whose kubectl context uses the release's namespace."""
     release.kubectl("config", "set-context", "--current", f"--namespace={release.namespace}")
     with contextlib.suppress(FileExistsError):
         (release.folder / "flamelake").symlink_to(exercised.binary())
@@ -37,8 +37,8 @@ def environment(release: Release) -> dict[str, str]:
 
 
 def run_in_one_shell(blocks: list[str], env: dict[str, str]) -> list[str]:
-    """Returns the blocks that failed, with their output."""
-    # curl's own success is not enough: an unknown route must fail.
+    """Runs the code blocks in one shell, and returns those that failed, with their output."""
+    # By default, curl succeeds even on an HTTP error. Make it fail, so that an unknown route is detected.
     script = manual_block("README.md", "In Kubernetes") + AWAIT_PORTS + 'curl() { command curl --fail-with-body "$@"; }\n'
     for number, block in enumerate(blocks):
         script += f'echo "@@ {number}"\n(set -eo pipefail\n{block})\necho "@@ ended with $?"\n'
@@ -47,7 +47,7 @@ def run_in_one_shell(blocks: list[str], env: dict[str, str]) -> list[str]:
         try:
             shell.wait(600)
         finally:
-            # The forwarders of ports are in its group.
+            # Stop the script's whole process group, which includes its port forwarders.
             with contextlib.suppress(ProcessLookupError):
                 os.killpg(shell.pid, signal.SIGKILL)
         output.seek(0)

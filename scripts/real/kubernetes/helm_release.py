@@ -10,7 +10,7 @@ from typing import Any
 import exercised
 
 CHART = exercised.ROOT / "helm/flamelake"
-# Nothing should take this long, even on a busy machine.
+# The timeout for every wait. It is generous, because the machine may be busy.
 PATIENCE_SECONDS = 420
 POOL = {"pool": "profiling"}
 # The node is tainted, so a pod that ignores the tolerations does not start.
@@ -42,7 +42,7 @@ def wait_until(condition: Callable[[], object], what: str) -> None:
 
 
 def prepare_node() -> None:
-    """Without the label of its host name, the one node may run all members of etcd, which otherwise avoid each other."""
+    """Labels and taints the node. Removing its host name label lets the single node run all etcd members despite their anti-affinity."""
     run("kubectl", "label", "--overwrite", "node", "node", "kubernetes.io/hostname-", "topology.kubernetes.io/zone=here", "pool=profiling")
     run("kubectl", "taint", "--overwrite", "node", "node", "pool=profiling:NoSchedule")
 
@@ -53,7 +53,7 @@ def is_ready(pod: Object) -> bool:
 
 
 class Release:
-    """The release is always called `flamelake`."""
+    """A Helm release of the chart in its own namespace. The release name is always `flamelake`."""
 
     def __init__(self, namespace: str, folder: pathlib.Path) -> None:
         self.namespace, self.folder = namespace, folder
@@ -72,7 +72,7 @@ class Release:
         return run("helm", verb, "flamelake", f"--namespace={self.namespace}", f"--timeout={PATIENCE_SECONDS}s", *words, succeeds=succeeds)
 
     def values(self, *layers: Object) -> list[str]:
-        """The flags for these values."""
+        """Returns the Helm flags that apply these layers of values."""
         flags = []
         for number, layer in enumerate(layers):
             file = self.folder / f"values-{number}.json"
@@ -90,7 +90,7 @@ class Release:
         require("pushed a profile and found it" in self.helm("test", "--logs"), "helm test --logs does not show the log of the test")
 
     def uninstall(self) -> float:
-        """Returns the seconds until no pod runs."""
+        """Uninstalls the release, and returns the seconds until all its pods have stopped."""
         began = time.monotonic()
         self.helm("uninstall")
         running = ("pods", "--selector=app.kubernetes.io/instance=flamelake", "--field-selector=status.phase=Running")
@@ -101,7 +101,7 @@ class Release:
         return json.loads(self.kubectl("get", *words, "--output=json"))
 
     def pods(self, component: str = "") -> list[Object]:
-        """The pods whose component begins with this word."""
+        """Returns the pods whose component label starts with `component`."""
         return [pod for pod in self.get("pods")["items"] if pod["metadata"]["labels"].get("app.kubernetes.io/component", "").startswith(component)]
 
     def url(self, service: str, port: int = 4040) -> str:
@@ -111,12 +111,12 @@ class Release:
         wait_until(lambda: [is_ready(pod) for pod in self.pods(component)] == [True] * count, f"{count} pods of {component} are ready")
 
     def require_image(self, component: str, count: int, tag: str) -> None:
-        """Checks, without waiting, what the kubelet reports of the containers."""
+        """Checks, without waiting, that a component has `count` ready pods with the image `tag`."""
         found = [(pod["status"]["containerStatuses"][0]["image"].rpartition(":")[2], is_ready(pod)) for pod in self.pods(component)]
         require(found == [(tag, True)] * count, f"expected {count} ready pods of {component} with the image {tag}, found {found}")
 
     def describe(self) -> str:
-        """What helps to understand a failure."""
+        """Returns the state of the pods and the recent warnings, for diagnosing a failure."""
         text = self.kubectl("get", "pods,statefulsets,jobs,pvc") + self.kubectl("get", "events", "--field-selector=type=Warning")[-3000:]
         for pod in self.pods():
             if not is_ready(pod):

@@ -1,4 +1,5 @@
-"""The installations of the chart on a real node, each with a ledger of pushes. Started by ../kubernetes-test.sh."""
+"""Tests several installations of the chart on a real node, and checks in each that no acknowledged push is lost. ../kubernetes-test.sh runs this
+file."""
 import json
 import pathlib
 import subprocess
@@ -22,7 +23,7 @@ ETCD = "flamelake-ring-etcd"
 
 
 def single(release: Release) -> None:
-    """One process with a disk."""
+    """Tests a single process with a persistent volume."""
     release.install("values.yaml", RULES | {"canary": {"enabled": True}})
     release.test()
     with Ledger(release.url("flamelake"), release.url("flamelake")) as ledger:
@@ -30,7 +31,7 @@ def single(release: Release) -> None:
         release.await_pods("all", 1)
         release.say(f"deleted the pod: {ledger.check()}")
     messages = [json.loads(line)["message"] for line in release.kubectl("logs", "flamelake-0").splitlines()]
-    require("ready" in messages and not any("chmod" in message for message in messages), f"the log of a start: {messages}")
+    require("ready" in messages and not any("chmod" in message for message in messages), f"the startup log lacks 'ready' or mentions chmod: {messages}")
     told = run(exercised.binary(), "ring", f"--url={release.url('flamelake')}", succeeds=False)
     require("admin port" in told, f"`flamelake ring` on the public port does not name the cause: {told}")
     release.say(run_runbooks(release, is_single=True))
@@ -42,7 +43,7 @@ def single(release: Release) -> None:
 
 
 def trial(release: Release) -> None:
-    """The test cluster with its own etcd and S3 server."""
+    """Tests the trial installation, which includes its own etcd and S3 server."""
     release.install("values-trial.yaml", RULES)
     release.test()
     with Ledger(release.url("flamelake-distributor"), release.url("flamelake-querier")) as ledger:
@@ -54,7 +55,7 @@ def trial(release: Release) -> None:
             release.await_pods("ingester", count)
             release.say(f"scaled the ingesters to {count}: {ledger.check()}")
     release.say(run_runbooks(release, is_single=False))
-    # The ingester must have rows that it cannot write any more.
+    # Push once more, so that the ingester holds rows that it cannot flush during the uninstallation.
     run(exercised.binary(), "push", "--now", "--label=service_name=last", f"--url={release.url('flamelake-distributor')}", str(exercised.PROFILE))
     seconds = release.uninstall()
     require(seconds < 75, f"pods were still running {seconds:.0f} s after the uninstallation")
@@ -62,7 +63,7 @@ def trial(release: Release) -> None:
 
 
 def cluster(release: Release) -> None:
-    """Microservices with a bucket outside the release and the chart's etcd, which then get zones."""
+    """Tests separate processes per role with an external bucket and the chart's etcd, and then adds zones."""
     create_bucket(release)
     create_etcd_certificate(release)
     release.install("values-microservices.yaml", {
@@ -84,7 +85,7 @@ def cluster(release: Release) -> None:
 
 
 def add_zones(release: Release) -> None:
-    """Passes through the state that earlier charts left: their job, which had the right to patch, owns the partition of each StatefulSet."""
+    """Enables zones, starting from the state that earlier charts left behind: their upgrade job owns the `partition` field of each StatefulSet."""
     metadata, rbac = {"name": "flamelake-zones"}, "rbac.authorization.k8s.io"
     rights = [{"apiVersion": "v1", "kind": "ServiceAccount", "metadata": metadata},
               {"apiVersion": f"{rbac}/v1", "kind": "Role", "metadata": metadata,
@@ -141,21 +142,21 @@ def lose_etcd_volumes(release: Release, ledger: Ledger) -> None:
 
     subprocess.run(["bash", "-ec", manual_block("members.md", "Etcd is lost")], env=environment(release), check=True, stdout=subprocess.DEVNULL)
     release.await_pods("ring-etcd", 3)
-    # A process can only start if etcd works, and can only serve if the others have registered again.
+    # Restart the queriers as a check. A process starts only if etcd works, and serves only if the other members have registered again.
     release.kubectl("delete", "pods", "--selector=app.kubernetes.io/component=querier")
     release.await_pods("querier", 1)
     release.say(f"etcd came back without any volume: {ledger.check()}")
 
 
 def create_bucket(release: Release) -> None:
-    """The trial's S3 server and its Secret, as objects that do not belong to the release."""
+    """Creates the trial installation's S3 server and its Secret as objects that do not belong to the release."""
     values: Object = {"fullnameOverride": "bucket", "trial": {"s3": {"enabled": True}}}
     release.kubectl("create", "--filename=-", stdin=run("helm", "template", "bucket", str(CHART), f"--namespace={release.namespace}",
                                                         "--show-only=templates/trial.yaml", *release.values(COMMON, values)))
 
 
 def create_etcd_certificate(release: Release) -> None:
-    """With the names that docs/operations/kubernetes.md lists."""
+    """Creates a certificate for etcd with the DNS names that docs/operations/kubernetes.md lists."""
     ca, ca_key = exercised.certificate(release.folder, "ca")
     names = ",".join([f"DNS:{ETCD}", *(f"DNS:{ETCD}-{number}.{ETCD}" for number in range(3))])
     certificate, key = release.folder / "tls.crt", release.folder / "tls.key"

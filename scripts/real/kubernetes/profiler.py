@@ -26,7 +26,7 @@ def create_secrets(release: Release) -> tuple[str, ssl.SSLContext]:
         "-out", str(certificate), "-keyout", str(key))
     release.kubectl("create", "secret", "generic", "public", f"--from-file=ca.crt={certificate}", f"--from-file={certificate}", f"--from-file={key}")
     context = ssl.create_default_context(cafile=certificate)
-    # The test calls the address of the service, not its name.
+    # The test connects to the service's IP address, which the certificate does not list.
     context.check_hostname = False
     return token, context
 
@@ -64,8 +64,8 @@ def profiler(release: Release) -> None:
     report = read(shop, LABELS)
     expected = dict(zip(LABELS, ["shop", "1.4.2", release.namespace, pod["metadata"]["name"], "shop"], strict=True))
     require([group["labels"] for group in report["groups"]] == [expected], f"expected {expected}, found {report['groups']}")
-    require(report["functions"][0]["function"] == "main.computePrices", f"the costliest function: {report['functions'][:3]}")
-    require(0.15 < report["total"]["value"] < 0.35, f"a quarter of the samples is a quarter of a core: {report['total']}")
+    require(report["functions"][0]["function"] == "main.computePrices", f"the costliest function is not main.computePrices: {report['functions'][:3]}")
+    require(0.15 < report["total"]["value"] < 0.35, f"expected a total of about 0.25 cores, found: {report['total']}")
     services = sorted(group["labels"]["service_name"] for group in read("cpu{}", ["service_name"])["groups"])
     release.say(f"shop 1.4.2 uses {report['total']['text']}, most of it in main.computePrices; all services: {', '.join(services)}")
     release.uninstall()

@@ -17,7 +17,7 @@ PAUSE_SECONDS = 0.25
 
 
 def call(url: str, body: dict[str, Any]) -> dict[str, Any] | None:
-    """Returns None for a failure that a client would retry."""
+    """Sends a JSON request and returns the response, or None for a failure that a client would retry."""
     with contextlib.suppress(OSError, http.client.HTTPException):
         status, text = exercised.ask(url, "POST", json.dumps(body).encode(), {"content-type": "application/json"})
         require(status in (200, 429) or status >= 500, f"{url} answered {status}: {text}")
@@ -56,10 +56,10 @@ class Ledger:
             self.acknowledged += 1
 
     def check(self) -> str:
-        """Waits for some more pushes. The first query that is answered must then have all of them."""
+        """Waits for a few more pushes, and then checks that the first successful query returns every acknowledged push exactly once."""
         count = self.acknowledged + 8
         wait_until(lambda: self.acknowledged >= count or not self.thread.is_alive(), "pushes are acknowledged")
-        require(self.thread.is_alive(), "a push was refused for good")
+        require(self.thread.is_alive(), "a push failed with an error that cannot be retried")
         count, answer = self.acknowledged, None
 
         def query() -> bool:
