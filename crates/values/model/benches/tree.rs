@@ -5,7 +5,7 @@ use flamelake_model::flamegraph::FlameGraph;
 use flamelake_model::tree::Tree;
 use std::hint::black_box;
 
-/// A tree of about `nodes` nodes with names and depths like those of real services; the same seed gives the same tree.
+/// Builds a tree of about `nodes` nodes, with names and depths like those of real services. The same seed gives the same tree.
 fn sample(seed: u64, nodes: usize) -> Tree {
     let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1;
     let mut next = move |below: u64| {

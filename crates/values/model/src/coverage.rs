@@ -1,19 +1,21 @@
-//! When each process pushed and how long its profiles took: the query, its partial results, and how they are merged.
+//! The coverage query, which reports when each process pushed profiles and how long they lasted. This module also defines its partial
+//! results and merges them.
 //!
-//! Rates and averages are computed from this (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them all to
-//! the querier, so they are summarised. Two pushes of a process are in one push summary if they are in the same cell of time and no
-//! silence of more than [`SILENCE_MAX_MS`] separates them. That depends only on the pushes, not on where they are stored.
+//! Rates and averages are computed from the coverage (docs/design/queries.md#rates-and-averages). A month has too many pushes to send them
+//! all to the querier, so they are summarised. Time is divided into *cells* of a fixed length. Two pushes of a process share a push summary
+//! if they are in the same cell and no gap of more than [`SILENCE_MAX_MS`] separates them. The summaries therefore depend only on the
+//! pushes, not on where they are stored.
 
 use crate::process::SampleLabels;
 use crate::selection::Selection;
 use crate::sorted::merge_sorted;
 use crate::{Labels, ProfileId};
 
-/// The longest time without a profile that is never taken for a pause of the process.
+/// The longest gap between two profiles that is never treated as a pause of the process.
 pub const SILENCE_MAX_MS: i64 = 120_000;
 
-/// Marks a *pool*: processes of one service that profile without a gap, answered as one. Its value is the time that their profiles stand
-/// for, in millionths of their duration.
+/// The label that marks a *pool*: processes of one service that profile continuously and are reported as a single process. The label's
+/// value is the pool's weight: the time that its profiles represent, in millionths of their duration.
 pub const POOL_LABEL: &str = "__pool__";
 /// The value of [`POOL_LABEL`] for a weight of 1.
 pub const POOL_UNIT: f64 = 1e6;
@@ -24,41 +26,43 @@ pub type Group = Vec<Option<String>>;
 /// A validated query for the pushes of processes.
 #[derive(Clone, Debug)]
 pub struct CoverageQuery {
-    /// The profiles to sum. Matchers on sample labels restrict the sums, but not the pushes: a push without such a series counts as 0.
+    /// The profiles to sum. Matchers on sample labels restrict the sums, but not the list of pushes: a push without a matching series is
+    /// reported with a sum of 0.
     pub selection: Selection,
-    /// The profiles to read; empty = all.
+    /// The ids of the profiles to read. If the list is empty, all profiles are read.
     pub profile_ids: Vec<ProfileId>,
     /// Label names to group the sums by.
     pub group_by: Vec<String>,
-    /// No push summary crosses a multiple of this length. At least 1.
+    /// The length of a time cell in milliseconds, at least 1. No push summary crosses a multiple of this length.
     pub cell_ms: i64,
-    /// The sample labels that are known so far.
+    /// The label names that are known so far to belong to samples and not to processes.
     pub sample_labels: SampleLabels,
-    /// Whether steady processes may be answered as pools, if the query selects and groups only by service.
+    /// Whether processes that profile continuously may be reported as [pools](POOL_LABEL). Applies only if the query selects and groups by
+    /// service alone.
     pub may_pool: bool,
 }
 
-/// Consecutive pushes of one process.
+/// A summary of consecutive pushes of one process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PushSummary {
     /// When the first profile began.
     pub first_ms: i64,
     /// When the last profile began.
     pub last_ms: i64,
-    /// The latest end of a profile.
+    /// When the last of the profiles ended.
     pub end_ms: i64,
     /// Number of pushes.
     pub pushes: u64,
     /// Number of pushes that state a duration.
     pub timed_pushes: u64,
-    /// Sum of their durations.
+    /// Sum of the durations of the pushes that state one.
     pub duration_ns: i64,
 }
 
 impl PushSummary {
-    /// The push summary of one push. A duration that is not positive is unknown.
+    /// Creates the summary of a single push. A duration of 0 or less is treated as unknown.
     #[inline]
-    pub fn of_push(time_ms: i64, duration_ns: i64) -> Self {
+    pub fn from_push(time_ms: i64, duration_ns: i64) -> Self {
         let duration_ns = duration_ns.max(0);
         let end_ms = time_ms.saturating_add(duration_ns / 1_000_000);
         Self {
@@ -71,7 +75,8 @@ impl PushSummary {
         }
     }
 
-    /// Adds a push summary that does not begin earlier, if the two belong together. Returns whether they do.
+    /// Merges `next` into this summary if both are in the same time cell and no long gap separates them. Returns whether it was merged.
+    /// `next` must not begin before this summary.
     #[inline]
     pub fn absorb(&mut self, next: &Self, cell_ms: i64) -> bool {
         let belongs = next.first_ms.abs_diff(self.first_ms) < (cell_ms - self.first_ms.rem_euclid(cell_ms)) as u64
@@ -87,14 +92,14 @@ impl PushSummary {
     }
 }
 
-/// Sorts push summaries and joins those that belong together.
+/// Sorts push summaries by time, and joins those that are in the same time cell with no long gap between them.
 pub fn join_summaries(summaries: &mut Vec<PushSummary>, cell_ms: i64) {
     summaries.sort_by_key(|summary| summary.first_ms);
     summaries.dedup_by(|next, summary| summary.absorb(next, cell_ms));
 }
 
-/// Appends a push to a list of push summaries. It joins the last push summary if it can, which keeps the list short while pushes come in
-/// order.
+/// Appends a push to a list of push summaries. If possible, the push is merged into the last summary, which keeps the list short while
+/// pushes arrive in order.
 #[inline]
 pub fn add_push(summaries: &mut Vec<PushSummary>, push: PushSummary, cell_ms: i64) {
     if !summaries.last_mut().is_some_and(|last| last.first_ms <= push.first_ms && last.absorb(&push, cell_ms)) {
@@ -110,10 +115,10 @@ pub fn find_summary(summaries: &[PushSummary], time_ms: i64) -> usize {
 /// What one process contributed to one group.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupSums {
-    /// The group.
+    /// The values of the group-by labels.
     pub group: Group,
-    /// The index of a push summary and the wrapping sum in it, ascending. A push summary without a selected series of the group is left
-    /// out.
+    /// Pairs of a push summary's index and the wrapping sum of the group's values in that summary, sorted by index. Summaries that have no
+    /// selected series of the group are omitted.
     pub sums: Vec<(u32, i64)>,
 }
 
@@ -134,11 +139,11 @@ impl GroupSums {
 /// The pushes of one process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ProcessCoverage {
-    /// See [`SampleLabels::process_of`].
+    /// The labels that identify the process, as returned by [`SampleLabels::process_of`].
     pub labels: Labels,
-    /// Joined push summaries, ascending, never empty.
+    /// The summaries of the process's pushes, joined where possible and sorted by time. Never empty.
     pub summaries: Vec<PushSummary>,
-    /// Sorted by group.
+    /// The process's sums for each group, sorted by group.
     pub groups: Vec<GroupSums>,
 }
 
@@ -161,7 +166,7 @@ impl ProcessCoverage {
         self.summaries = summaries;
     }
 
-    /// Points the sums at the joined push summaries that contain their own.
+    /// Updates the summary index of each sum, so that it refers to the summary in `joined` that contains the original one.
     fn renumber(&mut self, joined: &[PushSummary]) {
         for (summary, _) in self.groups.iter_mut().flat_map(|group| &mut group.sums) {
             *summary = find_summary(joined, self.summaries[*summary as usize].first_ms) as u32;
@@ -172,21 +177,22 @@ impl ProcessCoverage {
 /// The exact result of a [`CoverageQuery`] over some rows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coverage {
-    /// As in the query.
+    /// The length of a time cell in milliseconds, copied from the query.
     pub cell_ms: i64,
-    /// Sample labels that the query did not know. If there are any, the rest is empty, and the query must be repeated with them.
+    /// Sample labels that were found but not listed in the query. If there are any, the other fields are empty, and the query must be
+    /// repeated with these labels added.
     pub new_sample_labels: SampleLabels,
-    /// Whether a series holds states, by its type or by its own declaration.
+    /// Whether any selected series holds states, such as memory in use, either by its profile type or because its client declared so.
     pub has_states: bool,
-    /// Sorted by labels.
+    /// The pushes of each process, sorted by the process's labels.
     pub processes: Vec<ProcessCoverage>,
 }
 
 impl Coverage {
-    /// Memory for one point: a push summary and a sum.
+    /// The memory of one point, which consists of a push summary and a sum.
     pub const POINT_BYTES: usize = size_of::<PushSummary>() + size_of::<(u32, i64)>();
 
-    /// The result for no rows.
+    /// Creates an empty result.
     pub fn new(cell_ms: i64) -> Self {
         Self { cell_ms, new_sample_labels: SampleLabels::default(), has_states: false, processes: Vec::new() }
     }
@@ -195,7 +201,8 @@ impl Coverage {
     pub fn merge(&mut self, part: Self) {
         self.new_sample_labels.merge(part.new_sample_labels);
         if !self.new_sample_labels.is_empty() {
-            (self.has_states, self.processes) = (false, Vec::new());
+            self.has_states = false;
+            self.processes = Vec::new();
             return;
         }
         self.has_states |= part.has_states;
@@ -208,7 +215,7 @@ impl Coverage {
         });
     }
 
-    /// Number of points: for each process its push summaries or its sums, whichever are more.
+    /// Counts the points of the result. Each process counts with the number of its push summaries or of its sums, whichever is larger.
     pub fn count_points(&self) -> usize {
         self.processes.iter().map(ProcessCoverage::count_points).sum()
     }
@@ -222,13 +229,13 @@ mod tests {
 
     const CELL_MS: i64 = 600_000;
 
-    /// A push is its time and duration in seconds, its group and its value.
+    /// Builds the coverage of one process from pushes given as `(time in seconds, duration in seconds, group, value)`.
     fn coverage(pushes: &[(i64, i64, u8, i64)]) -> Coverage {
         let mut all = Coverage::new(CELL_MS);
         for &(time, duration, group, value) in pushes {
             let process = ProcessCoverage {
                 labels: Labels::default(),
-                summaries: vec![PushSummary::of_push(time * 1000, duration * 1_000_000_000)],
+                summaries: vec![PushSummary::from_push(time * 1000, duration * 1_000_000_000)],
                 groups: vec![GroupSums { group: vec![Some(group.to_string())], sums: vec![(0, value)] }],
             };
             all.merge(Coverage { processes: vec![process], ..Coverage::new(CELL_MS) });

@@ -1,7 +1,8 @@
-//! Debug information that `dwz` has divided. It moves what several programs share, such as the names of inlined functions, into a
-//! supplementary file. An upload carries that file behind the one that refers to it (docs/formats/debuginfo.md#supplementary-files).
+//! Support for debug information that the `dwz` tool has split. The tool moves data that several programs share, such as the names of
+//! inlined functions, into a supplementary file. In an upload, the supplementary file is appended to the file that refers to it
+//! (docs/formats/debuginfo.md#supplementary-files).
 
-/// Ends an upload that has a supplementary file, after the length of that file.
+/// The magic bytes at the end of an upload that has a supplementary file. They follow the length of that file.
 const MARK: &[u8; 8] = b"flk-dwz1";
 
 /// A file's reference to its supplementary file.
@@ -9,7 +10,7 @@ const MARK: &[u8; 8] = b"flk-dwz1";
 pub struct SupplementLink {
     /// Where the supplementary file is installed. A relative path starts at the folder of the file that refers to it.
     pub path: String,
-    /// Its build id or checksum, in lower-case hex.
+    /// The supplementary file's build id or checksum, in lower-case hex.
     pub id: String,
 }
 
@@ -30,7 +31,7 @@ pub fn supplement_id(debug_sup: Option<&[u8]>, build_id: Option<&[u8]>) -> Optio
     own.map(|(_, link)| link.id).or_else(|| build_id.map(hex::encode))
 }
 
-/// The section has a version, a flag, a path, and a checksum behind its length (DWARF 5, section 7.3.6).
+/// Parses a `.debug_sup` section: a version, an is-supplementary flag, a path, and a length-prefixed checksum (DWARF 5, section 7.3.6).
 fn read_debug_sup(section: &[u8]) -> Option<(bool, SupplementLink)> {
     let [_, _, is_supplement, rest @ ..] = section else { return None };
     let (path, rest) = split_text(rest)?;
@@ -43,7 +44,7 @@ fn split_text(bytes: &[u8]) -> Option<(String, &[u8])> {
     Some((String::from_utf8_lossy(&bytes[..end]).into_owned(), &bytes[end + 1..]))
 }
 
-/// Appends a supplementary file. Readers of ELF ignore such bytes, so servers of earlier releases accept the upload too.
+/// Appends a supplementary file to an ELF file. ELF readers ignore trailing bytes, so servers of earlier releases accept the upload too.
 pub fn attach_supplement(file: &mut Vec<u8>, supplement: &[u8]) {
     file.extend_from_slice(supplement);
     file.extend_from_slice(&(supplement.len() as u64).to_le_bytes());

@@ -1,8 +1,9 @@
-//! The series of empty profiles, and the hidden labels that say what the values of a series mean.
+//! Series of empty profiles, and the hidden labels that describe the values of a series.
 //!
 //! A sample type without a non-zero value, such as the CPU time of an idle process, is stored as a profile with total 0 and no samples.
-//! Rates and averages need it, or the process would keep its last value. Its series has the label `__empty__` in place of
-//! `__profile_type__`. A query for a profile type therefore never finds it, not even in a release that does not know the label.
+//! Without these empty profiles, rates and averages would keep using the last value of the process. Their series has the label `__empty__`
+//! in place of `__profile_type__`. A query for a profile type therefore never matches it, even in a release that does not support the
+//! label.
 
 use crate::{Labels, LabelsBuilder, label_name};
 
@@ -11,7 +12,7 @@ pub fn type_of(labels: &Labels) -> Option<&str> {
     labels.get(label_name::PROFILE_TYPE).or_else(|| labels.get(label_name::EMPTY))
 }
 
-/// Whether a label only describes the values of a series. The API does not show it.
+/// Whether this is one of the hidden labels that describe the values of a series. The API does not return these labels.
 pub fn is_marker(name: &str) -> bool {
     matches!(name, label_name::EMPTY | label_name::STATES | label_name::HOURLY)
 }

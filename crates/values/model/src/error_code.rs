@@ -84,9 +84,9 @@ pub trait Coded {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct StatusError {
-    /// What kind of failure it is.
+    /// The kind of failure.
     pub code: ErrorCode,
-    /// One sentence, lower case, no full stop.
+    /// The message for the user: one sentence in lower case, without a full stop.
     pub message: String,
 }
 
@@ -96,32 +96,32 @@ impl StatusError {
         Self { code, message: excerpt(message.into()) }
     }
 
-    /// `invalid_argument` with this text.
+    /// Creates an error with the code `invalid_argument`.
     pub fn invalid_argument(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::InvalidArgument, message)
     }
 
-    /// `unimplemented` with this text.
+    /// Creates an error with the code `unimplemented`.
     pub fn unimplemented(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::Unimplemented, message)
     }
 
-    /// `unavailable` with this text.
+    /// Creates an error with the code `unavailable`.
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::Unavailable, message)
     }
 
-    /// `internal` with this text.
+    /// Creates an error with the code `internal`.
     pub fn internal(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::Internal, message)
     }
 
-    /// `resource_exhausted` with this text.
+    /// Creates an error with the code `resource_exhausted`.
     pub fn resource_exhausted(message: impl Into<String>) -> Self {
         Self::new(ErrorCode::ResourceExhausted, message)
     }
 
-    /// Converts any coded error, appending the messages of its sources.
+    /// Converts any error that has an error code, and appends the messages of its source errors.
     pub fn from_coded<E: Coded + std::error::Error>(error: &E) -> Self {
         let mut message = error.to_string();
         let mut source = error.source();

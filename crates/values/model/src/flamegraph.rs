@@ -21,18 +21,18 @@ pub struct FlameGraph {
 impl FlameGraph {
     /// Lays out a tree view.
     pub fn new(view: &TreeView<'_>) -> Self {
-        Self::of(view, view.nodes().len())
+        Self::from_drawable(view, view.nodes().len())
     }
 
-    /// Visits the bars in the order of the name table, so each level is filled from right to left and turned around afterwards. The tree
-    /// must number its `count` nodes from 0, parents first.
-    pub(crate) fn of<'a>(tree: &impl Drawable<'a>, count: usize) -> Self {
+    /// Lays out a tree whose `count` nodes are numbered from 0, parents first. The bars are visited in the order of the name table, so each
+    /// level is filled from right to left and reversed afterwards.
+    pub(crate) fn from_drawable<'a>(tree: &impl Drawable<'a>, count: usize) -> Self {
         let rooms = level_sizes_max(tree, count);
         let mut names = NameTable::new();
         let mut levels = Vec::<Vec<[i64; 4]>>::new();
         let mut max_self = 0;
         let root = Bar::root(tree);
-        // Each bar with its level and its left edge.
+        // The bars that remain to be visited, each with its level and its left edge.
         let mut open = vec![(root, 0, 0_i64)];
         while let Some((bar, depth, left)) = open.pop() {
             if depth == levels.len() {
@@ -47,7 +47,7 @@ impl FlameGraph {
             max_self = max_self.max(bar.value);
             // A bar's self value is on its left, and its children follow to the right.
             let mut left = left.wrapping_add(bar.value);
-            bar.each_below(tree, |child| {
+            bar.for_each_child(tree, |child| {
                 open.push((child, depth + 1, left));
                 left = left.wrapping_add(child.total);
             });
@@ -61,7 +61,7 @@ impl FlameGraph {
     }
 }
 
-/// Returns the largest number of bars that each level can have. That is quicker than letting the levels grow.
+/// Returns an upper bound for the number of bars in each level. Allocating the levels up front is faster than growing them.
 fn level_sizes_max<'a>(tree: &impl Drawable<'a>, count: usize) -> Vec<usize> {
     let mut depths = vec![0_u32; count];
     let mut sizes = vec![1];
@@ -70,7 +70,7 @@ fn level_sizes_max<'a>(tree: &impl Drawable<'a>, count: usize) -> Vec<usize> {
         if below as usize == sizes.len() {
             sizes.push(0);
         }
-        // One more bar can sum up the truncated children.
+        // Reserve a bar for the `other` node, which sums up the truncated children.
         sizes[below as usize] += 1;
         for child in tree.children(node as u32) {
             depths[child as usize] = below;
@@ -85,7 +85,9 @@ fn finish_level(mut bars: Vec<[i64; 4]>) -> Vec<i64> {
     bars.reverse();
     let mut right = 0_i64;
     for [left, total, ..] in &mut bars {
-        (*left, right) = (left.wrapping_sub(right), left.wrapping_add(*total));
+        let edge = *left;
+        *left = edge.wrapping_sub(right);
+        right = edge.wrapping_add(*total);
     }
     bars.into_flattened()
 }
@@ -106,7 +108,7 @@ impl<T> NameTable<T> {
         Self { bars: Vec::new(), known: Vec::new(), other: None }
     }
 
-    /// Returns the index of a label's name. It asks for the bar and the bytes of the name only if the label is new.
+    /// Returns the index of a label's name in the table. Calls `describe` to get the bar and the name's bytes only if the label is new.
     #[inline]
     pub(crate) fn index<'a>(&mut self, label_id: u32, describe: impl FnOnce() -> (T, &'a [u8])) -> i64 {
         match self.known.get(label_id as usize).and_then(|known| known.checked_sub(1)) {
@@ -118,8 +120,8 @@ impl<T> NameTable<T> {
         }
     }
 
-    /// Lists the names. They are scattered in memory, so a first, short loop only locates them, which lets the CPU overlap the cache
-    /// misses.
+    /// Returns the names in index order. They are scattered in memory, so a short first loop collects only references to them, which lets
+    /// the CPU overlap the cache misses.
     pub(crate) fn finish<'a>(self, text: impl Fn(T) -> &'a str) -> Vec<String> {
         let texts: Vec<&str> = std::iter::once(TOTAL).chain(self.bars.into_iter().map(text)).collect();
         texts.into_iter().map(str::to_owned).collect()

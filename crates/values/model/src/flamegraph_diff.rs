@@ -2,7 +2,7 @@
 
 use crate::StatusError;
 use crate::flamegraph::NameTable;
-use crate::tree::{DrawnNodes, Label, ROOT, Tree, threshold};
+use crate::tree::{DrawnNodes, Label, ROOT, Tree, truncation_threshold};
 
 /// A differential flame graph as rows of bars. Level 0 is the virtual root, named `total`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,26 +46,30 @@ impl FlameGraphDiff {
             placed
         });
         let totals = values.clone().map(|values| union.totals_of(values));
-        Self::of_totals(&union, &values, &totals, max_nodes)
+        Self::from_totals(&union, &values, &totals, max_nodes)
     }
 
-    /// Lays out the paths of `union` with the values of both sides. A total can include children that were truncated already.
-    pub(crate) fn of_totals(
+    /// Lays out the paths of `union`, given each node's self value and total on both sides. A total may include children that have already
+    /// been truncated.
+    pub(crate) fn from_totals(
         union: &Tree,
         values: &[Vec<i64>; 2],
         totals: &[Vec<i64>; 2],
         max_nodes: Option<usize>,
     ) -> Result<Self, StatusError> {
         if values.iter().flatten().any(|value| *value < 0) {
-            return Err(StatusError::invalid_argument("a diff of negative values cannot be drawn"));
+            return Err(StatusError::invalid_argument(
+                "cannot draw a diff flame graph, because a profile has negative values",
+            ));
         }
         Ok(draw(&bars(union, values, totals, max_nodes)))
     }
 }
 
+/// Lists the bars that survive truncation in breadth-first order. A node is kept or truncated by the larger of its two totals.
 fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max_nodes: Option<usize>) -> Vec<Bar<'a>> {
     let heavier: Vec<i64> = totals[0].iter().zip(&totals[1]).map(|(left, right)| *left.max(right)).collect();
-    let min = threshold(&heavier, max_nodes);
+    let min = truncation_threshold(&heavier, max_nodes);
     let drawn = DrawnNodes::new(union, |node| heavier[node] != 0 && heavier[node] >= min);
     let cuts = [0, 1].map(|side: usize| drawn.cuts(|node| values[side][node], &totals[side]));
     let bar = |at: u32| Bar {
@@ -99,6 +103,7 @@ fn bars<'a>(union: &'a Tree, values: &[Vec<i64>; 2], totals: &[Vec<i64>; 2], max
     bars
 }
 
+/// Builds the name table, and computes the offsets of the bars on both sides.
 fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
     let mut names = NameTable::new();
     let mut indexes = vec![0; bars.len()];
@@ -135,7 +140,8 @@ fn draw(bars: &[Bar<'_>]) -> FlameGraphDiff {
         graph.levels[depth].push(indexes[at]);
         let mut next = [0, 1].map(|side| lefts[at][side].wrapping_add(bar.sides[side].value));
         for child in bar.children.clone() {
-            (lefts[child], depths[child]) = (next, depth + 1);
+            lefts[child] = next;
+            depths[child] = depth + 1;
             next = [0, 1].map(|side| next[side].wrapping_add(bars[child].sides[side].total));
         }
     }

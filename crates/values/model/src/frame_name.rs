@@ -1,24 +1,25 @@
-//! Takes the name of a frame apart. Some profilers write a line or an address into it, so it would differ between runs.
+//! Splits a frame name into function, file and line. Some profilers put a line number or an address into the name, which would make the
+//! same function look different in each run.
 
 use std::borrow::Cow;
 
 use crate::java_name;
 use crate::package::is_script;
 
-/// What the name of a frame says.
+/// The parts of a frame name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FrameName<'a> {
-    /// The name without its place and addresses.
+    /// The function name, without the source location and without memory addresses.
     pub function: Cow<'a, str>,
-    /// Empty if the name has none.
+    /// The source file, or an empty string if the name does not contain one.
     pub file: &'a str,
-    /// 0 if the name has none.
+    /// The line number, or 0 if the name does not contain one.
     pub line: i64,
 }
 
 impl<'a> FrameName<'a> {
-    /// Reads the forms of py-spy, rbspy, yappi, Hermes, cProfile, jeprof, Rails, async-profiler and Datadog's profiler for .NET. Any other name is all
-    /// function.
+    /// Parses the name formats of py-spy, rbspy, yappi, Hermes, cProfile, jeprof, Rails, async-profiler and Datadog's .NET profiler. Any
+    /// other name is returned unchanged as the function.
     pub fn parse(name: &'a str) -> Self {
         if let Some(function) = join_dotnet_parts(name) {
             return Self { function: function.into(), file: "", line: 0 };
@@ -51,7 +52,7 @@ fn join_dotnet_parts(name: &str) -> Option<String> {
     Some(Vec::from_iter([find("ns:"), find("ct:"), Some(find("fn:")?)].into_iter().flatten()).join("."))
 }
 
-/// Rails compiles a view to a method whose name ends in a hash and an object's number, which are new in each process.
+/// Removes the hash and the object id that Rails appends to the method name of a compiled view. Both differ in each process.
 fn trim_view_numbers(name: &str) -> &str {
     fn trim_number(text: &str, digits_min: usize) -> Option<&str> {
         let head = text.trim_end_matches(|it: char| it.is_ascii_digit());
@@ -61,7 +62,7 @@ fn trim_view_numbers(name: &str) -> &str {
     method.map(|name| name.trim_end_matches('_')).filter(|name| !name.is_empty()).unwrap_or(name)
 }
 
-/// A column may follow the line.
+/// Splits `file:line` or `file:line:column` into the file and the line. The line is 0 if there is no number.
 fn split_line(place: &str) -> (&str, i64) {
     fn split(text: &str) -> Option<(&str, i64)> {
         let (file, line) = text.rsplit_once(':')?;
@@ -80,7 +81,7 @@ fn remove_addresses(name: &str) -> Cow<'_, str> {
         let head = inner.trim_end_matches(|it: char| it.is_ascii_hexdigit());
         let cut = match (inner.len() - head.len(), head.strip_suffix(" at 0x").or_else(|| head.strip_suffix(":0x"))) {
             (6.., Some(head)) => (head.len(), ">"),
-            // A number in a template of C++ has no leading zero.
+            // A numeric argument of a C++ template has no leading zero, so 16 digits that start with 0 are an address.
             (16, None) if head.ends_with('<') && inner[head.len()..].starts_with('0') && name.len() > 18 => {
                 (head.len() - 1, "")
             }

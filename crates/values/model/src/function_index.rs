@@ -34,7 +34,7 @@ pub struct FunctionOccurrence {
     pub files: BTreeSet<String>,
     /// Time of the earliest profile that the function is stored with.
     pub first: TimestampNs,
-    /// Time of the latest such profile.
+    /// Time of the latest profile that the function is stored with.
     pub last: TimestampNs,
 }
 
@@ -59,9 +59,9 @@ impl FunctionOccurrence {
 
 /// Maps function names to their occurrences by service.
 ///
-/// It keeps the first names up to the limit. It also stops after the function that takes the number of occurrences above its bound. That
-/// function stays, so the result is over the bound unless earlier names from other parts displace it. A partial result thus carries all
-/// that the final one needs, and only the final result is rejected.
+/// The index keeps the alphabetically first names, up to the limit. It also stops after the function that takes the number of occurrences
+/// above the maximum. That function is kept, so the index stays over the maximum unless earlier names from other partial results displace
+/// it. A partial result thus contains everything that the final result needs, and only the final result can be rejected as too large.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionIndex {
     functions: BTreeMap<String, BTreeMap<String, FunctionOccurrence>>,
@@ -76,11 +76,11 @@ pub struct FunctionIndex {
 impl FunctionIndex {
     /// Creates an empty index for at most `limit` functions.
     pub fn new(limit: usize) -> Self {
-        Self::within(limit, FUNCTION_OCCURRENCES_MAX)
+        Self::with_occurrence_limit(limit, FUNCTION_OCCURRENCES_MAX)
     }
 
     /// Like [`new`](Self::new), with a custom bound on (function, service) pairs.
-    pub(crate) fn within(limit: usize, places_max: usize) -> Self {
+    pub(crate) fn with_occurrence_limit(limit: usize, places_max: usize) -> Self {
         Self { functions: BTreeMap::new(), limit, places: 0, places_max, more: false }
     }
 

@@ -29,7 +29,7 @@ pub enum FunctionMatch {
 }
 
 impl FunctionMatch {
-    /// Whether it names no function, as a query for the totals alone does.
+    /// Whether no function is selected, as in a query that needs only the totals.
     pub fn is_none(&self) -> bool {
         matches!(self, Self::Names(names) if names.is_empty())
     }
@@ -65,7 +65,7 @@ impl FunctionSeriesQuery {
         last_point(self.selection.range, self.step_ms)
     }
 
-    /// A query for the same rows in a single bucket.
+    /// Returns a query that sums the same rows into a single bucket.
     #[must_use]
     pub fn in_one_bucket(&self) -> Self {
         let last = self.last_point();
@@ -94,8 +94,8 @@ impl FunctionSeriesQuery {
         self.clipped(end, end.0.saturating_sub(start.0).max(1))
     }
 
-    /// A query for exactly the profiles of the range, in steps `[t, t + step)` at the multiples of `step_ms`. A point has the last
-    /// millisecond of its step as its timestamp.
+    /// Returns a query for exactly the profiles of the range, in buckets `[t, t + step)` that start at multiples of `step_ms`. The
+    /// timestamp of a point is the last millisecond of its bucket.
     #[must_use]
     pub fn in_steps(&self, step_ms: i64) -> Self {
         let start = self.selection.range.start().0;
@@ -150,8 +150,8 @@ impl FunctionValue {
         }
     }
 
-    /// Returns the selected value of a point.
-    pub fn of(self, point: &FunctionPoint) -> i64 {
+    /// Returns the point's self value or its total, whichever this variant selects.
+    pub fn value_at(self, point: &FunctionPoint) -> i64 {
         match self {
             Self::Own => point.self_value,
             Self::Total => point.total,
@@ -193,7 +193,7 @@ pub struct TotalPoint {
 /// The totals of one group, against which the shares of its functions are computed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FunctionTotals {
-    /// As in [`PartialFunctionSeries`].
+    /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
     /// Points in ascending order, never empty.
     pub points: Vec<TotalPoint>,
@@ -202,9 +202,9 @@ pub struct FunctionTotals {
 /// The exact result of a [`FunctionSeriesQuery`] over some rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSeries {
-    /// Sorted by group, then by function.
+    /// The series of each function, sorted by group and then by function name.
     pub functions: Vec<PartialFunctionSeries>,
-    /// Sorted by group.
+    /// The totals of each group, sorted by group.
     pub totals: Vec<FunctionTotals>,
 }
 
@@ -288,7 +288,7 @@ mod tests {
         lines.collect::<Vec<_>>().join("; ")
     }
 
-    /// Group, function, and points as time, self value and total.
+    /// A test series: its group, its function, and its points as `(time, self value, total)`.
     type Function<'a> = (&'a str, &'a str, &'a [(i64, i64, i64)]);
 
     fn part(functions: &[Function<'_>], totals: &[(&str, &[(i64, i64)])]) -> FunctionSeries {
@@ -348,7 +348,7 @@ mod tests {
             step_ms,
         };
         let text = |query: FunctionSeriesQuery| {
-            let (from, to) = PartialQuery::FunctionSeries(query.clone()).rows();
+            let (from, to) = PartialQuery::FunctionSeries(query.clone()).row_time_range();
             format!("{}..{} by {}", from.to_ms(), to.to_ms(), query.step_ms)
         };
         assert_eq!(text(query(100, 135, 10)), "90..130 by 10");

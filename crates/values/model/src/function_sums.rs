@@ -1,7 +1,7 @@
 //! The self value and the total of each function over a whole range.
 //!
-//! A large program has tens of thousands of functions, and each block gives a table of them. So a table is three flat arrays in the
-//! order of the names, and adding two is one pass without an allocation per row.
+//! A large program has tens of thousands of functions, and a query gets one table of them from each block. A table is therefore stored as
+//! three flat arrays sorted by name, so that two tables are added in one pass without an allocation per row.
 
 use std::cmp::Ordering;
 
@@ -10,7 +10,7 @@ use crate::StatusError;
 /// Two wrapping sums for each function: its self value, and its total. A function whose sums are both 0 is left out.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FunctionSums {
-    /// All names, ascending.
+    /// All function names, sorted and concatenated.
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
@@ -18,16 +18,18 @@ pub struct FunctionSums {
 }
 
 impl FunctionSums {
-    /// Checks a table from another process, whose names must be ascending.
+    /// Builds a table from rows that another process sent. Fails with `internal` unless the names are strictly ascending.
     pub fn new<'a>(rows: impl Iterator<Item = (&'a str, [i64; 2])>) -> Result<Self, StatusError> {
-        let table = Self::of_sorted(rows);
+        let table = Self::from_sorted(rows);
         match table.iter().is_sorted_by(|left, right| left.0 < right.0) {
             true => Ok(table),
-            false => Err(StatusError::internal("the functions of a partial answer are not sorted")),
+            false => Err(StatusError::internal(
+                "internal error: the functions in a partial query result are not sorted by name",
+            )),
         }
     }
 
-    pub(crate) fn of_sorted<'a>(rows: impl Iterator<Item = (&'a str, [i64; 2])>) -> Self {
+    pub(crate) fn from_sorted<'a>(rows: impl Iterator<Item = (&'a str, [i64; 2])>) -> Self {
         let mut table = Self::default();
         rows.for_each(|(name, sums)| table.push(name, sums));
         table
@@ -51,7 +53,7 @@ impl FunctionSums {
         self.sums.is_empty()
     }
 
-    /// Memory in use.
+    /// The memory that the table uses, in bytes.
     pub fn memory_bytes(&self) -> usize {
         self.text.len() + size_of_val(&self.ends[..]) + size_of_val(&self.sums[..])
     }
@@ -87,7 +89,8 @@ impl FunctionSums {
                 Ordering::Greater => all.push(other.0, other.1),
                 Ordering::Equal => all.push(one.0, add(one.1, other.1)),
             }
-            (left, right) = (left + usize::from(order.is_le()), right + usize::from(order.is_ge()));
+            left += usize::from(order.is_le());
+            right += usize::from(order.is_ge());
         }
         self.iter().skip(left).chain(part.iter().skip(right)).for_each(|(name, sums)| all.push(name, sums));
         *self = all;

@@ -1,7 +1,8 @@
 //! Heatmaps as lists of dots: the query, its partial results, and how they are merged.
 //!
-//! The rows of a heatmap span the range from its smallest to its largest dot, which no single part knows. Partial results therefore carry
-//! raw dots, and only the querier bins them into cells. If several parts contribute to a dot, their values are summed.
+//! The rows of a heatmap span the range from the smallest to the largest dot value, which is not known until all partial results are
+//! merged. Partial results therefore carry raw dots, and only the querier bins them into cells. If several partial results contribute to a
+//! dot, their values are summed.
 
 use std::collections::BTreeMap;
 
@@ -53,9 +54,9 @@ pub struct DotKey {
 pub struct Dot {
     /// The dot's identity.
     pub key: DotKey,
-    /// Wrapping sum of its samples.
+    /// Wrapping sum of the dot's sample values.
     pub value: i64,
-    /// The labels that all its series share, except the group-by labels. Empty unless the query requests them.
+    /// The labels that all series of the dot share, except the group-by labels. Empty unless the query requests labels.
     pub labels: Labels,
 }
 
@@ -74,7 +75,7 @@ impl Dot {
 pub struct HeatmapDots {
     /// Values of the group-by labels, in the order of `group_by`; a missing label is `None`.
     pub group: Vec<Option<String>>,
-    /// Never empty.
+    /// The dots of the group. Never empty.
     pub dots: Vec<Dot>,
 }
 

@@ -1,4 +1,5 @@
-//! Common divisors. Encodings store values divided by theirs, which makes them smaller without loss.
+//! Greatest common divisors and fast exact division. Encodings divide values by their common divisor, which makes them smaller without
+//! loss.
 
 /// A divisor that is prepared for exact division by a shift and a multiplication. A real division costs ten times as much.
 ///

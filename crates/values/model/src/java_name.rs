@@ -1,17 +1,18 @@
-//! Gives Java code the same name in every run and format.
+//! Normalises Java frame names, so that the same code has the same name in every run and profile format.
 //!
-//! It removes the addresses and counters in the names of classes that are generated at run time, and the marks with which async-profiler
-//! says how a method was compiled.
+//! Normalisation removes the addresses and counters from the names of classes that are generated at run time. It also removes the suffixes
+//! with which async-profiler marks how a method was compiled.
 
 use std::borrow::Cow;
 
-/// Starts the name of a frame that is not a method, but the class of an allocated object.
-pub const ALLOCATED: &str = "new ";
+/// The prefix of a frame name that denotes the class of an allocated object instead of a method.
+pub const ALLOCATED_CLASS_PREFIX: &str = "new ";
 
-/// Compiled, inlined, interpreted, and compiled by C1.
+/// The suffixes that async-profiler adds to methods that are JIT-compiled, inlined, interpreted and compiled by C1, in this order.
 const COMPILER_MARKS: [&str; 4] = ["_[j]", "_[i]", "_[0]", "_[1]"];
 
-/// Returns the name that a frame has in a recording, and its line or 0. The names of other languages stay as they are.
+/// Normalises a Java frame name to the form that it has in a JFR recording, and returns it with its line number or 0. Names from other
+/// languages are returned unchanged.
 pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
     let (name, line) = match without_mark(name) {
         Some(name) => split_line(name).unwrap_or((name, 0)),
@@ -20,7 +21,8 @@ pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
     if !(name.contains('$') || name.contains("Accessor") || name.contains("/0x0000")) {
         return (name.into(), line);
     }
-    // An allocated class has no method, but the address of a hidden one follows a dot too.
+    // The last dot usually separates the class from the method. If a digit follows the dot, it starts the address of a hidden class
+    // instead, and the frame is an allocated class without a method.
     let head = name.split('(').next().unwrap_or(name);
     let class_end = head.rfind('.').filter(|at| !head[at + 1..].starts_with(|it: char| it.is_ascii_digit()));
     let (class, method) = name.split_at(class_end.unwrap_or(head.len()));
@@ -33,7 +35,7 @@ pub(crate) fn parse_frame(name: &str) -> (Cow<'_, str>, i64) {
 }
 
 fn without_mark(name: &str) -> Option<&str> {
-    // After a class, the mark of the kernel means an allocation outside of a thread's buffer.
+    // On a class name, the kernel suffix `_[k]` means an allocation outside the thread-local allocation buffer (TLAB).
     let is_class = |name: &&str| {
         name.ends_with("[]")
             || name.rsplit_once(['.', '/']).is_some_and(|(_, last)| last.starts_with(char::is_uppercase))
@@ -47,7 +49,7 @@ fn split_line(name: &str) -> Option<(&str, i64)> {
     Some((method, line.parse::<u32>().ok()?.into()))
 }
 
-/// Writes the name of a class without what differs between runs.
+/// Appends a class name to `out`, without the addresses and counters that differ between runs.
 pub fn write_class(name: &str, out: &mut String) {
     let plain = without_address(name);
     let is_hidden = plain.len() < name.len();

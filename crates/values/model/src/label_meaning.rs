@@ -1,40 +1,40 @@
 //! What the labels of the common agents mean (docs/agents.md#what-labels-mean).
 //!
-//! Pyroscope's SDKs, Alloy, OpenTelemetry, Parca and Datadog each have their own name for a pod or a version. This is the only place that
-//! lists them. The web UI reads a copy, which a test writes.
+//! Pyroscope's SDKs, Alloy, OpenTelemetry, Parca and Datadog each use their own label name for a pod or a version. This module is the only
+//! place that lists those names. The web UI reads a JSON copy, which a test in this module generates.
 
 use crate::Labels;
 
-/// What a label says about a process or a sample.
+/// The kind of information that a label gives about a process or a sample.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Meaning {
-    /// The build that runs.
+    /// The version or build of the running program.
     Version,
-    /// The stage, such as production.
+    /// The deployment environment, such as production.
     Environment,
-    /// The namespace of Kubernetes.
+    /// The Kubernetes namespace.
     Namespace,
-    /// The cluster of Kubernetes.
+    /// The Kubernetes cluster.
     Cluster,
-    /// The region of a cloud.
+    /// The cloud region.
     Region,
     /// The container of a pod. A sidecar can have the service's name, but runs other code.
     Container,
-    /// The pod.
+    /// The Kubernetes pod.
     Pod,
-    /// One process of a service, outside Kubernetes too.
+    /// The id of one process of a service, inside or outside Kubernetes.
     Instance,
-    /// The machine.
+    /// The host or node that runs the process.
     Host,
-    /// The number of the process on its machine.
+    /// The operating system's process id.
     ProcessId,
-    /// The profiler that measured.
+    /// The profiler that recorded the profile.
     Profiler,
-    /// The number of a sample's thread or core. One process makes hundreds of series with it.
+    /// The id of a sample's thread or CPU core. With such a label, one process produces hundreds of series.
     ThreadId,
-    /// A text of a sample that people select by, but that has many values or long ones, such as the name of a thread.
+    /// A sample label that users filter by, but that has many or long values, such as a thread name.
     Detail,
-    /// A value that is new for each sample or push, and that users do not select by.
+    /// A label whose value differs for each sample or push, and that users do not filter by.
     Noise,
 }
 
@@ -44,12 +44,13 @@ use Meaning::{
 };
 
 impl Meaning {
-    /// Processes that differ in one of these serve different traffic or run different programs, so they are not compared.
+    /// The labels that describe where a process is deployed. Processes that differ in one of them serve different traffic or run different
+    /// programs, so they are not compared with each other.
     pub const PLACES: [Self; 5] = [Environment, Namespace, Cluster, Region, Container];
-    /// People know a process by one of these, the best first.
+    /// The labels by which users identify a process, in order of preference.
     pub const PROCESS_NAMES: [Self; 3] = [Pod, Instance, Host];
 
-    /// The names of the labels with this meaning, the best first. A name with dots is listed with underscores too, as it is after sanitising.
+    /// The label names with this meaning, in order of preference. A name with dots is also listed in its sanitised form with underscores.
     #[rustfmt::skip]
     pub const fn names(self) -> &'static [&'static str] {
         match self {
@@ -65,7 +66,7 @@ impl Meaning {
             Namespace => &["namespace", "k8s.namespace.name", "k8s_namespace_name", "kube_namespace"],
             Cluster => &["cluster", "k8s.cluster.name", "k8s_cluster_name", "kube_cluster_name"],
             Region => &["region", "cloud.region", "cloud_region"],
-            // `container.name` is missing, because Docker gives each container its own.
+            // `container.name` is left out on purpose, because Docker gives each container a unique name.
             Container => &["container", "k8s.container.name", "k8s_container_name", "kube_container_name"],
             Pod => &["pod", "k8s.pod.name", "k8s_pod_name", "pod_name", "kubernetes_pod_name"],
             Instance => &["instance", "service.instance.id", "service_instance_id"],
@@ -83,12 +84,12 @@ impl Meaning {
         self.names().contains(&name)
     }
 
-    /// Returns the value of the best label with this meaning.
+    /// Returns the value of the most preferred label in `labels` that has this meaning.
     pub fn find(self, labels: &Labels) -> Option<&str> {
         self.names().iter().find_map(|name| labels.get(name))
     }
 
-    /// Lists the names of several meanings, in their order.
+    /// Lists the label names of several meanings, in the order of `meanings`.
     pub fn list_names(meanings: &[Self]) -> impl Iterator<Item = &'static str> {
         meanings.iter().flat_map(|meaning| meaning.names()).copied()
     }

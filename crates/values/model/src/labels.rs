@@ -13,15 +13,15 @@ pub mod label_name {
     pub const SERVICE_NAME_PRIVATE: &str = "__service_name__";
     /// The five-part profile type id, set by the server.
     pub const PROFILE_TYPE: &str = "__profile_type__";
-    /// Sample type.
+    /// The sample type of a profile, such as `cpu`.
     pub const TYPE: &str = "__type__";
-    /// Sample unit.
+    /// The unit of a profile's sample values, such as `nanoseconds`.
     pub const UNIT: &str = "__unit__";
-    /// Period type.
+    /// The type of a profile's sampling period, such as `cpu`.
     pub const PERIOD_TYPE: &str = "__period_type__";
-    /// Period unit.
+    /// The unit of a profile's sampling period, such as `nanoseconds`.
     pub const PERIOD_UNIT: &str = "__period_unit__";
-    /// A client sets it to `false` to disable delta computation. Never stored.
+    /// A client sets this label to `false` to disable delta computation. Never stored.
     pub const DELTA: &str = "__delta__";
     /// `true` on profiles that arrived through OTLP.
     pub const OTEL: &str = "__otel__";
@@ -35,11 +35,12 @@ pub mod label_name {
     pub const SAMPLED_BY: &str = "__sampled_by__";
     /// The profile type id of a series of empty profiles, set by the server (see [`crate::empty_profile`]). Hidden from clients.
     pub const EMPTY: &str = "__empty__";
-    /// The sample types that a client declares to be states, separated by colons, or `*` for all. Hidden from clients.
+    /// The sample types that a client declares to be states (snapshots, such as memory in use), separated by colons, or `*` for all. Hidden
+    /// from clients.
     pub const STATES: &str = "__states__";
     /// `true` if the stacks of a series were estimated from the costs of calls.
     pub const ESTIMATED: &str = "__estimated__";
-    /// Marks a series of [hourly sums](crate::hourly), and has their weight in percent. Hidden from clients.
+    /// Marks a series of [hourly sums](crate::hourly). The value is the weight of the sums in percent. Hidden from clients.
     pub const HOURLY: &str = "__hourly__";
     /// The tenant of a series in the answer to a query. Never stored.
     pub const TENANT_ID: &str = "__tenant_id__";
@@ -52,7 +53,7 @@ pub mod label_name {
 /// Up to this many labels, [`Labels::get`] uses a linear search.
 const SCAN_MAX: usize = 16;
 
-/// One name and its value.
+/// A label: a name and its value.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Label {
     /// The name, which is never empty.
@@ -86,7 +87,7 @@ impl Labels {
         at.map(|at| self.0[at].value.as_ref())
     }
 
-    /// Only the labels that `keep` accepts.
+    /// Returns the labels for which `keep` returns true.
     #[must_use]
     pub fn filtered(&self, mut keep: impl FnMut(&Label) -> bool) -> Self {
         if self.iter().all(&mut keep) {
@@ -95,7 +96,7 @@ impl Labels {
         Self(self.iter().filter(|label| keep(label)).cloned().collect())
     }
 
-    /// Only the labels with these names.
+    /// Returns only the labels with these names.
     #[must_use]
     pub fn only<N: AsRef<str>>(&self, names: &[N]) -> Self {
         self.filtered(|label| names.iter().any(|name| *label.name == *name.as_ref()))
@@ -158,12 +159,13 @@ impl fmt::Display for Labels {
     }
 }
 
-/// Builds label sets that share their texts. They need less memory, and a search through them finds the names in the CPU's cache.
+/// Builds label sets whose names and values are interned. Such sets use less memory, and a search through many of them finds the shared
+/// names in the CPU cache.
 #[derive(Debug, Default)]
 pub struct LabelTexts(hashbrown::HashSet<Arc<str>, foldhash::fast::RandomState>);
 
 impl LabelTexts {
-    /// The same as [`Labels::from_pairs`].
+    /// Builds a label set like [`Labels::from_pairs`], but with interned strings.
     pub fn labels<'a>(&mut self, pairs: impl IntoIterator<Item = (&'a str, &'a str)>) -> Labels {
         let mut builder = LabelsBuilder::default();
         for (name, value) in pairs {
@@ -173,7 +175,7 @@ impl LabelTexts {
     }
 }
 
-/// Collects labels in any order.
+/// Builds a [`Labels`] set from labels that are added in any order.
 #[derive(Clone, Debug, Default)]
 pub struct LabelsBuilder(Vec<Label>);
 
@@ -215,7 +217,7 @@ impl LabelsBuilder {
         self
     }
 
-    /// The finished set.
+    /// Returns the finished label set.
     pub fn build(self) -> Labels {
         Labels(self.0.into())
     }

@@ -1,4 +1,4 @@
-//! Tells apart the tenants that have had the same name (docs/design/admin.md#lives).
+//! Distinguishes tenants that have used the same name at different times (docs/design/admin.md#lives).
 //!
 //! A tenant can be removed and created again under the same name. Each such use of the name is a *life*. State that can outlast a removal
 //! must be keyed by [`TenantLife`] or check [`Lives`], because the name alone is not enough.
@@ -9,17 +9,18 @@ use std::sync::{Arc, PoisonError, RwLock};
 
 use crate::TenantId;
 
-/// One use of a name, from its creation to its removal. It displays as `acme` for the first life, and as `acme@1` for the next.
+/// One use of a tenant name, from the tenant's creation to its removal. It is displayed as `acme` for the first life, and as `acme@1` for
+/// the second.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TenantLife {
-    /// The name.
+    /// The tenant's name.
     pub tenant: TenantId,
-    /// 0 for the first life.
+    /// The number of the life, counted from 0.
     pub number: u64,
 }
 
 impl TenantLife {
-    /// Parses what is displayed. It also accepts `acme@0`.
+    /// Parses the displayed form, such as `acme` or `acme@1`. Also accepts `acme@0`.
     pub fn parse(text: &str) -> Option<Self> {
         let (name, number) = text.split_once('@').unwrap_or((text, "0"));
         Some(Self { tenant: TenantId::parse(name).ok()?, number: number.parse().ok()? })
@@ -35,14 +36,14 @@ impl fmt::Display for TenantLife {
     }
 }
 
-/// The current life of each tenant name, as far as this process knows. Removing a tenant starts the next life of its name at once. Clones
+/// This process's view of the current life of each tenant name. Removing a tenant immediately starts the next life of its name. Clones
 /// share their state.
 #[derive(Clone, Debug, Default)]
 pub struct Lives(Arc<RwLock<Known>>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Names in their first life are left out.
+    /// The current life of each tenant name that is no longer in its first life.
     later: HashMap<TenantId, LaterLife>,
     is_complete: bool,
 }
@@ -54,7 +55,7 @@ struct LaterLife {
 }
 
 impl Lives {
-    /// The life to which new state of this name belongs.
+    /// Returns the current life of a tenant name, to which any new state belongs.
     pub fn current(&self, tenant: &TenantId) -> TenantLife {
         TenantLife { tenant: tenant.clone(), number: self.number(tenant) }
     }
@@ -64,13 +65,13 @@ impl Lives {
         self.find(tenant).number
     }
 
-    /// How often this process has seen a life of the name end. Unlike the number of the life, it does not jump when the lives are first
-    /// loaded, so it suits state that is built during startup.
+    /// Counts the removals of this tenant name that this process has observed. Unlike the life number, the count does not jump when the
+    /// lives are first loaded, so it is a suitable key for state that is built during startup.
     pub fn count_endings(&self, tenant: &TenantId) -> u64 {
         self.find(tenant).endings
     }
 
-    /// Lists the names with their [number of endings](Self::count_endings), unless that is 0.
+    /// Lists the tenant names with their [number of observed removals](Self::count_endings). Names with a count of 0 are omitted.
     pub fn list_endings(&self) -> HashMap<TenantId, u64> {
         let known = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let ended = known.later.iter().filter(|(_, life)| life.endings > 0);
@@ -86,7 +87,7 @@ impl Lives {
         }
     }
 
-    /// Records that all lives have been read, so that each further change is the end of one.
+    /// Records that the initial load has finished. From now on, each change of a life number counts as a removal.
     pub fn mark_complete(&self) {
         self.0.write().unwrap_or_else(PoisonError::into_inner).is_complete = true;
     }

@@ -4,7 +4,7 @@
 //! associative and commutative, including its errors, because every bound applies to the final result.
 //!
 //! Counts only grow as rows are added, so a partial result above a bound is rejected at once, with the error that the final one would get.
-//! [`FunctionIndex`] is the exception, and [`Bounds::check_whole`] checks it at the end.
+//! [`FunctionIndex`] is the exception, and [`Bounds::check_final`] checks it at the end.
 
 mod bounds;
 
@@ -35,7 +35,8 @@ pub const PROFILE_READ_FACTOR: usize = 6;
 #[derive(Debug)]
 pub struct Merger<P> {
     result: PartialResult,
-    /// Created when a second profile arrives. The first stays encoded in `result`, because it is often the only one.
+    /// The sum of the pprof profiles, created when a second profile arrives. The first one stays encoded in `result`, because it is often
+    /// the only one.
     profiles: Option<P>,
     stats: QueryStats,
     bounds: Bounds,
@@ -44,14 +45,14 @@ pub struct Merger<P> {
 impl<P: ProfileSum> Merger<P> {
     /// Starts with an empty result and the bounds for a memory limit in bytes.
     pub fn new(query: &PartialQuery, memory_limit: u64) -> Self {
-        Self::within(query, Bounds::of_memory(memory_limit))
+        Self::with_bounds(query, Bounds::of_memory(memory_limit))
     }
 
     /// Like [`new`](Self::new), with custom bounds.
-    pub fn within(query: &PartialQuery, bounds: Bounds) -> Self {
+    pub fn with_bounds(query: &PartialQuery, bounds: Bounds) -> Self {
         let result = match query {
             PartialQuery::Functions(query) => {
-                PartialResult::Functions(FunctionIndex::within(query.limit, bounds.function_occurrences))
+                PartialResult::Functions(FunctionIndex::with_occurrence_limit(query.limit, bounds.function_occurrences))
             }
             other => PartialResult::empty(other),
         };
@@ -90,7 +91,7 @@ impl<P: ProfileSum> Merger<P> {
             (PartialResult::FunctionSums(all), part) => all.merge(part.into_function_sums().ok_or_else(mismatch)?),
             _ => return Err(mismatch()),
         }
-        self.bounds.check_part(&self.result)
+        self.bounds.check_partial(&self.result)
     }
 
     /// Memory that the merged result uses.
@@ -111,13 +112,13 @@ impl<P: ProfileSum> Merger<P> {
         }
     }
 
-    /// Whether adding these parts is cheap enough for an I/O thread: they are few and small, and the result so far is small too. Tree sets
-    /// may be large, as long as their trees are only collected and not merged.
-    pub fn is_quick(&self, parts: &[PartialAnswer]) -> bool {
+    /// Whether adding these partial results is cheap enough to do on an I/O thread. That requires few, small parts and a small result so
+    /// far. Tree sets may be large, as long as their trees are only collected and not merged.
+    pub fn is_cheap_to_add(&self, parts: &[PartialAnswer]) -> bool {
         const PARTS_MAX: usize = 4;
         let results = || parts.iter().map(|part| &part.result).chain([&self.result]);
         if let Some(tree_sets) = results().map(PartialResult::as_tree_set).collect::<Option<Vec<_>>>() {
-            return TreeSet::append_quickly(&tree_sets, self.bounds.tree_bytes);
+            return TreeSet::is_append_cheap(&tree_sets, self.bounds.tree_bytes);
         }
         parts.len() <= PARTS_MAX && results().all(PartialResult::is_small)
     }

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 
 pub use self::origin::{Origin, is_own_code, origin_of};
 
-/// The package of names that do not show one, such as functions of C and addresses.
+/// The placeholder package for names that do not contain a package, such as C functions and raw addresses.
 pub const NO_PACKAGE: &str = "(no package)";
 
 /// The extensions of source files that profilers of scripting languages put into function names.
@@ -16,7 +16,8 @@ const SCRIPT_EXTENSIONS: [&str; 19] = [
     "py", "pyx", "js", "mjs", "cjs", "jsx", "ts", "mts", "cts", "tsx", "vue", "svelte", "rb", "erb", "haml", "jbuilder", "rake", "php",
     "phtml",
 ];
-/// The extensions of further templates. They count only in paths, because methods such as `Cart.builder` end alike.
+/// The file extensions of further template languages. They are recognised only in file paths, because method names such as `Cart.builder`
+/// have the same endings.
 const TEMPLATE_EXTENSIONS: [&str; 10] =
     ["builder", "slim", "ru", "html", "j2", "jinja", "jinja2", "ejs", "pug", "twig"];
 /// The folders whose entries are installed packages.
@@ -24,19 +25,20 @@ const INSTALL_FOLDERS: [&str; 4] = ["node_modules/", "site-packages/", "dist-pac
 /// The suffixes that C compilers give to copies and parts of a function.
 const C_SUFFIXES: [&str; 7] = ["part", "isra", "constprop", "cold", "llvm", "lto_priv", "localalias"];
 
-/// What a profile says about a function. The file and the binary can be empty.
+/// A function as a profile describes it. The file and the binary can be empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Symbol<'a> {
     /// The name of the function.
     pub name: &'a str,
-    /// The path of its source file.
+    /// The path of the function's source file.
     pub file: &'a str,
-    /// The path of its executable or shared library.
+    /// The path of the executable or shared library that contains the function.
     pub binary: &'a str,
 }
 
 impl<'a> Symbol<'a> {
-    /// Like [`package_of`], but also for profilers of scripting languages that keep the file apart from the name.
+    /// Returns the function's package. Unlike [`package_of`], it also uses the source file, which some profilers of scripting languages
+    /// report separately from the name.
     pub fn package(&self) -> Cow<'a, str> {
         let of_file = || {
             let frozen = self.file.strip_prefix("<frozen ").and_then(|module| module.split(['.', '>']).next());
@@ -46,20 +48,20 @@ impl<'a> Symbol<'a> {
                 .or_else(|| is_interpreted(&path).then(|| folder_package(&path)))
                 .map(str::to_owned)
         };
-        // A file in brackets is only the end of the path.
+        // A file in parentheses within the name is only the end of the path, so the full path in `file` takes precedence.
         let of_name = script_package(self.name.trim())
             .filter(|_| !(self.name.ends_with(')') && is_script(self.file)))
             .map(Cow::Borrowed);
         of_name.or_else(|| of_file().map(Cow::Owned)).unwrap_or_else(|| package_of(self.plain_name()).into())
     }
 
-    /// The file with forward slashes, and without a scheme such as `file://`.
+    /// Returns the source file's path with forward slashes, and without a scheme such as `file://`.
     pub(crate) fn path(&self) -> Cow<'a, str> {
         let path = self.file.split_once("://").map_or(self.file, |(_, path)| path);
         if path.contains('\\') { path.replace('\\', "/").into() } else { path.into() }
     }
 
-    /// Some profilers of Rust write the place before the name: `main.rs:90 - shop::main`.
+    /// Returns the name without the source location that some Rust profilers put before it, as in `main.rs:90 - shop::main`.
     fn plain_name(&self) -> &'a str {
         self.name.split_once(" - ").filter(|(place, _)| place.contains(".rs:")).map_or(self.name, |(_, name)| name)
     }
@@ -102,7 +104,7 @@ fn script_in(name: &str) -> Option<&str> {
 fn folder_package(file: &str) -> &str {
     let installed = INSTALL_FOLDERS.iter().find_map(|folder| file.rsplit_once(folder));
     if let Some((_, inside)) = installed {
-        // A scoped package of npm has two parts.
+        // The name of a scoped npm package has two path segments, as in `@scope/name`.
         let end = inside.match_indices('/').nth(usize::from(inside.starts_with('@')));
         return end.map_or(inside, |(at, _)| &inside[..at]);
     }
@@ -160,7 +162,7 @@ fn cpp_path(signature: &str) -> &str {
 
 /// Handles Go, the JVM and .NET: `net/http.(*conn).serve`, `java/util/HashMap.put`, `org.acme.Cart.add`.
 fn dotted(name: &str) -> Option<&str> {
-    // A Java method can follow its return type.
+    // A Java method name can be preceded by its return type.
     let head = name.split(['(', '[', '<', '$']).next()?;
     let path = head.split(' ').rfind(|word| word.contains(['.', '/']))?;
     let Some((folder, last)) = path.rsplit_once('/') else { return without_folder(path) };
@@ -189,7 +191,7 @@ fn without_folder(path: &str) -> Option<&str> {
         _ if matches!(parts[0], "main" | "runtime") || parts.iter().any(is_closure) => 1,
         // In .NET, namespaces are capitalised too, so only the position shows the class and the method.
         Some(0) => parts.len().saturating_sub(2).max(1),
-        // A method of an unexported type of Go, such as `io.discard.Write`, begins like a reversed domain.
+        // A method of an unexported Go type, such as `io.discard.Write`, looks like a Java name with a reversed domain.
         Some(2) if parts.len() == 3 && matches!(parts[0], "io" | "net") => 1,
         Some(class) => class,
         None => 1,

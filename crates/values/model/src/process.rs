@@ -1,4 +1,4 @@
-//! Tells which process a series comes from.
+//! Identifies the process that a series comes from.
 //!
 //! A stored series has the labels of its push and those of its samples, and does not record which are which. A label is known to be a
 //! *sample label* of a service once two series of one push differ in it. The other labels identify the process.
@@ -19,7 +19,7 @@ impl SampleLabels {
         self.0.entry(service.to_owned()).or_default().insert(name.to_owned());
     }
 
-    /// Adds all names of `other`.
+    /// Adds all sample labels of `other`.
     pub fn merge(&mut self, other: Self) {
         for (service, names) in other.0 {
             self.0.entry(service).or_default().extend(names);
@@ -36,7 +36,7 @@ impl SampleLabels {
         self.0.get(service).is_some_and(|names| names.contains(name))
     }
 
-    /// Iterates over the services and their names.
+    /// Iterates over the services, each with the names of its sample labels.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &BTreeSet<String>)> {
         self.0.iter().map(|(service, names)| (service.as_str(), names))
     }
@@ -63,9 +63,9 @@ pub type PushRanges = Vec<(i64, i64)>;
 /// Restricts a query to some pushes of some processes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProcessFilter {
-    /// Needed to find the process of a series.
+    /// The known sample labels, which are needed to find the process of a series.
     pub sample_labels: SampleLabels,
-    /// The accepted pushes by the [`fingerprint`] of their process, which is far smaller than its labels.
+    /// The time ranges of the accepted pushes, keyed by the [`fingerprint`] of their process, which is far smaller than its labels.
     pub ranges: BTreeMap<u64, PushRanges>,
 }
 
@@ -85,13 +85,14 @@ pub fn fingerprint(process: &Labels) -> u64 {
         .flat_map(|label| [&label.name, &label.value])
     {
         hash.update(text.as_bytes());
-        // This byte does not occur in UTF-8.
+        // Terminate each string with 0xff, which never occurs in UTF-8, so that different label sets give different input.
         hash.update(&[0xff]);
     }
     hash.digest() ^ process.get(label_name::TENANT_ID).map_or(0, hash_tenant)
 }
 
-/// The part of a [`fingerprint`] that a querier takes out again before it sends a filter to the members, whose series have no tenant label.
+/// Returns the tenant's contribution to a [`fingerprint`]. A querier XORs it out before it sends a filter to other cluster members, because
+/// their series have no tenant label.
 pub fn hash_tenant(tenant: &str) -> u64 {
     xxhash_rust::xxh3::xxh3_64(tenant.as_bytes())
 }

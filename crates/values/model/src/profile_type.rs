@@ -4,9 +4,9 @@ use std::fmt;
 
 use crate::{Coded, ErrorCode, Labels, empty_profile, label_name};
 
-/// Sample types that begin with one of these words are states.
+/// Sample types that begin with one of these prefixes are states (see [`is_state`]).
 const STATE_PREFIXES: [&str; 5] = ["inuse_", "in_use_", "goroutine", "live", "retained_"];
-/// Further sample types that are states: heaps, tcmalloc's residency of a heap, and threads.
+/// Further sample types that are states: heap sizes, tcmalloc's heap residency, and thread counts.
 const STATE_TYPES: [&str; 10] = [
     "heap",
     "inuse",
@@ -20,7 +20,7 @@ const STATE_TYPES: [&str; 10] = [
     "threads",
 ];
 
-/// `name:sample_type:sample_unit:period_type:period_unit`. Period parts may be empty.
+/// A profile type, written as `name:sample_type:sample_unit:period_type:period_unit`. The period parts may be empty.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct ProfileType {
     /// The profile's name, e.g. `process_cpu` (label `__name__`).
@@ -69,7 +69,7 @@ pub fn is_state(profile_type: &str) -> bool {
     // Profilers join the same words with dashes, dots or underscores.
     let kind = kind.replace(['-', '.'], "_");
     match kind.strip_prefix("heap_").unwrap_or(&kind) {
-        // tcmalloc uses these two for its heap and for its allocations, so only the name of the profile tells them apart.
+        // tcmalloc uses `space` and `objects` for both heap and allocation profiles, so only the profile's name distinguishes them.
         "space" | "objects" => !name.replace("malloc", "").contains("alloc"),
         "size" | "samples" | "bytes" => kind.starts_with("heap_"),
         kind => STATE_TYPES.contains(&kind) || STATE_PREFIXES.iter().any(|start| kind.starts_with(start)),
@@ -83,7 +83,7 @@ pub fn is_state_series(labels: &Labels) -> bool {
     is_state(id) || labels.get(label_name::STATES).is_some_and(|declared| declared.split(':').any(is_own))
 }
 
-/// An id with too few or too many parts.
+/// The error for a profile type id with too few or too many parts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "profile-type selection must be of the form <name>:<sample-type>:<sample-unit>:<period-type>:<period-unit>(:delta), got({parts}): {id:?}"

@@ -1,7 +1,7 @@
 //! The queries that a querier sends to ingesters and store-gateways, and the partial results that they return.
 //!
-//! A partial result is exact for the rows it covers, and a local top-k states a bound for what it leaves out. Nothing is rounded or
-//! rendered until the querier has merged all parts. Until that last step, all sums are wrapping `i64`.
+//! A partial result is exact for the rows that it covers. The exception is a local top-k, which includes an upper bound for the nodes that
+//! it omits. Nothing is rounded or rendered until the querier has merged all parts. Until that last step, all sums are wrapping `i64`.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -62,7 +62,7 @@ pub enum PartialQuery {
         selection: Selection,
         /// The samples to count.
         filter: SampleFilter,
-        /// The nodes that another process must send.
+        /// Which nodes a source in another process must send.
         demand: Demand,
     },
     /// The same rows as `Tree`, added up by function.
@@ -82,7 +82,7 @@ pub enum PartialQuery {
         filter: SampleFilter,
         /// How to trim the stacks for PGO, if at all.
         go_pgo: Option<GoPgo>,
-        /// The paths that the answer will show. A source may replace the rest of each stack by a mark.
+        /// The call paths that the final result will show. A source may replace the remainder of each stack with a placeholder.
         shown: Option<Arc<LocalTopK>>,
     },
     /// Totals over time.
@@ -119,7 +119,7 @@ impl PartialQuery {
         }
     }
 
-    /// Like [`selection`](Self::selection), to change it.
+    /// Returns a mutable reference to the query's [selection](Self::selection).
     pub fn selection_mut(&mut self) -> &mut Selection {
         match self {
             Self::LabelNames(selection)
@@ -151,7 +151,7 @@ impl PartialQuery {
         }
     }
 
-    /// Like [`filter`](Self::filter), to change it.
+    /// Returns a mutable reference to the query's [sample filter](Self::filter), if it has one.
     pub fn filter_mut(&mut self) -> Option<&mut SampleFilter> {
         match self {
             Self::Tree { filter, .. }
@@ -171,12 +171,12 @@ impl PartialQuery {
         }
     }
 
-    /// The processes to which the query is restricted, if it is.
+    /// Returns the query's process filter, if it has one.
     pub fn processes(&self) -> Option<&ProcessFilter> {
         self.filter()?.processes.as_deref()
     }
 
-    /// The filter of stacks, if the query has one.
+    /// Returns the query's stack filter, if it has one.
     pub fn stacks(&self) -> Option<&Arc<StackFilter>> {
         self.filter()?.stacks.as_ref()
     }
@@ -185,7 +185,7 @@ impl PartialQuery {
     ///
     /// Time series and heatmaps read one step before their start (docs/compatibility/query.md#time-series). Planners and sources must
     /// therefore prune by this range, not by the selection's.
-    pub fn rows(&self) -> (TimestampNs, TimestampNs) {
+    pub fn row_time_range(&self) -> (TimestampNs, TimestampNs) {
         match self {
             Self::TimeSeries(query) => {
                 let start = query.selection.range.start().0.saturating_sub(query.step_ms);
@@ -234,9 +234,9 @@ pub enum PartialResult {
     LabelSets(BTreeSet<Labels>),
     /// The result of `Tree`.
     Tree(Tree),
-    /// The result of `TreeSet` within a process, or whole trees from another.
+    /// The result of `TreeSet` from a source in this process, or from another process that sent whole trees.
     TreeSet(Box<TreeSet>),
-    /// The result of `TreeSet` from another process.
+    /// The result of `TreeSet` from another process that sent only its heaviest nodes.
     LocalTopK(LocalTopK),
     /// The result of `FunctionSums`.
     FunctionSums(FunctionSums),

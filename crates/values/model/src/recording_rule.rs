@@ -23,8 +23,9 @@ const STATIC_RULES_MAX: usize = 1000;
 /// The prefix of the ids of configured rules. No ULID starts with it.
 const STATIC_ID: &str = "static-";
 
-/// The name of the matcher that chooses a [`RuleValue`]. It is a matcher and not a field, because older releases and existing clients keep
-/// matchers when they rewrite a rule. An older release finds no series with this label, so it never writes a sum in place of an average.
+/// The label name of the matcher that selects a [`RuleValue`]. The choice is a matcher and not a field, because older releases and existing
+/// clients preserve matchers when they rewrite a rule. In an older release, the matcher selects no series, so the rule never records a sum
+/// in place of an average.
 const RECORD: &str = "__record__";
 
 /// Why a rule is invalid.
@@ -73,9 +74,9 @@ pub enum RuleValue {
     /// The sum of all profiles.
     #[default]
     Sum,
-    /// The average state of one process.
+    /// The average value of a state, such as memory in use, per process.
     Average,
-    /// The average state of all processes added up.
+    /// The average value of a state, such as memory in use, summed over all processes.
     Together,
 }
 
@@ -93,18 +94,20 @@ impl RuleValue {
                 )));
             }
         };
-        // A client can declare other types to be states, so only the evaluation can refuse those.
+        // Reject only types that are certainly amounts. A client can declare any other type to be a state, which is known only when the
+        // rule is evaluated.
         let is_amount = profile_type.sample_unit == "nanoseconds" || profile_type.sample_type.starts_with("alloc_");
         if is_amount && !is_state(&profile_type.to_string()) {
-            return Err(Self::refusal(profile_type));
+            return Err(Self::not_a_state_error(profile_type));
         }
         Ok(value)
     }
 
-    /// The error for a rule that averages amounts.
-    pub fn refusal(profile_type: &ProfileType) -> RecordingRuleError {
+    /// Returns the error for a rule that averages a profile type whose values are amounts, such as CPU time, and not states.
+    pub fn not_a_state_error(profile_type: &ProfileType) -> RecordingRuleError {
         invalid(format!(
-            "only a state, such as memory in use, has an average, and {profile_type} is an amount: remove the matcher on {RECORD}"
+            "cannot record an average of {profile_type}, which is an amount that adds up over time and not a state such as memory in \
+             use: remove the matcher on {RECORD}"
         ))
     }
 }
@@ -117,7 +120,8 @@ impl RuleSpec {
     pub fn check(&self) -> Result<(), RecordingRuleError> {
         if !is_metric_name(&self.metric_name) || self.metric_name.len() > METRIC_NAME_BYTES_MAX {
             return Err(invalid(format!(
-                "invalid metric_name {:?}: use letters, digits, _ and :, not beginning with a digit, at most {METRIC_NAME_BYTES_MAX}",
+                "invalid metric_name {:?}: use at most {METRIC_NAME_BYTES_MAX} letters, digits, underscores and colons, and do not \
+                 begin with a digit",
                 truncate(&self.metric_name)
             )));
         }
@@ -135,7 +139,7 @@ impl RuleSpec {
         let count = self.external_labels.len();
         if count > EXTERNAL_LABELS_MAX {
             return Err(invalid(format!(
-                "{count} external_labels are given, at most {EXTERNAL_LABELS_MAX} are allowed"
+                "the recording rule has {count} external_labels, but at most {EXTERNAL_LABELS_MAX} are allowed"
             )));
         }
         for (name, value) in &self.external_labels {
@@ -144,7 +148,7 @@ impl RuleSpec {
             }
             if value.is_empty() || value.len() > LABEL_VALUE_BYTES_MAX {
                 return Err(invalid(format!(
-                    "external label {name:?} has no value, or one of more than {LABEL_VALUE_BYTES_MAX} bytes"
+                    "external label {name:?} must have a value of 1 to {LABEL_VALUE_BYTES_MAX} bytes"
                 )));
             }
         }
@@ -154,18 +158,21 @@ impl RuleSpec {
     fn check_group_by(&self) -> Result<(), RecordingRuleError> {
         if self.group_by.len() > GROUP_BY_MAX {
             return Err(invalid(format!(
-                "group_by names {} labels, at most {GROUP_BY_MAX} are allowed",
+                "group_by lists {} labels, but at most {GROUP_BY_MAX} are allowed",
                 self.group_by.len()
             )));
         }
         let mut written: BTreeSet<String> = self.external_labels.keys().cloned().collect();
         for name in &self.group_by {
             if name.is_empty() || name.len() > LABEL_NAME_BYTES_MAX || name == label_name::NAME {
-                return Err(invalid(format!("group_by {:?} is not a label to group by", truncate(name))));
+                return Err(invalid(format!(
+                    "invalid group_by label {:?}: it must have 1 to {LABEL_NAME_BYTES_MAX} bytes and must not be __name__",
+                    truncate(name)
+                )));
             }
             if !written.insert(output_label_name(name)) {
                 return Err(invalid(format!(
-                    "the label {:?} of the metric would come from two places of group_by and external_labels",
+                    "the metric's label {:?} is defined in two places in group_by and external_labels: remove one of them",
                     output_label_name(name)
                 )));
             }
@@ -177,14 +184,14 @@ impl RuleSpec {
     pub fn query(&self) -> Result<RuleQuery, RecordingRuleError> {
         if self.matchers.len() > MATCHERS_MAX {
             return Err(invalid(format!(
-                "{} matchers are given, at most {MATCHERS_MAX} are allowed",
+                "the recording rule has {} matchers, but at most {MATCHERS_MAX} are allowed",
                 self.matchers.len()
             )));
         }
         let all = self.matchers.iter().try_fold(Selector::default(), |all, text| {
             if text.len() > MATCHER_BYTES_MAX {
                 return Err(invalid(format!(
-                    "a matcher has {} bytes, at most {MATCHER_BYTES_MAX} are allowed",
+                    "a matcher of the recording rule is {} bytes long, but at most {MATCHER_BYTES_MAX} are allowed",
                     text.len()
                 )));
             }
@@ -196,7 +203,7 @@ impl RuleSpec {
         let mut types = all.matchers().iter().filter(is_type);
         let (Some(found), None) = (types.next(), types.next()) else {
             let example = format!("{{{}=\"process_cpu:cpu:nanoseconds:cpu:nanoseconds\"}}", label_name::PROFILE_TYPE);
-            return Err(invalid(format!("the matchers must name exactly one profile type, as {example}")));
+            return Err(invalid(format!("the matchers must name exactly one profile type, for example {example}")));
         };
         let profile_type = ProfileType::parse(found.value()).map_err(|error| invalid(error.to_string()))?;
         let value = RuleValue::parse(all.matchers(), &profile_type)?;
@@ -259,11 +266,16 @@ impl StaticRules {
             rule.check()?;
             let metric_name = rule.metric_name.clone();
             if by_id.insert(static_id(&rule), rule).is_some() {
-                return Err(invalid(format!("the rule of {metric_name:?} is given twice")));
+                return Err(invalid(format!(
+                    "the same recording rule for the metric {metric_name:?} is configured twice"
+                )));
             }
         }
         if by_id.len() > STATIC_RULES_MAX {
-            return Err(invalid(format!("{} rules are given, at most {STATIC_RULES_MAX} are allowed", by_id.len())));
+            return Err(invalid(format!(
+                "{} recording rules are configured, but at most {STATIC_RULES_MAX} are allowed",
+                by_id.len()
+            )));
         }
         Ok(Self(Arc::new(by_id)))
     }

@@ -85,7 +85,7 @@ pub enum RelabelAction {
 pub struct RelabelError {
     /// The position of the rule, counted from 1.
     pub number: usize,
-    /// What is wrong.
+    /// A description of what is wrong with the rule.
     pub reason: String,
 }
 
@@ -154,7 +154,7 @@ fn check(config: &RelabelConfig) -> Result<(), &'static str> {
 }
 
 impl Rule {
-    /// Returns false if the series is dropped.
+    /// Applies the rule to the labels. Returns false if the rule drops the series.
     fn apply(&self, labels: &mut Vec<(String, String)>) -> bool {
         let config = &self.config;
         let joined = || -> String {
@@ -222,7 +222,7 @@ fn value<'a>(labels: &'a [(String, String)], name: &str) -> &'a str {
     labels.iter().find(|(own, _)| own == name).map_or("", |(_, value)| value)
 }
 
-/// An empty value removes the label.
+/// Sets a label, or removes it if the value is empty.
 fn set(labels: &mut Vec<(String, String)>, name: &str, value: String) {
     labels.retain(|(own, _)| own != name);
     if !value.is_empty() {

@@ -11,13 +11,13 @@ pub struct ProfileRow {
     pub id: ProfileId,
     /// Duration of the profile in nanoseconds.
     pub duration_ns: i64,
-    /// Sampling period.
+    /// The profile's sampling period, in the period unit of its profile type.
     pub period: i64,
-    /// Wrapping sum of its values.
+    /// Wrapping sum of the profile's sample values.
     pub total: i64,
-    /// Index of its first sample in the accompanying sample columns.
+    /// Index of the profile's first sample in the accompanying sample columns.
     pub samples_start: u32,
-    /// One past its last sample.
+    /// Index one past the profile's last sample.
     pub samples_end: u32,
 }
 
@@ -65,9 +65,9 @@ pub struct SampleBatch<'a> {
     pub series: u32,
     /// The profiles; their sample ranges index the slices below.
     pub profiles: &'a [ProfileRow],
-    /// Stack ids.
+    /// The stack id of each sample.
     pub stacks: &'a [u32],
-    /// Values (already multiplied by the series' scale).
+    /// The value of each sample, already multiplied by the series' scale.
     pub values: &'a [i64],
     /// Span ids. Empty if they were not requested or no sample has one.
     pub spans: &'a [u64],

@@ -1,7 +1,7 @@
 //! The labels that name a span, a trace or a profile, and what a selector's matchers on them mean (docs/compatibility/query.md#selectors).
 //!
-//! Such a label has a new value for each request, so it is stored with the samples and makes no series. A series can still have a label of
-//! the same name, for example in old data. A matcher therefore tests the series' label if there is one, and otherwise each sample.
+//! Such a label has a new value for each request, so it is stored with the samples and does not create a series. A series can still have a
+//! label of the same name, for example in old data. A matcher therefore tests the series' label if there is one, and otherwise each sample.
 
 use std::fmt::Write as _;
 
@@ -28,11 +28,11 @@ pub enum IdLabel {
 /// The value of an [`IdLabel`], in the form in which it is stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Id {
-    /// The 8 bytes of the hex text, read as a little-endian number.
+    /// A span id: the 8 bytes of its hex text, read as a little-endian number.
     Span(u64),
-    /// The 16 bytes of the hex text.
+    /// A trace id: the 16 bytes of its hex text.
     Trace([u8; 16]),
-    /// A stored profile.
+    /// The id of a stored profile.
     Profile(ProfileId),
 }
 
@@ -41,15 +41,15 @@ pub enum Id {
 pub struct SampleIds {
     /// The profile that holds the sample.
     pub profile: ProfileId,
-    /// As in [`Id::Span`].
+    /// The span id, encoded as in [`Id::Span`].
     pub span: u64,
-    /// As in [`Id::Trace`].
+    /// The trace id, encoded as in [`Id::Trace`].
     pub trace: [u8; 16],
 }
 
 impl IdLabel {
     /// Returns the label with this name, or `None` for an ordinary label.
-    pub fn of(name: &[u8]) -> Option<Self> {
+    pub fn from_name(name: &[u8]) -> Option<Self> {
         match name {
             b"span_id" => Some(Self::Span),
             b"trace_id" => Some(Self::Trace),
@@ -90,7 +90,8 @@ impl IdLabel {
     }
 }
 
-/// Accepts only the spelling that [`IdLabel::text`] writes, so that a regular expression sees the text that was sent.
+/// Parses a decimal id. It accepts only the form that [`IdLabel::text`] writes, without a sign or leading zeros, so that a regular
+/// expression is matched against the text that the client sent.
 fn decimal(text: &[u8]) -> Option<u64> {
     text.first().filter(|digit| (b'1'..=b'9').contains(digit))?;
     str::from_utf8(text).ok()?.parse().ok()
@@ -101,14 +102,14 @@ fn decimal(text: &[u8]) -> Option<u64> {
 pub struct IdMatcher {
     matcher: Matcher,
     label: IdLabel,
-    /// The parsed value of `=` and `!=`, which spares formatting the id of each sample.
+    /// The parsed value of a `=` or `!=` matcher, so that the id of each sample need not be formatted as text.
     id: Option<Id>,
 }
 
 impl IdMatcher {
     /// Returns `None` if the matcher is on an ordinary label, or gives the same result for all samples.
     pub fn new(matcher: &Matcher) -> Option<Self> {
-        let label = IdLabel::of(matcher.name().as_bytes())?;
+        let label = IdLabel::from_name(matcher.name().as_bytes())?;
         let value = matcher.value();
         let id = match matcher.op() {
             MatchOp::Matches | MatchOp::MatchesNot if value == ".*" => return None,
@@ -128,7 +129,7 @@ impl IdMatcher {
         series.get(self.matcher.name()).is_none()
     }
 
-    /// Whether a sample passes.
+    /// Whether a sample with these ids satisfies the matcher.
     pub fn accepts(&self, ids: &SampleIds) -> bool {
         let is_positive = matches!(self.matcher.op(), MatchOp::Equal | MatchOp::Matches);
         let names = |text: &str| self.matcher.matches_value(text) == is_positive;

@@ -22,29 +22,32 @@ pub struct Selection {
 /// Restricts which samples count. An empty list does not restrict anything. In the id lists, any entry may match.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SampleFilter {
-    /// Whole profiles by id.
+    /// Keeps only the profiles with these ids.
     pub profile_ids: Vec<ProfileId>,
-    /// Samples by span id: the 8 bytes of the hex text read as a little-endian number; never 0.
+    /// Keeps only the samples with these span ids. An id is the 8 bytes of its hex text read as a little-endian number, and is never 0.
     pub span_ids: Vec<u64>,
-    /// Samples by trace id: the 16 bytes of the hex text; never all zero.
+    /// Keeps only the samples with these trace ids. An id is the 16 bytes of its hex text, and is never all zero.
     pub trace_ids: Vec<[u8; 16]>,
-    /// Stacks whose function names, root first, start with exactly this list; inlined frames count.
+    /// Keeps only the stacks whose function names, root first, start with exactly this list. Inlined frames count as frames.
     pub call_site: Vec<String>,
-    /// Pushes by process and time. Older releases ignore it, so set it only after all members have answered a query for coverage.
+    /// Keeps only the pushes of certain processes at certain times. Older releases ignore this filter, so set it only after all cluster
+    /// members have answered a coverage query.
     pub processes: Option<Arc<ProcessFilter>>,
-    /// Profiles by time, for function series only. Their first and last bucket can reach beyond the range that was asked for.
+    /// Keeps only the profiles in this time range. Only function series use it, because their first and last bucket can extend beyond the
+    /// requested range.
     pub within: Option<TimeRange>,
-    /// Functions to remove from the inner end of each stack, for trees and function series only. The first expression that leaves a frame
-    /// applies. If there is no such expression, the stack stays whole.
+    /// Patterns of functions to remove from the leaf end of each stack. Only trees and function series use them. The first pattern that
+    /// leaves at least one frame is applied. If every pattern would remove all frames, the stack is not changed.
     pub leaf_skips: Vec<FunctionRegex>,
-    /// For trees only: the caller needs just the stacks that pass through this function. Older releases send all.
+    /// A hint for tree queries that the caller needs only the stacks that pass through this function. Older releases ignore it and send all
+    /// stacks.
     pub through: Option<String>,
     /// Which stacks count, and how frames are shown. `call_site` and `leaf_skips` apply to its result.
     pub stacks: Option<Arc<StackFilter>>,
 }
 
 impl SampleFilter {
-    /// Whether a sample can be rejected for its stack.
+    /// Whether the filter can reject a sample because of its stack.
     pub fn drops_stacks(&self) -> bool {
         !self.call_site.is_empty() || self.stacks.as_ref().is_some_and(|stacks| stacks.drops_stacks())
     }

@@ -48,7 +48,7 @@ pub struct Matcher {
     name: Arc<str>,
     op: MatchOp,
     value: Arc<str>,
-    /// Set for [`MatchOp::Matches`] and [`MatchOp::MatchesNot`].
+    /// The compiled regular expression. It is set only for [`MatchOp::Matches`] and [`MatchOp::MatchesNot`].
     pattern: Option<Pattern>,
 }
 
@@ -80,7 +80,7 @@ impl Matcher {
         &self.name
     }
 
-    /// The same condition on another label.
+    /// Returns a matcher with the same operator and value for another label name.
     #[must_use]
     pub fn renamed(&self, name: &str) -> Self {
         Self { name: name.into(), ..self.clone() }
@@ -91,7 +91,7 @@ impl Matcher {
         self.op
     }
 
-    /// The text or regular expression that it compares with.
+    /// The text or regular expression that label values are compared with.
     pub fn value(&self) -> &str {
         &self.value
     }
@@ -143,7 +143,7 @@ impl Selector {
         Self::default()
     }
 
-    /// Its matchers in the order they were written.
+    /// The selector's matchers, in the order in which they were written.
     pub fn matchers(&self) -> &[Matcher] {
         &self.matchers
     }

@@ -1,9 +1,11 @@
-//! Lists of services and profile types: the label queries that the names in a partition's metadata can answer, without any series.
+//! Label queries that list only services and profile types. They can be answered from the metadata of partitions, without reading any
+//! series.
 
 use crate::query::PartialQuery;
 use crate::{Labels, ProfileType, label_name};
 
-/// Returns the labels that the query lists, if it selects everything in its range and all of them follow from a service and a type.
+/// Returns the label names that the query lists, if it can be answered from metadata. That requires a query without matchers or a profile
+/// type, in which every listed label can be derived from a service name and a profile type id.
 pub fn listed_labels(query: &PartialQuery) -> Option<&[String]> {
     use label_name::{NAME, PROFILE_TYPE, SERVICE_NAME, SERVICE_NAME_PRIVATE, TYPE, UNIT};
     let (selection, names) = match query {
@@ -17,8 +19,8 @@ pub fn listed_labels(query: &PartialQuery) -> Option<&[String]> {
     (selects_all && !names.is_empty() && names.iter().all(is_known)).then_some(names)
 }
 
-/// Returns those of the labels `names` that all series of a service and a profile type have.
-pub fn labels_of(service: &str, type_id: &str, names: &[String]) -> Labels {
+/// Derives labels from a service name and a profile type id, and returns those that are listed in `names`.
+pub fn derive_labels(service: &str, type_id: &str, names: &[String]) -> Labels {
     let service = [label_name::SERVICE_NAME, label_name::SERVICE_NAME_PRIVATE].map(|name| (name, service));
     let parts = ProfileType::parse(type_id).ok();
     let named = parts.iter().flat_map(|parts| {

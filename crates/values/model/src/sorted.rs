@@ -1,4 +1,4 @@
-//! Merges two sorted lists. The merges of groups and points are built on this.
+//! Merges two sorted lists. Partial results use this to merge their groups and points.
 
 use std::cmp::Ordering;
 
@@ -9,7 +9,7 @@ pub(crate) fn merge_sorted<T>(
     order: impl Fn(&T, &T) -> Ordering,
     mut add: impl FnMut(&mut T, T) -> bool,
 ) -> Vec<T> {
-    // Each function of a table has one point, which needs no new list.
+    // Fast path: in a function table, each function has a single point, and merging two of them needs no new list.
     if let ([one], [other]) = (&mut left[..], &right[..])
         && order(one, other) == Ordering::Equal
     {

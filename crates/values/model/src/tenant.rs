@@ -70,7 +70,7 @@ pub enum TenantIdError {
     /// The id is empty.
     #[error("no org id")]
     Empty,
-    /// Longer than [`TenantId::BYTES_MAX`].
+    /// The id is longer than [`TenantId::BYTES_MAX`].
     #[error("tenant id is {bytes} bytes long, at most {} are allowed", TenantId::BYTES_MAX)]
     TooLong {
         /// The id's length.
@@ -79,10 +79,10 @@ pub enum TenantIdError {
     /// A character outside the allowed set.
     #[error("tenant id contains the unsupported character {char:?}; allowed are letters, digits and !-_.*'()")]
     UnsupportedChar {
-        /// The first such character.
+        /// The first character that is not allowed.
         char: char,
     },
-    /// `.` or `..`.
+    /// The id is `.` or `..`, which have a special meaning in paths.
     #[error("tenant id must not be '.' or '..'")]
     Reserved,
 }

@@ -69,12 +69,12 @@ impl TimeRange {
         Self { start, end: TimestampMs(i64::MAX) }
     }
 
-    /// First millisecond.
+    /// The first millisecond of the range.
     pub fn start(self) -> TimestampMs {
         self.start
     }
 
-    /// Last millisecond.
+    /// The last millisecond of the range.
     pub fn end(self) -> TimestampMs {
         self.end
     }
@@ -100,7 +100,7 @@ impl TimeRange {
     }
 }
 
-/// A range that ends before it starts.
+/// The error for a time range that ends before it starts.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("query start time is after end time")]
 pub struct TimeRangeError {
@@ -116,7 +116,7 @@ impl Coded for TimeRangeError {
     }
 }
 
-/// Formats a length of time in the largest unit of which it has at least two.
+/// Formats a duration in the largest unit that fits into it at least twice, such as `36 hours` or `3 days`.
 pub fn describe_length(ns: i64) -> String {
     let units = [("days", 86_400 * SECOND_NS), ("hours", 3600 * SECOND_NS), ("minutes", 60 * SECOND_NS)];
     let (name, unit) = units.into_iter().find(|(_, unit)| ns >= 2 * unit).unwrap_or(("seconds", SECOND_NS));

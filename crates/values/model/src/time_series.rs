@@ -21,7 +21,7 @@ pub enum ExemplarKind {
 pub struct TimeSeriesQuery {
     /// The profiles to read. `selection.range` is the requested `[start, end]`, not yet widened by one step.
     pub selection: Selection,
-    /// Only `call_site` and `stacks` are used here.
+    /// The samples to count. Time series use only the filter's `call_site` and `stacks`.
     pub filter: SampleFilter,
     /// Label names to group by, in request order, unique.
     pub group_by: Vec<String>,
@@ -47,7 +47,7 @@ pub struct PartialExemplar {
     pub profile_id: ProfileId,
     /// The profile's total within the group.
     pub value: i64,
-    /// The labels that all its series share, except the group-by labels.
+    /// The labels that all series of the profile share, except the group-by labels.
     pub labels: Labels,
 }
 
@@ -60,7 +60,8 @@ pub struct PartialPoint {
     pub sum: i64,
     /// Number of profiles in the sum, which is the divisor for AVERAGE.
     pub profiles: u64,
-    /// All candidates, sorted by id. Empty unless the query requests exemplars. The winner is known only after all parts are merged.
+    /// All candidates for the point's exemplar, sorted by profile id. Empty unless the query requests exemplars. The exemplar can be chosen
+    /// only after all parts are merged.
     pub exemplars: Vec<PartialExemplar>,
     /// Annotations that the server added when these profiles were pushed, sorted and distinct. Only the first
     /// [`ANNOTATIONS_MAX`](Self::ANNOTATIONS_MAX) are kept.

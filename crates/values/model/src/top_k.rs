@@ -13,7 +13,8 @@
 //! 1. to 4. again    a 90, b 38, c 34 are exact, so a and b are shown            Search::copy_shown
 //! ```
 //!
-//! A child is never heavier than its parent. So each step merges from the root down, and looks only at the children of the nodes it takes.
+//! A node's *weight* is its total, and a child is never heavier than its parent. Each step therefore merges from the root down, and visits
+//! only the children of the nodes that it has selected.
 
 mod name_list;
 mod call_trie;
@@ -37,7 +38,7 @@ use crate::tree::Tree;
 pub use self::call_trie::{CallTrie, TrieId};
 pub use self::common_paths::CommonPaths;
 pub use self::function_fold::FunctionFold;
-pub use self::global::{GlobalTopK, Verdict};
+pub use self::global::{GlobalTopK, TopKOutcome};
 pub use self::local::{Demand, LocalTopK, LocalTopKNode, Pruned};
 pub use self::source_tree::SourceTree;
 pub use self::whole::{KnownTries, WholeTrees};
@@ -46,9 +47,9 @@ pub use self::whole::{KnownTries, WholeTrees};
 #[derive(Clone, Debug, Default)]
 pub struct TreeSet {
     trees: Vec<SourceTree>,
-    /// The memory of `trees`, as [estimated](Self::weigh) for each of them.
+    /// The memory of `trees`, as the sum of their [estimates](Self::weigh).
     bytes: usize,
-    /// The sum of the trees that did not fit, or that arrived merged.
+    /// The sum of the trees that exceeded the memory limit for unmerged trees, or that were already merged when they were added.
     merged: Tree,
     /// Which nodes to send to another process.
     demand: Demand,
@@ -60,7 +61,8 @@ impl TreeSet {
         Self { demand, ..Self::default() }
     }
 
-    /// The memory that no cache accounts for. If all nodes are demanded, it includes what merging them can need.
+    /// Returns the memory of the tree set, excluding call tries that a cache accounts for. If the demand is for all nodes, it includes the
+    /// memory that merging them may need.
     pub fn memory_bytes(&self) -> usize {
         self.bytes + self.merged.memory_bytes()
     }
@@ -70,7 +72,7 @@ impl TreeSet {
         self.trees.iter().map(SourceTree::own_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
 
-    /// The memory besides its [call tries](Self::tries).
+    /// Returns the memory of the tree set, excluding all its [call tries](Self::tries).
     pub fn value_bytes(&self) -> usize {
         self.trees.iter().map(SourceTree::value_bytes).sum::<usize>() + self.merged.memory_bytes()
     }
@@ -113,7 +115,8 @@ impl TreeSet {
         self.add(tree);
     }
 
-    /// Returns the same trees for another demand, as [kept by](SourceTree::kept_by) the entry of a cache.
+    /// Returns a copy of the tree set for another demand. Each tree [holds on to](SourceTree::kept_by) `keeper`, the cache entry that
+    /// accounts for its memory.
     #[must_use]
     pub fn share(&self, demand: Demand, keeper: &Arc<dyn Any + Send + Sync>) -> Self {
         let mut shared = Self { merged: self.merged.clone(), ..Self::new(demand) };
@@ -132,7 +135,7 @@ impl TreeSet {
         }
     }
 
-    /// Adds all trees of another tree set, within `bytes_max`.
+    /// Adds all trees of another tree set. Trees that would take the unmerged trees above `bytes_max` are merged by function name.
     pub fn append(&mut self, other: Self, bytes_max: usize) {
         self.add_merged(other.merged);
         for tree in other.trees {
@@ -152,13 +155,13 @@ impl TreeSet {
     }
 
     /// Whether appending these tree sets to each other only moves their trees, so that nothing is merged by name or copied.
-    pub(crate) fn append_quickly(tree_sets: &[&Self], bytes_max: usize) -> bool {
+    pub(crate) fn is_append_cheap(tree_sets: &[&Self], bytes_max: usize) -> bool {
         tree_sets.iter().all(|tree_set| tree_set.merged.is_empty())
             && tree_sets.iter().map(|tree_set| tree_set.bytes).sum::<usize>() <= bytes_max
     }
 
-    /// Merges the whole trees by name, which is slow but needs the least memory. Local top-k lists stay apart, because each has its own
-    /// bound.
+    /// Merges the complete trees by function name, which is slow but needs the least memory. Local top-k lists are not merged, because each
+    /// has its own upper bound for omitted nodes.
     pub fn shrink(&mut self) {
         for tree in self.trees.extract_if(.., |tree| tree.bound() == 0) {
             tree.merge_into(&mut self.merged);
@@ -166,7 +169,7 @@ impl TreeSet {
         self.bytes = self.trees.iter().map(|tree| self.weigh(tree)).sum();
     }
 
-    /// Merges whole trees by name.
+    /// Merges the complete trees by function name, and returns the result. Local top-k lists are not included.
     pub fn into_tree(mut self) -> Tree {
         self.shrink();
         self.merged
@@ -186,7 +189,7 @@ impl TreeSet {
         self.trees.len() <= 1
     }
 
-    /// Estimates the memory that merging it from the root down needs, beyond its own.
+    /// Estimates the additional memory that a lazy merge of this tree set needs to find `max_nodes` nodes.
     pub fn merge_bytes(&self, max_nodes: usize) -> usize {
         let nodes = self.trees.iter().map(SourceTree::len).sum::<usize>() + self.merged.len();
         // The merged part is copied into a source tree, with scratch arrays.

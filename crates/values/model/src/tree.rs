@@ -36,7 +36,7 @@ pub const ROOT: u32 = 0;
 pub struct Tree {
     nodes: Vec<Node>,
     names: NameInterner,
-    /// Node indexes, looked up by parent and name. Most nodes directly follow their parent, and these need no entry.
+    /// Node indexes, keyed by parent and name. A node that directly follows its parent, as most do, needs no entry.
     children: HashTable<u32>,
     hasher: foldhash::fast::RandomState,
 }
@@ -90,9 +90,9 @@ impl Tree {
         Self::default()
     }
 
-    /// Builds a tree without values from distinct nodes `(parent, name)`, and without the indexes that adding to it would need. Names are
-    /// ids below `name_count`.
-    pub(crate) fn of_paths<'a>(nodes: &[(u32, u32)], name_count: usize, text: impl Fn(u32) -> &'a str) -> Self {
+    /// Builds a tree without values from distinct nodes `(parent, name)`, whose name ids are below `name_count`. It skips the lookup
+    /// indexes, so nothing may be added to the tree afterwards.
+    pub(crate) fn from_paths<'a>(nodes: &[(u32, u32)], name_count: usize, text: impl Fn(u32) -> &'a str) -> Self {
         let mut tree = Self::default();
         let mut names = vec![None; name_count];
         tree.nodes.extend(nodes.iter().map(|&(parent, name)| {
@@ -120,7 +120,7 @@ impl Tree {
     /// Number of nodes that remain after truncation to `max_nodes`. Ties are kept, so it can be much larger than `max_nodes`.
     pub fn count_drawn(&self, max_nodes: Option<usize>) -> usize {
         let totals = self.totals();
-        let min = threshold(&totals[1..], max_nodes);
+        let min = truncation_threshold(&totals[1..], max_nodes);
         totals[1..].iter().filter(|total| **total != 0 && **total >= min).count()
     }
 
@@ -308,7 +308,7 @@ impl Tree {
         self.names.get(name)
     }
 
-    /// The name of a node with its id. The root has the empty name, and an id of its own.
+    /// Returns a node's name together with its label id. The root has an empty name and a reserved id.
     pub(crate) fn label(&self, node: u32) -> Label<'_> {
         match node {
             ROOT => Label::ROOT,
@@ -323,7 +323,7 @@ impl Tree {
 
 /// The smallest total that survives truncation: the `max_nodes`-th largest, or `i64::MIN` if all nodes fit. Nodes with a total of 0 are
 /// never drawn and do not count.
-pub(crate) fn threshold(totals: &[i64], max_nodes: Option<usize>) -> i64 {
+pub(crate) fn truncation_threshold(totals: &[i64], max_nodes: Option<usize>) -> i64 {
     let Some(max) = max_nodes.filter(|max| *max > 0 && totals.len() > *max) else { return i64::MIN };
     let mut totals: Vec<i64> = totals.iter().copied().filter(|total| *total != 0).collect();
     if totals.len() <= max {

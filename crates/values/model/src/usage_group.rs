@@ -57,13 +57,13 @@ impl UsageGroups {
     /// `invalid_argument` for too many groups, an empty or reserved name, an unterminated placeholder, or an invalid selector.
     pub fn new(groups: BTreeMap<String, String>) -> Result<Self, StatusError> {
         if groups.len() > GROUPS_MAX {
-            let why = format!("{} usage groups are more than {GROUPS_MAX}", groups.len());
+            let why = format!("{} usage groups are configured, but at most {GROUPS_MAX} are allowed", groups.len());
             return Err(StatusError::invalid_argument(why));
         }
         let group = |(name, selector): (String, String)| {
             let name = name.trim().to_owned();
             if name.is_empty() || name == OTHER_GROUP {
-                let why = format!("a usage group cannot be called {name:?}");
+                let why = format!("invalid usage group name {name:?}: it must not be empty or {OTHER_GROUP:?}");
                 return Err(StatusError::invalid_argument(why));
             }
             Ok(Group { name_parts: name_parts(&name)?, name, selector: Selector::parse(&selector)? })
@@ -107,7 +107,9 @@ fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
     while let Some((text, after)) = rest.split_once(START) {
         let ended = after.split_once('}').filter(|(label, _)| !label.is_empty());
         let Some((label, after)) = ended else {
-            return Err(StatusError::invalid_argument(format!("usage group {name:?}: write ${{labels.NAME}}")));
+            return Err(StatusError::invalid_argument(format!(
+                "invalid placeholder in the usage group name {name:?}: write it as ${{labels.NAME}}"
+            )));
         };
         out.extend([NamePart::Text(text.to_owned()), NamePart::Label(label.to_owned())]);
         rest = after;
@@ -120,7 +122,7 @@ fn name_parts(name: &str) -> Result<Vec<NamePart>, StatusError> {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Sampling {
-    /// Keyed by the group's name, either as configured or with its placeholders filled in.
+    /// The sampling rule of each usage group. The key is the group's name, either as configured or with its placeholders filled in.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub usage_groups: BTreeMap<String, GroupSampling>,
     /// If true, a dropped profile's totals are still stored, without stacks and with the label `__sampled__="true"`.

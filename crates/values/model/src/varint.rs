@@ -16,7 +16,7 @@ pub enum VarintError {
     Truncated,
     /// The number needs more than 64 bits.
     Overflow,
-    /// The tenth byte is not the last one.
+    /// The varint continues beyond ten bytes, the maximum for 64 bits.
     TooLong,
 }
 

@@ -20,24 +20,26 @@ const MEMORY_BYTES_PER_ITEM: u64 = 512;
 /// The maximum number of items of each kind in one result.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bounds {
-    /// Label names, label values or label sets.
+    /// Maximum number of label names, label values or label sets.
     pub labels: usize,
-    /// Points of time series.
+    /// Maximum number of points in time series.
     pub points: usize,
-    /// Candidate profiles for exemplars. Like dots, all of them are sent to the querier.
+    /// Maximum number of candidate profiles for exemplars. All candidates are sent to the querier, as the dots of a heatmap are.
     pub exemplars: usize,
-    /// Dots of a heatmap.
+    /// Maximum number of dots in a heatmap.
     pub dots: usize,
-    /// Points of functions over time.
+    /// Maximum number of points in the time series of functions.
     pub function_points: usize,
-    /// Pairs of function and service.
+    /// Maximum number of (function, service) pairs in the result of a function search.
     pub function_occurrences: usize,
-    /// Memory of the trees that a flame graph keeps apart, without the call tries of caches. Further trees are merged.
+    /// Maximum memory of the trees that a flame graph query keeps unmerged, not counting cached call tries. Trees beyond this limit are
+    /// merged.
     pub tree_bytes: usize,
 }
 
 impl Bounds {
-    /// The bounds for a memory limit in bytes. Those for functions are not scaled, because they amount to only a few dozen megabytes.
+    /// Returns the bounds for a memory limit in bytes. The bounds for functions do not scale with the limit, because those results take
+    /// only a few dozen megabytes.
     pub fn of_memory(limit: u64) -> Self {
         let fitting = usize::try_from(limit / MEMORY_BYTES_PER_ITEM).unwrap_or(usize::MAX);
         Self {
@@ -52,7 +54,7 @@ impl Bounds {
     }
 
     /// Checks a partial result. Fails with `resource_exhausted` if every final result that includes it would exceed a bound.
-    pub fn check_part(&self, result: &PartialResult) -> Result<(), StatusError> {
+    pub fn check_partial(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Strings(all) => self.check_labels(all.len()),
             PartialResult::LabelSets(all) => self.check_labels(all.len()),
@@ -66,7 +68,7 @@ impl Bounds {
             PartialResult::Heatmap(all) => self.check_dots(count_dots(all)),
             // Other parts may have earlier names that displace these, so the count can still fall.
             PartialResult::Functions(_) => Ok(()),
-            // These are no larger than the symbols that their sources already hold in memory.
+            // Trees and profiles need no bound: they are no larger than the symbols that their sources already hold in memory.
             PartialResult::Tree(_)
             | PartialResult::TreeSet(_)
             | PartialResult::LocalTopK(_)
@@ -75,11 +77,11 @@ impl Bounds {
         }
     }
 
-    /// Checks a final result.
-    pub fn check_whole(&self, result: &PartialResult) -> Result<(), StatusError> {
+    /// Checks a final result. Fails with `resource_exhausted` if it exceeds a bound.
+    pub fn check_final(&self, result: &PartialResult) -> Result<(), StatusError> {
         match result {
             PartialResult::Functions(all) => self.check_function_places(all.count_occurrences()),
-            other => self.check_part(other),
+            other => self.check_partial(other),
         }
     }
 
@@ -87,7 +89,7 @@ impl Bounds {
     pub fn check_labels(&self, count: usize) -> Result<(), StatusError> {
         let max = self.labels;
         check(count, max, || {
-            format!("{max} label names, values or sets: add matchers, shorten the range or ask for fewer label names")
+            format!("{max} label names, values or sets: add matchers, shorten the range or request fewer label names")
         })
     }
 
@@ -106,13 +108,15 @@ impl Bounds {
         let Self { points, exemplars, .. } = self;
         format!(
             "{points} points or {exemplars} profiles to choose exemplars from: use a larger step, a shorter range or fewer group-by labels, \
-             or ask without exemplars"
+             or turn exemplars off"
         )
     }
 
     /// Checks a count against [`dots`](Self::dots).
     pub fn check_dots(&self, count: usize) -> Result<(), StatusError> {
-        check(count, self.dots, || format!("{} dots: add matchers or shorten the range", self.dots))
+        check(count, self.dots, || {
+            format!("{} heatmap dots (profiles or spans): add matchers or shorten the range", self.dots)
+        })
     }
 
     /// Checks a count against [`function_points`](Self::function_points).
@@ -120,7 +124,7 @@ impl Bounds {
         let max = self.function_points;
         check(count, max, || {
             format!(
-                "{max} points of functions: use a larger step, a shorter range, fewer functions or group-by labels, or a narrower selector"
+                "{max} points in the time series of functions: use a larger step, a shorter range, fewer functions or group-by labels, or a narrower selector"
             )
         })
     }
@@ -129,7 +133,7 @@ impl Bounds {
     fn check_function_places(&self, count: usize) -> Result<(), StatusError> {
         let max = self.function_occurrences;
         check(count, max, || {
-            format!("{max} functions of services: give more of the name, a smaller limit or a selector of services")
+            format!("{max} (function, service) pairs: use a more specific function name, a smaller limit or a selector")
         })
     }
 }

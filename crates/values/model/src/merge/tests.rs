@@ -129,7 +129,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
             PartialResult::Tree(tree)
         }
         PartialQuery::FunctionSums { .. } => {
-            PartialResult::FunctionSums(FunctionSums::of_sorted([(&*format!("f{name}"), [0, value])].into_iter()))
+            PartialResult::FunctionSums(FunctionSums::from_sorted([(&*format!("f{name}"), [0, value])].into_iter()))
         }
         PartialQuery::Pprof { .. } => PartialResult::Pprof(if pod == 0 { Vec::new() } else { vec![name] }),
         PartialQuery::TimeSeries(_) => {
@@ -161,7 +161,7 @@ fn row(query: &PartialQuery, rng: &mut StdRng) -> PartialAnswer {
             PartialResult::Heatmap(vec![HeatmapDots { group, dots: vec![Dot { key, value, labels }] }])
         }
         PartialQuery::Coverage(asked) => {
-            let summaries = vec![PushSummary::of_push(timestamp.0, value)];
+            let summaries = vec![PushSummary::from_push(timestamp.0, value)];
             let groups = vec![GroupSums { group, sums: vec![(0, value)] }];
             let processes = vec![ProcessCoverage { labels, summaries, groups }];
             PartialResult::Coverage(Coverage { processes, ..Coverage::new(asked.cell_ms) })
@@ -180,7 +180,7 @@ fn merged(
     bounds: Bounds,
     parts: impl IntoIterator<Item = PartialAnswer>,
 ) -> Result<PartialAnswer, StatusError> {
-    let mut merger = Merger::<Stacks>::within(query, bounds);
+    let mut merger = Merger::<Stacks>::with_bounds(query, bounds);
     parts.into_iter().try_for_each(|part| merger.add(part))?;
     merger.finish()
 }
@@ -212,7 +212,7 @@ fn spread(
 /// Renders the result or error as a client sees it, for comparison.
 fn outcome(bounds: Bounds, answer: Result<PartialAnswer, StatusError>) -> Result<String, StatusError> {
     let PartialAnswer { result, stats } = answer?;
-    bounds.check_whole(&result)?;
+    bounds.check_final(&result)?;
     let result = match &result {
         PartialResult::Tree(tree) => format!("{:?}", tree.stacks()),
         PartialResult::Functions(index) => format!("{:?} {}", index.functions(), index.more),
@@ -252,7 +252,7 @@ fn the_layout_changes_neither_answer_nor_refusal() {
     }
 }
 
-/// Points of one series at `from, from + 1, …`.
+/// Builds a result with one series that has `count` points, at the times `from`, `from + 1` and so on.
 fn points(from: i64, count: i64) -> PartialAnswer {
     let point = |at| PartialPoint {
         timestamp: TimestampMs(at),
@@ -322,11 +322,11 @@ fn only_few_small_parts_are_quick_to_merge() {
         stats: QueryStats::default(),
     };
     let mut merger = Merger::<Stacks>::new(&PartialQuery::LabelNames(selection()), u64::MAX);
-    assert!(merger.is_quick(&[names(0), names(256)]));
-    assert!(!merger.is_quick(&[names(0), names(257)]));
-    assert!(!merger.is_quick(&[1; 5].map(names)));
+    assert!(merger.is_cheap_to_add(&[names(0), names(256)]));
+    assert!(!merger.is_cheap_to_add(&[names(0), names(257)]));
+    assert!(!merger.is_cheap_to_add(&[1; 5].map(names)));
     merger.add(names(257)).unwrap();
-    assert!(!merger.is_quick(&[names(1)]));
+    assert!(!merger.is_cheap_to_add(&[names(1)]));
 }
 
 #[test]
@@ -343,8 +343,11 @@ fn tree_sets_are_quick_to_merge_while_their_trees_stay_apart() {
     let query =
         PartialQuery::TreeSet { selection: selection(), filter: SampleFilter::default(), demand: Demand::default() };
     let mut merger = Merger::<Stacks>::new(&query, u64::MAX);
-    assert!(merger.is_quick(&[apart(), apart()]));
-    assert!(!merger.is_quick(&[apart(), merged()]) && !merger.is_quick(&[apart(), answer(PartialResult::Tree(tree))]));
+    assert!(merger.is_cheap_to_add(&[apart(), apart()]));
+    assert!(
+        !merger.is_cheap_to_add(&[apart(), merged()])
+            && !merger.is_cheap_to_add(&[apart(), answer(PartialResult::Tree(tree))])
+    );
     merger.add(merged()).unwrap();
-    assert!(!merger.is_quick(&[apart()]));
+    assert!(!merger.is_cheap_to_add(&[apart()]));
 }

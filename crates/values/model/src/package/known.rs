@@ -1,6 +1,6 @@
 //! The names of runtimes and of widely used libraries, for profiles whose paths do not show where code comes from.
 
-/// The first part of the packages of Go, the JVM, .NET, Rust, C++ and Node.js, and of the frames that profilers add.
+/// The first name segment of the standard packages of Go, the JVM, .NET, Rust, C++ and Node.js, and of frames that profilers add.
 #[rustfmt::skip]
 pub(super) const RUNTIME_ROOTS: &[&str] = &[
     "archive", "bufio", "bytes", "cmp", "compress", "container", "context", "crypto", "database", "embed", "encoding", "errors", "expvar",
@@ -11,7 +11,7 @@ pub(super) const RUNTIME_ROOTS: &[&str] = &[
     "Internal", "compiler_builtins", "__cxxabiv1", "__rustc", "android",
 ];
 
-/// The starts of the packages of libraries. A `/` also matches the `.` of Java and .NET.
+/// Package prefixes of widely used libraries. A `/` also matches the `.` in Java and .NET names.
 #[rustfmt::skip]
 pub(super) const LIBRARIES: &[&str] = &[
     "golang.org/", "google.golang.org/", "cloud.google.com/", "go.uber.org/", "go.opentelemetry.io/", "go.mongodb.org/", "gopkg.in/",
@@ -34,26 +34,26 @@ pub(super) const LIBRARIES: &[&str] = &[
     "nlohmann/", "spdlog/", "tbb/", "tcmalloc/",
 ];
 
-/// Parts of the paths at which build tools keep the source of dependencies.
+/// Path fragments of the folders in which build tools store the source code of dependencies.
 #[rustfmt::skip]
 pub(super) const LIBRARY_FOLDERS: &[&str] = &[
     "/pkg/mod/", "/vendor/", "/third_party/", "cargo/registry/", "cargo/git/", "/.conan", "/vcpkg", "/_deps/",
 ];
 
-/// Parts of the paths of the sources of compilers and systems.
+/// Path fragments that identify the source files of compilers and system libraries.
 #[rustfmt::skip]
 pub(super) const RUNTIME_FOLDERS: &[&str] = &[
     "/rustc/", "/rustlib/", "/usr/include/", "/usr/lib/gcc/", "/usr/src/debug/", "/glibc", "/sysdeps/", "/csu/", "/nptl/", "/libstdc++",
 ];
 
-/// The starts of the file names of binaries that belong to a system or run a language.
+/// File name prefixes of system libraries and language runtimes.
 #[rustfmt::skip]
 pub(super) const RUNTIME_BINARIES: &[&str] = &[
     "[", "ld-", "libc.", "libc-", "libc++", "libcoreclr", "libgcc", "libjava", "libjvm", "libm.", "libm-", "libnode", "libpthread",
     "libpython", "libruby", "libstdc++", "perf-", "python", "vmlinu",
 ];
 
-/// The starts of the classes of the JVM itself, which its profilers name without a binary.
+/// Name prefixes of the JVM's internal C++ classes. JVM profilers report these frames without a binary.
 #[rustfmt::skip]
 pub(super) const JVM_CLASSES: &[&str] = &[
     "AccessInternal", "Arena", "C1", "C2", "ciE", "ciI", "ciM", "ciO", "ciT", "ClassFile", "ClassLoader", "CodeCache", "CollectedHeap",
@@ -65,7 +65,7 @@ pub(super) const JVM_CLASSES: &[&str] = &[
     "oopDesc", "ParallelScavenge", "ParallelTaskTerminator", "ScavengeRoots", "StealTask", "StringTable",
 ];
 
-/// The modules of the standard library of Python. Its profilers cut the folder from their paths.
+/// The modules of Python's standard library. Python profilers strip the installation folder from their paths.
 #[rustfmt::skip]
 pub(super) const PYTHON_MODULES: &[&str] = &[
     "abc", "argparse", "ast", "asyncio", "base64", "bisect", "bz2", "calendar", "codecs", "collections", "concurrent", "configparser",
@@ -79,7 +79,7 @@ pub(super) const PYTHON_MODULES: &[&str] = &[
     "zoneinfo",
 ];
 
-/// The same for Ruby.
+/// The modules of Ruby's standard library.
 #[rustfmt::skip]
 pub(super) const RUBY_MODULES: &[&str] = &[
     "benchmark", "bundler", "cgi", "csv", "delegate", "digest", "erb", "fileutils", "forwardable", "ipaddr", "json", "logger", "monitor",
@@ -87,7 +87,7 @@ pub(super) const RUBY_MODULES: &[&str] = &[
     "tempfile", "time", "timeout", "uri", "weakref",
 ];
 
-/// Libraries of Python, for paths without `site-packages`.
+/// Widely used Python libraries, for recognising them when their path does not contain `site-packages`.
 #[rustfmt::skip]
 pub(super) const PYTHON_LIBRARIES: &[&str] = &[
     "aiohttp", "anyio", "asgiref", "asyncpg", "blinker", "boto3", "botocore", "celery", "click", "ddtrace", "django", "fastapi", "flask",

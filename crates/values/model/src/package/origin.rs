@@ -1,24 +1,25 @@
-//! Tells a service's own code from that of its runtime and its libraries. Profiles do not state this, so names and paths decide.
+//! Distinguishes a service's own code from the code of its runtime and its libraries. Profiles do not record the difference, so it is
+//! guessed from names and paths.
 
 use super::{
     INSTALL_FOLDERS, NO_PACKAGE, Symbol, is_interpreted, known, package_of, script_in, standard_module,
     starts_with_digit,
 };
-use crate::java_name::ALLOCATED;
+use crate::java_name::ALLOCATED_CLASS_PREFIX;
 
-/// Whose code a function is. A later origin is closer to the service's authors.
+/// Where a function's code comes from. The variants are ordered from the runtime to the service's own code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Origin {
     /// The language's runtime or standard library, the operating system, or a frame that is not a function.
     Runtime,
     /// A widely used library, or an installed package of a scripting language.
     Library,
-    /// Any other function.
+    /// The service's own code: any function that is not recognised as runtime or library code.
     Own,
 }
 
 impl Symbol<'_> {
-    /// Guesses whose code the function is.
+    /// Guesses whether the function belongs to the runtime, a library or the service's own code.
     pub fn origin(&self) -> Origin {
         let name = self.plain_name();
         let path = self.path();
@@ -43,7 +44,8 @@ impl Symbol<'_> {
         if is_native && (is_system || is_below(known::RUNTIME_FOLDERS)) {
             return Origin::Runtime;
         }
-        // Go writes the version into the path of a module. One that `go.mod` replaces by a folder of the repository has no real version.
+        // Go puts the version into the path of a dependency. A module that `go.mod` replaces with a local folder has only a placeholder
+        // version, and counts as own code.
         let is_local = |version: &str| ["0.0.0/", "0.0.0-00010101000000-"].iter().any(|none| version.starts_with(none));
         let is_module =
             path.split_once("@v").is_some_and(|(_, version)| starts_with_digit(version) && !is_local(version));
@@ -53,7 +55,8 @@ impl Symbol<'_> {
         }
     }
 
-    /// A function of C has no package. It is own code only if a source file or a binary says that it is part of the program.
+    /// Guesses the origin of a C function, which has no package. It counts as own code only if its source file or binary shows that it is
+    /// part of the program.
     fn origin_of_c(&self) -> Origin {
         let is_in_program = match self.file.rsplit_once('.') {
             Some((_, extension)) => ["c", "cc", "cpp", "cxx", "h", "hpp", "rs"].contains(&extension),
@@ -91,13 +94,15 @@ impl Symbol<'_> {
     }
 }
 
-/// Whether a frame stands for the runtime itself. Recordings of the JVM write its native functions as methods of a class without a name.
+/// Whether a frame represents the runtime itself. JVM recordings list the JVM's native functions as methods of a class with an empty name.
 fn is_runtime_frame(name: &str) -> bool {
     let is_classless =
         name.strip_prefix('.').is_some_and(|rest| !rest.starts_with(['/', '.']) && script_in(name).is_none());
-    // An allocation belongs to the method that made it, even if the class is from a library.
-    let is_allocated =
-        name.strip_prefix(ALLOCATED).is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));
+    // The frame of an allocated class counts as runtime, even if the class is from a library. The allocation is then attributed to the
+    // method that made it.
+    let is_allocated = name
+        .strip_prefix(ALLOCATED_CLASS_PREFIX)
+        .is_some_and(|class| !class.contains(' ') && class.contains(['.', '[']));
     is_classless || is_allocated || ["Node.js", "I2C/C2I adapters"].contains(&name)
 }
 
@@ -133,7 +138,7 @@ pub fn is_own_code(function: &str) -> bool {
     origin_of(function) == Origin::Own
 }
 
-/// Whether a package below `io` or `net` is one of Go's.
+/// Whether a package under `io` or `net` is part of Go's standard library.
 fn is_go_package(package: &str) -> bool {
     let second = package.split('/').nth(1).unwrap_or_default();
     ["fs", "http", "internal", "ioutil", "mail", "netip", "rpc", "smtp", "textproto", "url"].contains(&second)

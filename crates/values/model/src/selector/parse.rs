@@ -208,7 +208,10 @@ impl<'a> Parser<'a> {
 
     fn code_point(&mut self, digits: usize, bytes: &mut Vec<u8>) -> Result<(), StatusError> {
         let number = self.number(digits, 16, 0)?;
-        push(bytes, char::from_u32(number).ok_or_else(|| self.error("an escape names no character"))?);
+        push(
+            bytes,
+            char::from_u32(number).ok_or_else(|| self.error("an escape sequence is not a valid Unicode code point"))?,
+        );
         Ok(())
     }
 

@@ -33,7 +33,7 @@ pub(super) enum Pattern {
     NonEmpty,
     /// The sorted alternatives of a pattern that has only literals, such as `a|b|c`.
     OneOf(Box<[String]>),
-    /// Everything else.
+    /// Any other pattern, which needs the regex engine.
     Regex(Box<Regex>),
 }
 
@@ -67,7 +67,8 @@ pub(crate) fn compile_anchored(pattern: &str) -> Result<Regex, String> {
     compile(&format!("^(?s:{})$", Translator::run(pattern)?), PROGRAM_BYTES_MAX)
 }
 
-/// Compiles an RE2 pattern that may match any part of a text. The size of its program bounds the time for each byte.
+/// Compiles an RE2 pattern that may match any part of a text. `program_bytes_max` limits the size of the compiled program, and thereby the
+/// matching time per input byte.
 pub(crate) fn compile_search(pattern: &str, program_bytes_max: usize) -> Result<Regex, String> {
     compile(&Translator::run(pattern)?, program_bytes_max)
 }

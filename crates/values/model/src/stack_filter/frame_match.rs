@@ -1,4 +1,4 @@
-//! The frames that a rule of a filter matches.
+//! Patterns that select the frames to which a stack filter rule applies.
 
 use regex_automata::meta::Regex;
 
@@ -6,10 +6,10 @@ use crate::package::{Origin, Symbol};
 use crate::selector::compile_search;
 
 const REGEX_BYTES_MAX: usize = 4096;
-/// An expression runs on every function of a service, so its program must be smaller than that of a label matcher.
+/// Maximum size of a compiled regular expression. It runs on every function of a service, so the limit is lower than for a label matcher.
 const PROGRAM_BYTES_MAX: usize = 256 << 10;
 
-/// `name:…`, `package:…`, `file:…`, `origin:…`, or a regular expression.
+/// A pattern for frames: `name:…`, `package:…`, `file:…`, `origin:…`, or a regular expression.
 #[derive(Clone, Debug)]
 pub struct FrameMatch {
     text: String,
@@ -20,10 +20,10 @@ pub struct FrameMatch {
 enum Test {
     Name(String),
     Package(String),
-    /// The whole path, or its end after a slash.
+    /// Matches the whole path of the source file, or a suffix that starts after a slash.
     File(String),
     Origin(Origin),
-    /// Searches the name, the file and the binary.
+    /// Matches any part of the function name, the source file or the binary.
     Regex(Regex),
 }
 
@@ -39,10 +39,12 @@ impl FrameMatch {
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         let (kind, value) = text.split_once(':').unwrap_or_default();
         let test = match kind.to_ascii_lowercase().as_str() {
-            _ if text.is_empty() => return Err("say what it matches".to_owned()),
+            _ if text.is_empty() => {
+                return Err("the value is missing: add a function name or a pattern after =".to_owned());
+            }
             "name" => Test::Name(value.to_owned()),
             "regex" if !value.starts_with(':') => compile(value)?,
-            // `file::open` is a path of Rust or C++.
+            // A double colon, as in `file::open`, is part of a Rust or C++ name and does not introduce a kind of pattern.
             _ if value.starts_with(':') => compile(text)?,
             "package" => Test::Package(value.to_owned()),
             "file" => Test::File(Symbol { file: value, ..Symbol::default() }.path().into_owned()),
@@ -50,7 +52,7 @@ impl FrameMatch {
                 "runtime" => Origin::Runtime,
                 "library" => Origin::Library,
                 "own" => Origin::Own,
-                _ => return Err("an origin is runtime, library or own".to_owned()),
+                _ => return Err("unknown origin: use origin:runtime, origin:library or origin:own".to_owned()),
             }),
             _ => compile(text)?,
         };
@@ -65,7 +67,7 @@ impl FrameMatch {
         matches!(self.test, Test::Origin(_))
     }
 
-    /// Whether a function of this origin matches.
+    /// Whether the pattern matches a function with the given origin.
     pub fn matches(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
         match &self.test {
             Test::Name(name) => symbol.name == name,
@@ -78,7 +80,8 @@ impl FrameMatch {
         }
     }
 
-    /// Like [`matches`](Self::matches), for `prune_from`. There, pprof gives an expression only the name up to its arguments.
+    /// Like [`matches`](Self::matches), for `prune_from` rules. As in pprof, a regular expression is matched only against the function name
+    /// without its argument list.
     pub fn matches_for_pruning(&self, symbol: Symbol<'_>, origin: Origin) -> bool {
         let Test::Regex(regex) = &self.test else { return self.matches(symbol, origin) };
         let name = symbol.name.strip_prefix('.').unwrap_or(symbol.name);
@@ -94,7 +97,7 @@ impl FrameMatch {
 fn compile(pattern: &str) -> Result<Test, String> {
     if pattern.len() > REGEX_BYTES_MAX {
         return Err(format!(
-            "a regular expression may have {REGEX_BYTES_MAX} bytes, and this one has {}",
+            "the regular expression is {} bytes long, but at most {REGEX_BYTES_MAX} bytes are allowed",
             pattern.len()
         ));
     }

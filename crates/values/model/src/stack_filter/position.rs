@@ -1,4 +1,5 @@
-//! Names of frames that the querier can take apart again. With them, a table of functions is a table of lines.
+//! Encodes a source position in a frame name, which the querier can decode again. A query for a table of functions then returns a table of
+//! source lines.
 
 use std::fmt::Write as _;
 
@@ -10,21 +11,21 @@ use crate::function_regex::FunctionRegex;
 pub struct Position<'a> {
     /// The name of the function.
     pub function: &'a str,
-    /// Its source file.
+    /// The function's source file.
     pub file: &'a str,
-    /// Its first line, or 0.
+    /// The function's first line, or 0 if it is unknown.
     pub start_line: i64,
-    /// The line, or 0.
+    /// The line within the source file, or 0 if it is unknown.
     pub line: i64,
-    /// The inlined function. It is empty for the line itself.
+    /// The name of the function that is inlined at this line. Empty for the position of the line itself.
     pub inlined: &'a str,
 }
 
 impl<'a> Position<'a> {
-    /// Joins the parts with a character that no language allows in a name.
+    /// Encodes the position as a frame name. The parts are separated by NUL, which no language allows in a name.
     pub fn to_name(self) -> String {
         let Self { function, file, start_line, line, inlined } = self;
-        // A table has a name for every line of a program, and `format!` would grow each several times.
+        // Allocate once: a table has a name for every line of a program, and `format!` would reallocate each name several times.
         let mut name = String::with_capacity(function.len() + file.len() + inlined.len() + 16);
         write!(name, "{function}\0{file}\0{start_line}\0{line}\0{inlined}").expect("a string accepts any text");
         name
@@ -39,7 +40,7 @@ impl<'a> Position<'a> {
         Some(Self { inlined, line, start_line, file: parts.next()?, function: parts.next()? })
     }
 
-    /// Matches the names of all positions in a function.
+    /// Returns a regular expression that matches the encoded names of all positions in a function.
     pub fn all_in(function: &str) -> Result<FunctionRegex, StatusError> {
         FunctionRegex::new(&format!("{}\\x00.*", regex_syntax::escape(function)))
     }

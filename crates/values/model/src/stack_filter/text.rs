@@ -1,4 +1,4 @@
-//! The text of a filter: terms such as `hide=runtime`, with spaces between them.
+//! The text form of a stack filter: terms such as `hide=runtime`, separated by spaces.
 //!
 //! A value with spaces is written in quotes, and a quote within it is doubled. A backslash is an ordinary character, so that a regular
 //! expression reads the same with and without quotes.
@@ -10,7 +10,7 @@ use crate::StatusError;
 
 const TEXT_BYTES_MAX: usize = 64 << 10;
 const RULES_MAX: usize = 100;
-/// How many characters of a term a message repeats.
+/// Maximum number of characters of an invalid term that an error message quotes.
 const QUOTED_MAX: usize = 80;
 
 const ACTIONS: [(&str, Action); 8] = [
@@ -38,7 +38,7 @@ pub fn write_term(word: &str, value: &str) -> String {
     format!("{word}={value}")
 }
 
-/// `show_from`, `show-from` and `showFrom` are one word.
+/// Compares keywords, ignoring case, dashes and underscores: `show_from`, `show-from` and `showFrom` are the same keyword.
 fn is_same_word(given: &str, word: &str) -> bool {
     given.replace(['_', '-'], "").eq_ignore_ascii_case(&word.replace('_', ""))
 }
@@ -60,7 +60,7 @@ fn split_value(text: &str) -> Result<(String, &str), String> {
 }
 
 impl StackFilter {
-    /// Whether a term can begin with this word.
+    /// Whether `given` is a keyword with which a filter term can begin.
     pub fn has_word(given: &str) -> bool {
         ACTIONS.iter().map(|(word, _)| *word).chain(["own", "granularity"]).any(|word| is_same_word(given, word))
     }
@@ -68,7 +68,9 @@ impl StackFilter {
     /// Parses a filter. The error names the term that is wrong.
     pub fn parse(text: &str) -> Result<Self, StatusError> {
         if text.len() > TEXT_BYTES_MAX {
-            return Err(StatusError::invalid_argument(format!("a filter of stacks may have {TEXT_BYTES_MAX} bytes")));
+            return Err(StatusError::invalid_argument(format!(
+                "the filter of stacks is longer than {TEXT_BYTES_MAX} bytes"
+            )));
         }
         let mut filter = Self::default();
         let mut rest = text.trim();
@@ -82,7 +84,7 @@ impl StackFilter {
         Ok(filter)
     }
 
-    /// Returns the text after the term.
+    /// Parses the first term of `text`, adds it to the filter, and returns the remaining text.
     fn add_first_term<'a>(&mut self, text: &'a str) -> Result<&'a str, String> {
         let (word, rest) =
             text.split_at(text.find(|char: char| char == '=' || char.is_whitespace()).unwrap_or(text.len()));
@@ -92,21 +94,31 @@ impl StackFilter {
             self.is_own_only = match lower.as_str() {
                 "" | "1" | "true" => true,
                 "0" | "false" => false,
-                _ => return Err("own has no value; as_own=… counts more as own code".to_owned()),
+                _ => {
+                    return Err(
+                        "own accepts only true or false; to treat more functions as own code, use as_own=…".to_owned()
+                    );
+                }
             };
         } else if is_same_word(word, "granularity") {
-            // pprof has these words in the plural.
+            // Accept plurals too, because pprof uses them: `functions`, `files`, `lines`.
             let known = GRANULARITIES.iter().find(|(name, _)| *name == lower.trim_end_matches('s'));
-            self.granularity = known.ok_or("choose function, package, file or line")?.1;
+            self.granularity = known.ok_or("unknown granularity: choose function, package, file or line")?.1;
         } else {
-            let unknown =
-                || format!("write own, or WORD=VALUE with granularity, {}", ACTIONS.map(|(word, _)| word).join(", "));
+            let unknown = || {
+                format!(
+                    "unknown keyword: use own, or KEYWORD=VALUE with one of granularity, {}",
+                    ACTIONS.map(|(word, _)| word).join(", ")
+                )
+            };
             let (_, action) = ACTIONS.iter().find(|(known, _)| is_same_word(word, known)).ok_or_else(unknown)?;
             self.rules.push((*action, FrameMatch::parse(&value)?));
             if self.rules.len() > RULES_MAX
                 || self.rules.iter().filter(|rule| rule.0 == Action::Focus).count() > FOCUS_RULES_MAX
             {
-                return Err(format!("a filter may have {RULES_MAX} rules, of which {FOCUS_RULES_MAX} may be focus"));
+                return Err(format!(
+                    "too many rules: at most {RULES_MAX} are allowed, of which {FOCUS_RULES_MAX} may be focus rules"
+                ));
             }
         }
         Ok(rest)
@@ -114,7 +126,7 @@ impl StackFilter {
 }
 
 impl Granularity {
-    /// Its word in a filter.
+    /// Returns the value that selects this granularity in a filter's text form.
     pub fn word(self) -> &'static str {
         GRANULARITIES.iter().find(|(_, known)| *known == self).map_or("line", |(word, _)| word)
     }
@@ -152,7 +164,7 @@ mod tests {
     fn a_refusal_names_its_cause() {
         for (text, cause) in [
             ("own focs=a".to_owned(), "\"focs=a\""),
-            ("hide".to_owned(), "say what it matches"),
+            ("hide".to_owned(), "the value is missing"),
             ("hide=\"a b".to_owned(), "closing quote"),
             ("hide=main.(*Cart).Add".to_owned(), "write name:"),
             (format!("hide={}", "a".repeat(5000)), "4096 bytes"),

@@ -1,4 +1,5 @@
-//! The shape of a tree of function names, without values. It is numbered in preorder, so every subtree is a range of ids.
+//! The call trie: the structure of a tree of function names, without values. Nodes are numbered in preorder, so every subtree is a range of
+//! ids.
 
 mod columns;
 mod codec;
@@ -12,23 +13,24 @@ use super::node_set::NodeSet;
 
 const NONE: u32 = u32::MAX;
 
-/// Paths of function names. Node 0 is the root, and siblings have different names. All queries of a block's partition share one call trie.
+/// A trie of call paths, made of function names. Node 0 is the root, and siblings have different names. All queries on a block's partition
+/// share one call trie.
 #[derive(Clone, Debug)]
 pub struct CallTrie {
     parents: Parents,
     node_names: NodeNames,
-    /// The *forks*, which are the nodes with several children. Each has a heading, followed by its children. The heading has the fork's id
-    /// as its `node`, and the number of children as its `fork`. The last heading has no node. Everything about the children is stored here,
-    /// because a walk from sibling to sibling would miss the CPU's cache at each step.
+    /// The *forks*, which are the nodes with several children. Each fork has a heading entry, followed by one entry per child. In a
+    /// heading, `node` is the fork's id and `fork` is its number of children. The last heading is a sentinel without a node. The children's
+    /// data is duplicated here, because walking from sibling to sibling in the other columns would cause a CPU cache miss at each step.
     forks: Vec<Place>,
     names: Arc<NameList>,
     id: OnceLock<TrieId>,
     recursive_calls: OnceLock<NodeSet>,
-    /// Whether another process has sent it.
+    /// Whether the call trie was received from another process.
     is_received: bool,
 }
 
-/// What happens on a walk from the root to some nodes and back.
+/// One step of a depth-first walk through a call trie.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Step {
     /// The walk goes down to a child with this name.
@@ -39,22 +41,28 @@ pub(super) enum Step {
     Leave,
 }
 
-/// A node, with what is needed to walk on from it.
+/// A node with its name id and the position of the next fork, from which its children can be found.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Place {
     pub(super) node: u32,
     pub(super) name: u32,
-    /// The heading of the first fork from this node on. Until then, the only child of a node is the next one.
+    /// The index in `forks` of the heading of the first fork at or after this node. Up to that fork, a node's only child is the node with
+    /// the next id.
     fork: u32,
 }
 
 impl CallTrie {
-    /// Takes the parent and the name id of each node, and all names in one string. Parents must have smaller ids than their children.
-    /// Returns `None` if the nodes are not in preorder.
-    pub fn in_preorder(parents: Vec<u32>, node_names: Vec<u32>, names: String, name_ends: Vec<usize>) -> Option<Self> {
+    /// Builds a call trie from each node's parent and name id. `names` holds all names concatenated, and `name_ends` their end offsets.
+    /// Parents must have smaller ids than their children. Returns `None` if the nodes are not in preorder.
+    pub fn from_preorder(
+        parents: Vec<u32>,
+        node_names: Vec<u32>,
+        names: String,
+        name_ends: Vec<usize>,
+    ) -> Option<Self> {
         let mut ends = vec![u32::try_from(parents.len()).ok()?; parents.len()];
         for (node, parent) in (0..).zip(&parents).skip(1) {
-            // The node ends every subtree on the way from the node before it up to its parent.
+            // Every subtree between the previous node and this node's parent ends at this node.
             let mut open: u32 = node - 1;
             while open > *parent {
                 ends[open as usize] = node;
@@ -67,11 +75,12 @@ impl CallTrie {
         Some(Self::new(&parents, ends, node_names, NameList::new(names, name_ends)))
     }
 
-    /// `ends` has the first id after each node's subtree, which is that of its next sibling if it has one.
+    /// Builds the columns and the fork table. For each node, `ends` holds the first id after its subtree, which is the id of its next
+    /// sibling if it has one.
     fn new(parents: &[u32], mut ends: Vec<u32>, node_names: Vec<u32>, names: NameList) -> Self {
         let mut forks = Vec::new();
         for at in 0..ends.len() {
-            // Only earlier nodes needed this end, so the node's next fork can take its place.
+            // Later iterations do not need this node's end, so reuse the entry for the index of the node's next fork.
             let end = std::mem::replace(&mut ends[at], forks.len() as u32);
             if ends.get(at + 1).is_none_or(|sibling| *sibling >= end) {
                 continue;
@@ -95,18 +104,20 @@ impl CallTrie {
         forks.shrink_to_fit();
         let parents = Parents::new(parents);
         let node_names = NodeNames::new(node_names, names.len());
-        let (id, recursive_calls) = Default::default();
+        let id = OnceLock::new();
+        let recursive_calls = OnceLock::new();
         Self { parents, node_names, forks, names: Arc::new(names), id, recursive_calls, is_received: false }
     }
 
-    /// Builds the call trie of the paths to `leaves`, and replaces their ids by the new ones. The old ids are below `count`, with the root
-    /// as 0 and parents first. `describe` returns a node's parent and the id of its name.
-    pub fn of_paths<'a, T>(
+    /// Builds a call trie that has only the paths to `leaves`, and rewrites the node ids in `leaves` to the new ids. The old ids must be
+    /// below `count`, with the root as 0 and parents first. `describe` returns an old node's parent and name id.
+    pub fn from_paths<'a, T>(
         leaves: &mut [(u32, T)],
         count: usize,
         describe: impl Fn(u32) -> (u32, u32),
         text: impl Fn(u32) -> &'a str,
     ) -> Self {
+        // Compute the size of each subtree, counting only nodes on a path to a leaf. Nodes of size 0 are left out.
         let mut sizes = vec![0_u32; count.max(1)];
         leaves.iter().for_each(|(node, _)| sizes[*node as usize] = 1);
         for node in (1..count).rev() {
@@ -120,7 +131,8 @@ impl CallTrie {
         let mut parents = vec![0; ends.len()];
         let mut names = String::new();
         let mut name_ends = Vec::new();
-        // Each size is replaced by the node's new id. Until all its children are placed, a node's end is the place of the next one.
+        // Reuse `sizes` for the new id of each old node. While a node's children are being numbered, its entry in `ends` is the id of its
+        // next child.
         let mut ids = sizes;
         let mut own_names = Vec::new();
         ids[0] = 0;
@@ -141,7 +153,9 @@ impl CallTrie {
             }
             let next = &mut ends[ids[parent as usize] as usize];
             let id = std::mem::replace(next, *next + size);
-            (parents[id as usize], ends[id as usize], node_names[id as usize]) = (ids[parent as usize], id + 1, *name);
+            parents[id as usize] = ids[parent as usize];
+            ends[id as usize] = id + 1;
+            node_names[id as usize] = *name;
             ids[node] = id;
         }
         leaves.iter_mut().for_each(|(node, _)| *node = ids[*node as usize]);
@@ -149,7 +163,7 @@ impl CallTrie {
         Self::new(&parents, ends, node_names, NameList::new(names, name_ends))
     }
 
-    /// Number of nodes with the root.
+    /// Number of nodes, including the root.
     pub fn node_count(&self) -> usize {
         self.node_names.len()
     }
@@ -177,7 +191,7 @@ impl CallTrie {
         self.names.text(name)
     }
 
-    /// Memory in use.
+    /// The memory that the call trie uses, in bytes.
     pub fn memory_bytes(&self) -> usize {
         let recursive_calls = self.node_count() / 4;
         self.parents.memory_bytes()
@@ -187,7 +201,7 @@ impl CallTrie {
             + recursive_calls
     }
 
-    /// The nodes that have an ancestor of the same name. They are found once for all queries.
+    /// Returns the nodes that have an ancestor of the same name. The set is computed once and shared by all queries.
     pub(super) fn recursive_calls(&self) -> &NodeSet {
         self.recursive_calls.get_or_init(|| {
             let mut depths = vec![0_u32; self.name_count()];
@@ -202,22 +216,24 @@ impl CallTrie {
                 *depth += 1;
                 *depth > 1
             };
-            NodeSet::of((1..self.node_count() as u32).filter(is_recursive), self.node_count())
+            NodeSet::from_nodes((1..self.node_count() as u32).filter(is_recursive), self.node_count())
         })
     }
 
-    /// Whether another process has sent it.
+    /// Whether the call trie was received from another process.
     pub fn is_received(&self) -> bool {
         self.is_received
     }
 
-    /// Visits the paths to some self values, whose nodes must be ascending. It touches no other node, and skips values of the root.
+    /// Walks the paths to the given `(node, self value)` pairs, which must be sorted by node, and calls `take` for each step. It visits no
+    /// other nodes, and ignores values of the root.
     #[inline]
     pub(super) fn visit(&self, values: impl Iterator<Item = (u32, i64)>, mut take: impl FnMut(Step)) {
         let mut current = 0;
         let mut path = Vec::new();
         for (node, value) in values.filter(|(node, _)| *node != 0).chain([(0, 0)]) {
-            // In preorder, the ancestors that the current node shares are those that do not come after it.
+            // Find the lowest common ancestor of `node` and `current`. In preorder, it is the first ancestor of `node` whose id is not
+            // above `current`.
             let mut shared = node;
             while shared > current {
                 path.push(self.name_of(shared));
@@ -245,31 +261,32 @@ impl CallTrie {
         Place { node: 0, name: NONE, fork: 0 }
     }
 
-    /// The id of the first fork from this node on. It need not be below the node, and is larger than any id after the last fork.
+    /// Returns the id of the first fork at or after this node in preorder, which need not be a descendant. If no fork follows, the result
+    /// is larger than any node id.
     #[inline]
     pub(super) fn next_fork(&self, place: Place) -> u32 {
         self.forks[place.fork as usize].node
     }
 
-    /// The node that is `steps` single children below this one.
+    /// Returns the node that is `steps` levels below this one, along a chain of single children.
     #[inline]
     pub(super) fn skip(&self, place: Place, steps: u32) -> Place {
         let node = place.node + steps;
         if steps == 0 { place } else { Place { node, name: self.name_of(node), fork: place.fork } }
     }
 
-    /// Loads the names of the single children below a node, and the children of the next fork, into the CPU's cache.
+    /// Prefetches the names of the single children below a node, and the children of the next fork, into the CPU cache.
     #[inline]
     pub(super) fn touch_run(&self, place: Place) {
         let heading = self.forks[place.fork as usize];
-        // A choice between two loads needs no branch, which could not be predicted.
+        // Select the index instead of skipping the load, because the CPU could not predict that branch.
         let name = self.name_of(if heading.node == place.node { 0 } else { place.node });
-        // Five places fit into a line of the cache, so these steps reach the next three lines.
+        // Five entries fit into a cache line, so these offsets prefetch the next three lines.
         let ahead = [4, 9, 14].map(|step| self.forks[(place.fork + heading.fork.min(step)) as usize].node);
         std::hint::black_box(ahead.into_iter().fold(name, |all, node| all ^ node));
     }
 
-    /// The children of a fork, in the order of their ids. It is empty for other nodes.
+    /// Returns the children of a fork, sorted by id. The slice is empty for a node with fewer than two children.
     #[inline]
     pub(super) fn fork_children(&self, place: Place) -> &[Place] {
         let heading = self.forks[place.fork as usize];

@@ -1,4 +1,4 @@
-//! Gives the call paths of many trees the same numbers. Each path of a call trie is matched by name once, however many trees use it.
+//! Assigns common ids to the call paths of many trees. Each path of a call trie is matched by name only once, however many trees use it.
 
 use foldhash::HashMap;
 
@@ -6,14 +6,15 @@ use super::{SourceTree, TreeSet, TrieId};
 use crate::tree::{ROOT, Tree};
 
 const UNKNOWN: u32 = u32::MAX;
-/// A node or name that is about to get its number.
+/// Marks a node or name that is queued to get its common id.
 const LISTED: u32 = u32::MAX - 1;
-/// The numbers of call tries are forgotten when they are this many times as many as the paths, and more than [`KEPT_NODES_MIN`].
-/// The last hour of a cluster has seven tries of one program: those of four blocks and three heads.
+/// The cached id mappings of call tries are cleared when they have this many times as many nodes as there are common paths, and more than
+/// [`KEPT_NODES_MIN`] nodes. The factor leaves room for the last hour of a cluster, which has seven tries per program: four from blocks and
+/// three from ingester heads.
 const KEPT_FACTOR: usize = 8;
 const KEPT_NODES_MIN: usize = 1 << 20;
 
-/// The paths of all trees so far. A path keeps its number when others are added.
+/// The call paths of all trees that were added so far. A path keeps its id when further paths are added.
 #[derive(Debug, Default)]
 pub struct CommonPaths {
     paths: Tree,
@@ -22,7 +23,7 @@ pub struct CommonPaths {
     trie_nodes: usize,
 }
 
-/// The common number of each node and name of a call trie, once a value has needed it.
+/// Maps the nodes and names of one call trie to their common ids. Entries are filled in when a value first needs them.
 #[derive(Debug, Default)]
 struct TrieNumbers {
     nodes: Vec<u32>,
@@ -30,17 +31,17 @@ struct TrieNumbers {
 }
 
 impl CommonPaths {
-    /// The paths and their names. The values mean nothing.
+    /// Returns the paths as a tree. The values in that tree are meaningless.
     pub fn paths(&self) -> &Tree {
         &self.paths
     }
 
-    /// The memory that it uses, or can need for further call tries.
+    /// Estimates the memory of the paths, including the id mappings that further call tries may add.
     pub fn memory_bytes(&self) -> usize {
         self.paths.memory_bytes() + KEPT_FACTOR * self.paths.len() * size_of::<u32>()
     }
 
-    /// Adds the paths of whole trees, and returns their self values with the numbers of their paths. A path can have several values.
+    /// Adds the paths of a set of complete trees, and returns their self values as `(path id, value)`. A path id can occur several times.
     pub fn number_values(&mut self, trees: &TreeSet) -> Vec<(u32, i64)> {
         let numbers = self.paths.merge_numbered(&trees.merged);
         let merged = numbers[1..].iter().zip(trees.merged.iter_ids()).map(|(number, (.., value))| (*number, value));
@@ -51,7 +52,8 @@ impl CommonPaths {
                 continue;
             }
             if self.trie_nodes > KEPT_NODES_MIN.max(KEPT_FACTOR * self.paths.len()) {
-                (self.tries, self.trie_nodes) = Default::default();
+                self.tries = HashMap::default();
+                self.trie_nodes = 0;
             }
             let numbers = self.tries.entry(tree.trie().id()).or_default();
             self.trie_nodes += tree.trie().node_count() - numbers.nodes.len();
@@ -62,7 +64,8 @@ impl CommonPaths {
 }
 
 impl TrieNumbers {
-    /// Each step is a loop of its own, because these arrays are larger than the CPU's cache, and short loops overlap their loads.
+    /// Adds the tree's new paths to `paths`, and appends its self values to `values` under their common ids. Each step is a separate loop,
+    /// because the arrays do not fit into the CPU cache, and short loops let the CPU overlap their loads.
     fn add(&mut self, tree: &SourceTree, paths: &mut Tree, values: &mut Vec<(u32, i64)>) {
         let trie = &**tree.trie();
         let first = values.len();
@@ -87,7 +90,7 @@ impl TrieNumbers {
                 new_names.push(name);
             }
         }
-        // The texts are stored in the order of their ids.
+        // The names are stored in id order, so sorting the ids makes the reads sequential.
         new_names.sort_unstable();
         new_names.into_iter().for_each(|name| self.names[name as usize] = paths.intern(trie.text(name)));
         for node in new_nodes {

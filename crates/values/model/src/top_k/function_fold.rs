@@ -1,36 +1,42 @@
 //! Converts self values on a call trie to sums per function.
 //!
-//! A function's total is the sum over the subtrees of its outermost calls, so recursion counts once. The nodes are visited from the last
-//! to the first, so a subtree is complete when its top is reached, and a run of single children is read in the order of memory.
+//! A function's total is the sum over the subtrees of its outermost calls, so recursion counts once. The nodes are visited in reverse
+//! preorder. A subtree's total is therefore complete when its root is reached, and chains of single children are read sequentially.
 
 use super::CallTrie;
 
-/// Folds one list of values after the other, and holds the result of the last one. The work is proportional to the nodes on their paths.
+/// Computes the sums per function for a list of self values on a call trie. It can be reused for many lists, and holds the result of the
+/// last one. The work is proportional to the number of nodes on the paths to the values.
 #[derive(Debug)]
 pub struct FunctionFold<'a> {
     trie: &'a CallTrie,
     /// The self value and the total, by name id.
     sums: Vec<[i64; 2]>,
     is_found: Vec<bool>,
-    /// The names that the last list has reached.
+    /// The name ids on the paths to the values of the last run.
     found: Vec<u32>,
 }
 
 impl<'a> FunctionFold<'a> {
-    /// Prepares for values on this call trie.
+    /// Creates a fold for values on this call trie.
     pub fn new(trie: &'a CallTrie) -> Self {
         let names = trie.name_count();
         Self { trie, sums: vec![[0; 2]; names], is_found: vec![false; names], found: Vec::new() }
     }
 
-    /// Folds self values whose nodes are ascending. A node may come several times.
+    /// Computes the sums for `(node, self value)` pairs that are sorted by node, replacing the previous result. A node may occur several
+    /// times.
     pub fn run(&mut self, mut values: &[(u32, i64)]) {
         let Self { trie, sums, is_found, found } = self;
-        found.drain(..).for_each(|name| (sums[name as usize], is_found[name as usize]) = ([0; 2], false));
+        for name in found.drain(..) {
+            sums[name as usize] = [0; 2];
+            is_found[name as usize] = false;
+        }
         let sums = &mut sums[..];
         let is_found = &mut is_found[..];
         let recursive_calls = trie.recursive_calls();
-        // The totals of complete subtrees, each with its parent. These parents are on one path, so their ids rise.
+        // The totals of finished subtrees that have yet to be added to their parents, as `(parent, total)`. These parents are all on one
+        // path, so their ids are ascending.
         let mut waiting: Vec<(u32, i64)> = Vec::new();
         let last = |list: &[(u32, i64)]| list.last().map_or(0, |(node, _)| *node);
         while let mut node @ 1.. = last(values).max(last(&waiting)) {
@@ -46,7 +52,7 @@ impl<'a> FunctionFold<'a> {
             // The total stays the same on the way up, until a node has a self value or another child.
             let next = last(values).max(last(&waiting));
             loop {
-                // A recursive call adds 0, because a branch on it could not be predicted.
+                // A recursive call must not count again. Multiply by 0 instead of branching, because the CPU could not predict the branch.
                 let name = trie.name_of(node) as usize;
                 sums[name][1] = sums[name][1].wrapping_add(total * i64::from(!recursive_calls.contains(node)));
                 if !is_found[name] {
@@ -62,8 +68,8 @@ impl<'a> FunctionFold<'a> {
         }
     }
 
-    /// Lists the name ids on the paths to the last values, in no particular order.
-    pub fn found(&self) -> &[u32] {
+    /// Lists the name ids on the paths to the values of the last [run](Self::run), in no particular order.
+    pub fn found_names(&self) -> &[u32] {
         &self.found
     }
 

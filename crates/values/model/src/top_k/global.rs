@@ -1,8 +1,8 @@
 //! Finds the nodes that a flame graph shows, or else determines what the next round must request to be certain of them.
 //!
-//! The *cut* is the smallest total that is shown. The totals in the local top-k lists of the members add up to a lower bound for each node,
-//! so the *n*-th largest of them is at most the true cut. The answer is exact if every node that could reach this cut is known in all local
-//! top-k lists.
+//! The *cut* is the smallest total that is shown. Adding up a node's totals in the members' local top-k lists gives a lower bound for its
+//! true total, so the *n*-th largest lower bound is at most the true cut. The result is exact if every node that could reach this cut is
+//! present in all local top-k lists.
 
 use std::sync::Arc;
 
@@ -15,35 +15,35 @@ use crate::flamegraph::FlameGraph;
 use crate::flamegraph_diff::FlameGraphDiff;
 use crate::tree::TreeView;
 
-/// A demand also lists the nodes within this fraction below the cut, because profiles arrive between two rounds.
+/// The next round also requests nodes that are up to `cut / MARGIN_SHARE` below the cut, because new profiles can arrive between rounds.
 const MARGIN_SHARE: i64 = 8;
-/// A list that needs more memory is not sent.
+/// Maximum memory of a list of paths that is sent to other processes.
 const LIST_BYTES_MAX: usize = 16 << 20;
 
-/// The nodes that survive the cut, with their exact values on each side of a comparison.
+/// The heaviest nodes across all sources, with their exact values on each side of a comparison.
 #[derive(Clone, Debug)]
 pub struct GlobalTopK<const SIDES: usize>(ShownNodes<SIDES>);
 
-/// What the tree sets of a query allow to conclude.
+/// The outcome of one round of a distributed top-k query.
 #[derive(Clone, Debug)]
-pub enum Verdict<const SIDES: usize> {
-    /// The answer.
+pub enum TopKOutcome<const SIDES: usize> {
+    /// The heaviest nodes are known exactly.
     Exact(GlobalTopK<SIDES>),
-    /// The query must be repeated with this demand.
-    Open(Demand),
-    /// The query must be repeated for whole trees.
+    /// The result is still uncertain, so the query must be repeated with this demand.
+    NeedsAnotherRound(Demand),
+    /// The top-k search cannot find the result, so the query must be repeated for complete trees.
     NeedsWholeTrees,
 }
 
 impl GlobalTopK<1> {
-    /// The same as [`Tree::view`](crate::tree::Tree::view) of the merged tree set.
+    /// Returns the same view that [`Tree::view`](crate::tree::Tree::view) would return for the fully merged tree.
     pub fn view(&self) -> TreeView<'_> {
-        TreeView::of(&&self.0, self.0.nodes().len())
+        TreeView::from_drawable(&&self.0, self.0.nodes().len())
     }
 
-    /// The same as [`FlameGraph::new`] of the view, without building that.
+    /// Returns the same flame graph as [`FlameGraph::new`] on the view, without building the view first.
     pub fn flame_graph(&self) -> FlameGraph {
-        FlameGraph::of(&&self.0, self.0.nodes().len())
+        FlameGraph::from_drawable(&&self.0, self.0.nodes().len())
     }
 
     /// The sum of all values, shown or not.
@@ -56,29 +56,30 @@ impl GlobalTopK<1> {
         self.0.nodes().iter().map(|node| node.totals[0]).min().unwrap_or(0)
     }
 
-    /// Lists the paths for other processes. Returns `None` if they are too many to send.
+    /// Lists the shown paths, without values, for sending to other processes. Returns `None` if the list is too large to send.
     pub fn to_list(&self) -> Option<LocalTopK> {
-        Some(LocalTopK::list(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
+        Some(LocalTopK::from_tree_paths(&self.0.paths())).filter(|list| list.memory_bytes() <= LIST_BYTES_MAX)
     }
 }
 
 impl GlobalTopK<2> {
-    /// The same as [`FlameGraphDiff::new`] of both merged tree sets.
+    /// Returns the same diff that [`FlameGraphDiff::new`] would return for the two fully merged trees.
     pub fn diff(&self) -> Result<FlameGraphDiff, StatusError> {
         let values = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.values[side]).collect());
         let totals = [0, 1].map(|side| self.0.nodes().iter().map(|node| node.totals[side]).collect());
-        FlameGraphDiff::of_totals(&self.0.paths(), &values, &totals, None)
+        FlameGraphDiff::from_totals(&self.0.paths(), &values, &totals, None)
     }
 }
 
 impl<const SIDES: usize> GlobalTopK<SIDES> {
-    /// Number of nodes without the root.
+    /// Number of nodes, excluding the root.
     pub fn node_count(&self) -> usize {
         self.0.nodes().len() - 1
     }
 
-    /// Cuts the answers to `demand` to `max_nodes` nodes, which must not be 0. There is one side for a flame graph, and two for a diff.
-    pub fn find(sides: [TreeSet; SIDES], max_nodes: usize, demand: &Demand) -> Verdict<SIDES> {
+    /// Finds the `max_nodes` heaviest nodes in the tree sets that were returned for `demand`. `max_nodes` must not be 0. A flame graph has
+    /// one side, and a diff has two.
+    pub fn find(sides: [TreeSet; SIDES], max_nodes: usize, demand: &Demand) -> TopKOutcome<SIDES> {
         let trees = sides.map(TreeSet::into_trees);
         if let [side] = &trees[..]
             && let [tree] = &side[..]
@@ -88,7 +89,7 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
         }
         let listed = demand.listed_tree();
         let search = LazyMerge::new(&trees, listed.as_ref(), max_nodes).and_then(|merge| Search::run(merge, max_nodes));
-        let Some(search) = search else { return Verdict::NeedsWholeTrees };
+        let Some(search) = search else { return TopKOutcome::NeedsWholeTrees };
         if search.is_exact() {
             return Self::verdict(search.copy_shown());
         }
@@ -96,24 +97,24 @@ impl<const SIDES: usize> GlobalTopK<SIDES> {
         search.next_demand(demand, trees.iter().map(local_lists).max().unwrap_or(1))
     }
 
-    fn verdict(shown: Option<ShownNodes<SIDES>>) -> Verdict<SIDES> {
-        shown.map(Self).map_or(Verdict::NeedsWholeTrees, Verdict::Exact)
+    fn verdict(shown: Option<ShownNodes<SIDES>>) -> TopKOutcome<SIDES> {
+        shown.map(Self).map_or(TopKOutcome::NeedsWholeTrees, TopKOutcome::Exact)
     }
 }
 
-/// A lazy merge that has gone as far as the cut.
+/// The state of a top-k search: a lazy merge that has been expanded down to the cut, the smallest total that is shown.
 struct Search<'a, const SIDES: usize> {
     merge: LazyMerge<'a, SIDES>,
     /// The expanded nodes, the heaviest first.
     taken: Vec<u32>,
-    /// How many of them reach the cut.
+    /// The number of nodes in `taken` whose weight reaches the cut.
     shown: usize,
-    /// The smallest weight that is shown, judged by what the local top-k lists have.
+    /// The smallest weight that is shown, based on the lower bounds from the local top-k lists.
     cut: i64,
 }
 
 impl<'a, const SIDES: usize> Search<'a, SIDES> {
-    /// Returns `None` if so many nodes are tied or siblings that whole trees are cheaper.
+    /// Runs the search. Returns `None` if there are so many tied nodes or siblings that merging complete trees is cheaper.
     fn run(merge: LazyMerge<'a, SIDES>, max_nodes: usize) -> Option<Self> {
         let mut search = Self { merge, taken: Vec::new(), shown: 0, cut: 1 };
         search.take_heaviest(max_nodes)?;
@@ -121,7 +122,8 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(search)
     }
 
-    /// Takes the nodes with the largest lower bounds, and those that tie with the last. Its weight is the cut.
+    /// Selects the nodes with the largest lower bounds, including all that tie with the last one. The weight of the last one becomes the
+    /// cut.
     fn take_heaviest(&mut self, max_nodes: usize) -> Option<()> {
         // In a diff, the root counts as a node (docs/compatibility/query.md#differences).
         let wanted = max_nodes - usize::from(SIDES > 1);
@@ -138,15 +140,16 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         Some(())
     }
 
-    /// Takes the nodes whose upper bound is near the cut.
+    /// Selects the nodes whose upper bound is close to the cut or above it, because they may turn out to be shown.
     fn take_candidates(&mut self, max_nodes: usize) -> Option<()> {
         let cut = self.cut;
         let bound = self.bound();
-        // If the bounds reach the cut, every node could, and only a lower floor helps.
+        // If the bound for omitted nodes reaches the cut, any node could be shown. Listing candidates is then useless, and the next round
+        // must lower the floor instead.
         let near = if bound < cut { (cut - cut / MARGIN_SHARE).max(bound + 1) } else { i64::MAX };
         while let Some((_, at)) = self.merge.pop(0).filter(|_| bound > 0) {
-            // A node that an earlier round requested is requested again. Otherwise two nodes could take turns at being uncertain, and the
-            // rounds would not end.
+            // A node that an earlier round requested is requested again. Otherwise two nodes could be uncertain in alternating rounds, and
+            // the query would never finish.
             let node = &self.merge.nodes[at as usize];
             if node.is_listed || node.weight_max() >= near {
                 self.take(at, max_nodes)?;
@@ -166,14 +169,14 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
         self.merge.bounds.into_iter().max().unwrap_or(0)
     }
 
-    /// Whether every node that could reach the cut is known from all members.
+    /// Whether the exact total is known for every node that could reach the cut.
     fn is_exact(&self) -> bool {
         let mut nodes = self.taken.iter().map(|at| &self.merge.nodes[*at as usize]);
         self.bound() < self.cut && nodes.all(|node| node.is_exact() || node.weight_max() < self.cut)
     }
 
-    /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory from start to end.
-    /// Returns `None` for siblings of one name, which only a malformed source has.
+    /// Copies the shown nodes in the order in which a view visits them, so that drawing reads memory sequentially. Returns `None` if two
+    /// siblings have the same name, which only happens with a malformed source.
     fn copy_shown(&self) -> Option<ShownNodes<SIDES>> {
         let Self { merge, shown, cut, .. } = self;
         let copy = |node: &Node<SIDES>| ShownNode::new(node.name, node.values, node.totals);
@@ -196,19 +199,19 @@ impl<'a, const SIDES: usize> Search<'a, SIDES> {
                 nodes.push(copy(child));
             }
         }
-        Some(ShownNodes::new(nodes, Arc::new(NameList::of(&merge.names))))
+        Some(ShownNodes::new(nodes, Arc::new(NameList::from_names(&merge.names))))
     }
 
-    /// Builds the request for the next round, which lists the nodes that may be shown. If the bounds of omitted nodes are near the cut, it
-    /// also lowers the *floor*, the total from which members must send a node. The floors of all members then add up to at most half of the
-    /// cut.
-    fn next_demand(&self, before: &Demand, local_lists: i64) -> Verdict<SIDES> {
+    /// Builds the demand for the next round, which lists the nodes that may be shown. If the bounds of omitted nodes are near the cut, it
+    /// also lowers the *floor*: the total above which members must send a node. The floors of all members then add up to at most half of
+    /// the cut.
+    fn next_demand(&self, before: &Demand, local_lists: i64) -> TopKOutcome<SIDES> {
         let is_near = self.merge.bounds.iter().any(|bound| *bound >= self.cut - self.cut / MARGIN_SHARE);
         let floor = if is_near { before.floor.min(self.cut / 2 / local_lists.max(1)) } else { before.floor };
-        let listed = LocalTopK::of(&self.merge, &self.taken, 0).into_list();
+        let listed = LocalTopK::from_merge(&self.merge, &self.taken, 0).into_list();
         if floor == 0 || listed.memory_bytes() > LIST_BYTES_MAX {
-            return Verdict::NeedsWholeTrees;
+            return TopKOutcome::NeedsWholeTrees;
         }
-        Verdict::Open(Demand { floor, listed: Some(Arc::new(listed)), ..before.clone() })
+        TopKOutcome::NeedsAnotherRound(Demand { floor, listed: Some(Arc::new(listed)), ..before.clone() })
     }
 }

@@ -9,9 +9,10 @@ use super::queue::Queue;
 use super::source_tree::Branch;
 
 const NONE: u32 = u32::MAX;
-/// Room for the names of an ordinary flame graph.
+/// The initial capacity of the name table, which is enough for a typical flame graph.
 const NAMES_EXPECTED: usize = 7000;
-/// A query of more sources shows little of each, so it would not pay to match all their names.
+/// Maximum number of sources whose name lists are matched with each other in advance. With more sources, a query shows few nodes of each,
+/// so matching all their names would not pay off.
 const MATCHED_SOURCES_MAX: usize = 64;
 /// The memory of one merged node with its name and its place in the queue.
 const NODE_BYTES: usize = 96;
@@ -19,10 +20,12 @@ const NODE_BYTES: usize = 96;
 const SEEN_PER_EXPANDED: usize = 4;
 /// A shown node is in at most about this many trees, on average. Only the paths of libraries are in all services.
 const ORIGINS_PER_NODE: usize = 64;
-/// A lazy merge of large trees may have one in this many of their nodes. It then needs less memory than their call tries.
+/// A lazy merge of large trees may create up to `1 / MERGED_SHARE` as many nodes as they have. It then still needs less memory than their
+/// call tries.
 const MERGED_SHARE: usize = 32;
 
-/// The number of merged nodes that a lazy merge may always have. More are only needed if very many are tied or are siblings.
+/// Returns the number of merged nodes that a lazy merge may create however small its sources are. It needs more only if there are very many
+/// tied nodes or siblings.
 pub(super) fn nodes_max(max_nodes: usize) -> usize {
     max_nodes.saturating_mul(8).max(1 << 18)
 }
@@ -36,18 +39,18 @@ pub(super) fn estimate_bytes(trees: usize, nodes: usize, max_nodes: usize) -> us
 /// A path of function names that occurs in some of the trees. Arrays have one entry for each side of a comparison.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Node<const SIDES: usize> {
-    /// It is known once the node is expanded.
+    /// The node's name id. It may be unset until the node is expanded.
     pub(super) name: u32,
-    /// The sum over the trees that have the node.
+    /// The node's total, summed over the trees that contain it.
     pub(super) totals: [i64; SIDES],
-    /// The self values. They are known once the node is expanded.
+    /// The node's self values, which are set when the node is expanded.
     pub(super) values: [i64; SIDES],
-    /// By how much the true totals can be larger, because local top-k lists may have left the node out.
+    /// The amount by which the true totals may exceed `totals`, because some local top-k lists may have omitted the node.
     doubts: [i64; SIDES],
-    /// Whether the node is in the list of a demand, so that no local top-k has left it out.
+    /// Whether the demand listed this node explicitly, in which case no local top-k has omitted it.
     pub(super) is_listed: bool,
     first_origin: u32,
-    /// The range of its children among the nodes. It is known once the node is expanded.
+    /// The index range of the node's children in the merged nodes. It is set when the node is expanded.
     children: [u32; 2],
 }
 
@@ -74,15 +77,16 @@ impl<const SIDES: usize> Node<SIDES> {
 
 struct Source<'a> {
     tree: &'a SourceTree,
-    /// `None` for the list of a demand, whose values mean nothing.
+    /// The side of the comparison that the tree belongs to. `None` for a demand's list of paths, whose values are ignored.
     side: Option<usize>,
-    /// The merged id of each of its names, once it has been looked up.
+    /// Maps the source's name ids to merged name ids. Entries are filled in on first use.
     names: Vec<u32>,
-    /// Another source with mostly the same names, and its id for each name.
+    /// The index of another source with mostly the same names, and a mapping from this source's name ids to the ids in that source.
     kin: Option<(u32, Arc<[u32]>)>,
 }
 
-/// Gives each shared source its kin. Then each name is looked up once, and not once for each partition.
+/// Links each source that has a shared call trie to a source with mostly the same names. Each name is then hashed once, instead of once per
+/// partition.
 fn match_names(sources: &mut [Source<'_>]) {
     let mut shared = Vec::from_iter((0..sources.len()).filter(|at| sources[*at].tree.is_shared()));
     if !(2..=MATCHED_SOURCES_MAX).contains(&shared.len()) {
@@ -93,7 +97,7 @@ fn match_names(sources: &mut [Source<'_>]) {
     let mut positions = Vec::new();
     for at in shared {
         let names = sources[at].tree.trie().names();
-        // The sides of a comparison, and the groups of one weight, can have the same partition.
+        // Two sources can be on the same partition: the two sides of a comparison, or groups of profiles with different weights.
         if let Some(same) = firsts.iter().position(|first| Arc::ptr_eq(first, names)) {
             sources[at].kin = Some((positions[same], (0..names.len() as u32).collect()));
         } else if let Some((first, ids)) = names.match_with(&firsts) {
@@ -113,16 +117,16 @@ struct Origin {
     next: u32,
 }
 
-/// The merged nodes so far. Node 0 is the root, and is expanded from the start.
+/// A merge of trees that is computed on demand, from the root down. Node 0 is the root, which is expanded on creation.
 pub(super) struct LazyMerge<'a, const SIDES: usize> {
     sources: Vec<Source<'a>>,
-    /// The sum of the bounds of each side's local top-k lists. No path that is in none of them has a larger total.
+    /// For each side, the sum of the bounds of its local top-k lists. This is the largest total that a path can have if all lists omit it.
     pub(super) bounds: [i64; SIDES],
     pub(super) nodes: Vec<Node<SIDES>>,
     pub(super) names: Vec<&'a str>,
     /// The nodes that are known but not expanded, by weight.
     queue: Queue,
-    /// Stays empty if there is one source, whose names all differ.
+    /// Maps each name to its merged id. It stays empty if there is only one source, whose names are already distinct.
     name_ids: HashMap<&'a str, u32, foldhash::fast::RandomState>,
     /// For each name, the newest node that has it. This finds siblings without a hash table.
     newest: Vec<u32>,
@@ -132,8 +136,8 @@ pub(super) struct LazyMerge<'a, const SIDES: usize> {
 }
 
 impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
-    /// Returns `None` if a child can be heavier than its parent, because the heaviest nodes are then not found from the root down.
-    /// About `wanted` nodes will be expanded.
+    /// Starts a merge in which about `wanted` nodes will be expanded. Returns `None` if a child can be heavier than its parent, because the
+    /// heaviest nodes cannot then be found from the root down.
     pub(super) fn new(
         sides: &'a [Vec<SourceTree>; SIDES],
         listed: Option<&'a SourceTree>,
@@ -170,14 +174,14 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         let names = Vec::new();
         let newest = Vec::new();
         let queue = Queue::new();
-        // Growing the table would hash every name again.
+        // Size the name table up front, because growing it would rehash every name.
         let name_count: usize = sources.iter().map(|source| source.tree.trie().name_count()).sum();
         let hashed = if sources.len() > 1 { name_count.min(NAMES_EXPECTED) } else { 0 };
         let name_ids = HashMap::with_capacity_and_hasher(hashed, Default::default());
         let source_nodes = sources.iter().map(|source| source.tree.len()).sum();
         let mut merge =
             Self { sources, bounds, nodes: vec![root], names, queue, name_ids, newest, origins, source_nodes };
-        // Room that is never written costs nothing, and growing would copy everything.
+        // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all nodes.
         let room = wanted.saturating_mul(SEEN_PER_EXPANDED).min(source_nodes);
         merge.nodes.reserve(room);
         merge.origins.reserve(room);
@@ -185,14 +189,14 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         Some(merge)
     }
 
-    /// Whether so many nodes are tied or are siblings that going on saves nothing against merging whole trees.
+    /// Whether the merge has created so many nodes, because of ties or many siblings, that merging complete trees would be as cheap.
     pub(super) fn is_too_large(&self, max_nodes: usize) -> bool {
         self.nodes.len() > nodes_max(max_nodes).max(self.source_nodes / MERGED_SHARE)
     }
 
-    /// Takes the heaviest node that is not expanded, with its weight, if that is at least `weight_min`.
+    /// Removes the heaviest unexpanded node from the queue, if its weight is at least `weight_min`. Returns its weight and its index.
     pub(super) fn pop(&mut self, weight_min: i64) -> Option<(i64, u32)> {
-        // Nodes of one weight lie far apart in a call trie. If they are loaded together, the CPU waits for many at once.
+        // Nodes of equal weight are far apart in a call trie. Prefetching them together lets the CPU overlap the cache misses.
         self.queue.pop(weight_min, |at| {
             let mut next = self.nodes[at as usize].first_origin;
             while let Some(origin) = self.origins.get(next as usize) {
@@ -202,7 +206,7 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
         })
     }
 
-    /// Merges the children of the node that was taken last, and queues those that have a value.
+    /// Merges the children of `parent`, the node that was popped last, and queues those with a positive weight.
     pub(super) fn expand(&mut self, parent: u32) {
         let first_child = self.nodes.len();
         let mut values = [0; SIDES];
@@ -216,7 +220,8 @@ impl<'a, const SIDES: usize> LazyMerge<'a, SIDES> {
             for child in tree.children(branch) {
                 #[cfg(test)]
                 super::tests::count_visit();
-                // The children in a single source differ anyway, so only those that are shown need a name.
+                // If only one source has the parent, its children are already distinct. Their names are then looked up later, and only if
+                // they are expanded.
                 let at = if first.next == NONE {
                     self.push(NONE)
                 } else {

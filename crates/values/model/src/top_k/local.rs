@@ -1,4 +1,5 @@
-//! What a process sends of its tree set: the heaviest nodes with exact values, and a bound for all others.
+//! The local top-k, which a process sends in place of its complete trees: the heaviest nodes with exact values, and an upper bound for all
+//! other nodes.
 
 use std::sync::Arc;
 
@@ -7,24 +8,25 @@ use super::{CallTrie, KnownTries, SourceTree, TreeSet, WholeTrees};
 use crate::StatusError;
 use crate::tree::Tree;
 
-/// Trees with at most this many times the demanded nodes are sent whole. Several similar parts need two rounds and a list, which cost as
-/// much.
+/// Trees with at most this many times the demanded number of nodes are sent in full. Truncating them would save nothing, because several
+/// similar partial results usually need a second round with a list of paths.
 const WHOLE_FACTOR: usize = 6;
-/// The same for the nodes that a local top-k would really have, which ties and a low floor can make many more.
+/// Trees are also sent in full if they have at most this many times the nodes of their actual local top-k. Ties and a low floor can make a
+/// local top-k much larger than demanded.
 const WHOLE_FACTOR_OF_TAKEN: usize = 3;
 /// The memory of a node in a tree that is merged by name.
 const MERGED_NODE_BYTES: usize = 24;
 
-/// Which nodes a local top-k must have. It can have more.
+/// A querier's request for the nodes that a local top-k must contain. A source may send additional nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Demand {
-    /// This many of the heaviest nodes, and those that tie with the last.
+    /// The number of heaviest nodes to send. Nodes that tie with the last of them are sent too.
     pub heaviest: usize,
-    /// All nodes with a larger total.
+    /// All nodes whose total is above this value must be sent.
     pub floor: i64,
-    /// The paths of these nodes, unless their total is 0. Their values in the list mean nothing.
+    /// Paths whose nodes must be sent unless their total is 0. The values in this list are ignored.
     pub listed: Option<Arc<LocalTopK>>,
-    /// Which whole trees may be sent instead.
+    /// If set, the conditions under which a source may send complete trees instead of a local top-k.
     pub whole: Option<WholeTrees>,
 }
 
@@ -36,17 +38,19 @@ impl Default for Demand {
 }
 
 impl Demand {
-    /// The first demand for a flame graph. With twice as many nodes as are shown, the bounds of similar parts add up to less than the cut.
+    /// Creates the demand for the first round of a flame graph query. It requests twice as many nodes as are shown, so that the bounds of
+    /// similar sources add up to less than the smallest shown total.
     pub fn first(max_nodes: usize) -> Self {
         Self { heaviest: max_nodes.saturating_mul(2), floor: i64::MAX, listed: None, whole: None }
     }
 
-    /// Whether it demands all nodes, which the querier then merges by name.
+    /// Whether all nodes are requested. The querier then merges the trees by function name.
     pub fn is_all(&self) -> bool {
         self.heaviest == usize::MAX
     }
 
-    /// Estimates the memory that the querier needs to merge a tree by name. For a flame graph, it does not do that.
+    /// Estimates the memory that the querier needs to merge a tree by name. The result is 0 unless all nodes are requested, because a top-k
+    /// query does not merge by name.
     pub(super) fn estimate_merge_bytes(&self, tree: &SourceTree) -> usize {
         if self.is_all() { tree.len() * MERGED_NODE_BYTES } else { 0 }
     }
@@ -56,7 +60,8 @@ impl Demand {
     }
 }
 
-/// The upper part of a tree. Node 0 is the root, and parents come before their children.
+/// The heaviest nodes of one process's tree, with an upper bound for the omitted nodes. Node 0 is the root, and parents come before their
+/// children.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LocalTopK {
     names: Vec<String>,
@@ -69,7 +74,7 @@ pub struct LocalTopK {
 pub struct LocalTopKNode {
     /// The index of the parent. The root has 0.
     pub parent: u32,
-    /// The index of the name. The root has none, whatever this says.
+    /// The index of the node's name. It is ignored for the root.
     pub name: u32,
     /// The self value.
     pub value: i64,
@@ -78,14 +83,17 @@ pub struct LocalTopKNode {
 }
 
 impl LocalTopK {
-    /// Checks a local top-k from another process. No node that it leaves out may have a total above `bound`.
+    /// Builds a local top-k from data that another process sent, and fails with `internal` if it is malformed. `bound` is the largest total
+    /// that an omitted node may have.
     pub fn new(names: Vec<String>, nodes: Vec<LocalTopKNode>, bound: i64) -> Result<Self, StatusError> {
         let is_valid = |(at, node): (usize, &LocalTopKNode)| {
             let is_linked = at == 0 || ((node.parent as usize) < at && (node.name as usize) < names.len());
             is_linked && node.value >= 0 && node.rest >= 0 && node.value.checked_add(node.rest).is_some()
         };
         if nodes.is_empty() || bound < 0 || !nodes.iter().enumerate().all(is_valid) {
-            return Err(StatusError::internal("a partial tree is malformed"));
+            return Err(StatusError::internal(
+                "internal error: a partial flame graph from another server is malformed",
+            ));
         }
         Ok(Self { names, nodes, bound })
     }
@@ -105,14 +113,15 @@ impl LocalTopK {
         self.bound
     }
 
-    /// Memory in use.
+    /// The memory that the nodes and names use, in bytes.
     pub fn memory_bytes(&self) -> usize {
         size_of_val(&self.nodes[..]) + self.names.iter().map(|name| size_of::<String>() + name.len()).sum::<usize>()
     }
 
-    /// Takes the root and some expanded nodes of a lazy merge, with the values of its first side. Their parents must be among them. They
-    /// are stored depth first, so that the distance to a parent mostly needs one byte.
-    pub(super) fn of<const SIDES: usize>(merge: &LazyMerge<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
+    /// Builds a local top-k from the root and the expanded nodes `taken` of a lazy merge, with the values of the merge's first side.
+    /// `taken` must include the parent of each of its nodes. Nodes are stored depth first, so that the distance to a parent usually fits
+    /// into one byte.
+    pub(super) fn from_merge<const SIDES: usize>(merge: &LazyMerge<'_, SIDES>, taken: &[u32], bound: i64) -> Self {
         let mut top = Self { names: Vec::new(), nodes: Vec::with_capacity(taken.len() + 1), bound };
         let mut is_taken = vec![false; merge.nodes.len()];
         let mut own_names = vec![None; merge.names.len()];
@@ -135,7 +144,7 @@ impl LocalTopK {
         top
     }
 
-    /// Takes all nodes of a tree whose values are not negative.
+    /// Builds a local top-k that has all nodes of a tree. The tree must not have negative values.
     fn whole(tree: &SourceTree) -> Self {
         let root = LocalTopKNode { rest: tree.value(tree.root()), ..LocalTopKNode::default() };
         let mut top = Self { names: Vec::new(), nodes: vec![root], bound: 0 };
@@ -152,14 +161,17 @@ impl LocalTopK {
         self.names.len() as u32 - 1
     }
 
-    /// Drops the values, which a list does not need.
+    /// Sets all values to 0, for use as a plain list of paths.
     pub(super) fn into_list(mut self) -> Self {
-        self.nodes.iter_mut().for_each(|node| (node.value, node.rest) = (0, 0));
+        for node in &mut self.nodes {
+            node.value = 0;
+            node.rest = 0;
+        }
         self
     }
 
-    /// Lists the paths of a tree.
-    pub(super) fn list(tree: &Tree) -> Self {
+    /// Builds a list of all paths of a tree, without values.
+    pub(super) fn from_tree_paths(tree: &Tree) -> Self {
         let node = |at: u32| {
             let (parent, name) = tree.parent_and_name(at);
             LocalTopKNode { parent, name, ..LocalTopKNode::default() }
@@ -170,11 +182,11 @@ impl LocalTopK {
         Self { names: (0..name_count).map(|name| tree.name(name).to_owned()).collect(), nodes, bound: 0 }
     }
 
-    /// `values` returns the self value and the rest of a node.
+    /// Converts the nodes to a source tree. For each node, `values` returns its self value and the total of its omitted children.
     fn with_values(&self, values: impl Fn(&LocalTopKNode) -> [i64; 2], bound: i64) -> SourceTree {
         let mut values: Vec<_> = (0..).zip(self.nodes.iter().map(values)).filter(|(_, both)| *both != [0, 0]).collect();
         let describe = |node: u32| (self.nodes[node as usize].parent, self.nodes[node as usize].name);
-        let trie = CallTrie::of_paths(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
+        let trie = CallTrie::from_paths(&mut values, self.nodes.len(), describe, |name| &self.names[name as usize]);
         SourceTree::with_bound(trie, values, bound)
     }
 }
@@ -185,19 +197,20 @@ impl From<&LocalTopK> for SourceTree {
     }
 }
 
-/// What is left of a tree set for another process.
+/// The form in which a tree set is sent to another process.
 #[derive(Clone, Debug)]
 pub enum Pruned {
-    /// The nodes that were demanded.
+    /// A local top-k with the requested nodes.
     Top(LocalTopK),
-    /// All nodes, as the demand allows it. The call tries that are known need not be sent.
+    /// The complete trees, which the demand accepts in place of a local top-k. Call tries that the querier already has need not be sent.
     Trees(Vec<SourceTree>, Arc<KnownTries>),
-    /// All nodes, because the heaviest cannot be found from the root down.
+    /// One merged tree with all nodes, because the heaviest nodes could not be found from the root down.
     Whole(Tree),
 }
 
 impl TreeSet {
-    /// Returns the nodes that the tree set's demand asks for. It must consist of whole trees, as those of ingesters and store-gateways do.
+    /// Reduces the tree set to the nodes that its demand requests. The set must contain only complete trees, as on ingesters and
+    /// store-gateways.
     pub fn prune(self) -> Pruned {
         let demand = self.demand.clone();
         let trees = [self.into_trees()];
@@ -217,8 +230,9 @@ impl TreeSet {
     }
 }
 
+/// Builds the local top-k for a demand. Returns `None` if the heaviest nodes cannot be found from the root down.
 fn take(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> {
-    // A lazy merge through all nodes of larger trees would give up on its way.
+    // Send small trees in full. The size is capped, because a lazy merge over all nodes of larger trees would hit its node limit.
     let small = demand.heaviest.saturating_mul(WHOLE_FACTOR).min(nodes_max(demand.heaviest / 2));
     if SourceTree::have_at_most(&trees[0], small) {
         return take_all(trees, demand);
@@ -238,6 +252,7 @@ fn take_all(trees: &[Vec<SourceTree>; 1], demand: &Demand) -> Option<LocalTopK> 
     }
 }
 
+/// Merges from the root down, and keeps the nodes that the demand requests, or all nodes if `takes_all` is set.
 fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Option<LocalTopK> {
     let listed = demand.listed_tree();
     let mut merge = LazyMerge::new(trees, listed.as_ref(), demand.heaviest)?;
@@ -258,5 +273,5 @@ fn descend(trees: &[Vec<SourceTree>; 1], demand: &Demand, takes_all: bool) -> Op
             return None;
         }
     }
-    Some(LocalTopK::of(&merge, &taken, bound))
+    Some(LocalTopK::from_merge(&merge, &taken, bound))
 }

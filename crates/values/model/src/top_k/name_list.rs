@@ -1,12 +1,12 @@
-//! Function names by id, in one string.
+//! A list of function names, indexed by id and stored in one string.
 
 use std::cmp::Ordering;
 use std::ops::Range;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
 
-/// In a [`Kinship`], a name that the other list lacks.
+/// In a mapping between the ids of two name lists, marks a name that the other list does not have.
 pub(super) const MISSING: u32 = u32::MAX;
-/// Two lists are alike if one has most of this many names of the other.
+/// The number of names that are sampled to compare two lists. The lists count as similar if most of the sampled names are in both.
 const PROBES: usize = 16;
 
 /// The names that the nodes of a call trie or a global top-k refer to.
@@ -15,21 +15,22 @@ pub(super) struct NameList {
     text: String,
     /// Where each name ends in `text`.
     ends: Vec<usize>,
-    /// Whether the names rise with their ids, as those of a block do.
+    /// Whether the ids are in the sort order of the names, as they are in a block.
     is_sorted: bool,
-    /// Otherwise the ids in the order of their names, once a table has needed them.
+    /// The ids sorted by name. They are computed on first use, and only if the list is not already sorted.
     order: OnceLock<Vec<u32>>,
     kinship: Mutex<Kinship>,
 }
 
-/// The partitions of one service have mostly the same names. Each is matched with the first of them once, and not in every query.
+/// The cached result of matching a name list with a similar one. The partitions of a service have mostly the same names, so each list is
+/// matched with the first such list only once, instead of in every query.
 #[derive(Clone, Debug, Default)]
 enum Kinship {
     #[default]
     Unknown,
-    /// It was like no other list, so later ones can be matched with it.
+    /// No similar list was found, so this list serves as the reference for later ones.
     First,
-    /// A list that is alike, and its id for each name.
+    /// A similar list, and the id in that list of each name in this list.
     Matched(Weak<NameList>, Arc<[u32]>),
 }
 
@@ -40,7 +41,7 @@ impl NameList {
         Self { is_sorted, ..names }
     }
 
-    pub(super) fn of(names: &[&str]) -> Self {
+    pub(super) fn from_names(names: &[&str]) -> Self {
         let ends = names.iter().scan(0, |end, name| {
             *end += name.len();
             Some(*end)
@@ -63,7 +64,8 @@ impl NameList {
         &self.text[self.range(name)]
     }
 
-    /// Unlike [`text`](Self::text), this does not load the name into the CPU's cache.
+    /// Returns the bytes of a name. Unlike [`text`](Self::text), it does not check character boundaries, so it does not load the name into
+    /// the CPU cache.
     #[inline]
     pub(super) fn bytes(&self, name: u32) -> &[u8] {
         &self.text.as_bytes()[self.range(name)]
@@ -79,7 +81,7 @@ impl NameList {
         (0..self.len() as u32).map(|at| self.id_at(at))
     }
 
-    /// The id of the name at this place of the order.
+    /// Returns the id of the name that is at position `place` in sort order.
     #[inline]
     fn id_at(&self, place: u32) -> u32 {
         let sort = || {
@@ -90,7 +92,8 @@ impl NameList {
         if self.is_sorted { place } else { self.order.get_or_init(sort)[place as usize] }
     }
 
-    /// Finds one of `firsts` that has mostly the same names. Returns its position, and its id for each name of this list.
+    /// Finds a list in `firsts` that has mostly the same names as this one. Returns its position, and a mapping from this list's ids to its
+    /// ids.
     pub(super) fn match_with(&self, firsts: &[&Arc<Self>]) -> Option<(usize, Arc<[u32]>)> {
         let mut kinship = self.kinship.lock().unwrap_or_else(PoisonError::into_inner);
         match &*kinship {
@@ -135,7 +138,7 @@ impl NameList {
         2 * probes.clone().filter(|name| has(self.bytes(*name as u32))).count() > probes.len()
     }
 
-    /// Walks both lists in order. Names are compared in full, so the result is exact.
+    /// Maps each id of this list to the id of the same name in `other`, or to `MISSING`, by walking both lists in sort order.
     fn find_ids_in(&self, other: &Self) -> Arc<[u32]> {
         let mut ids = vec![MISSING; self.len()];
         let mut others = other.in_order().peekable();
@@ -159,8 +162,8 @@ mod tests {
 
     #[test]
     fn a_list_is_matched_with_one_that_is_alike_and_present() {
-        let [other, first, later] =
-            [&["x", "y"][..], &["c", "a", "b", "e"], &["b", "d", "a", "e"]].map(|names| Arc::new(NameList::of(names)));
+        let [other, first, later] = [&["x", "y"][..], &["c", "a", "b", "e"], &["b", "d", "a", "e"]]
+            .map(|names| Arc::new(NameList::from_names(names)));
         assert!(first.match_with(&[&other]).is_none() && first.is_first());
         for firsts in [&[&other, &first][..], &[&first]] {
             let (at, ids) = later.match_with(firsts).unwrap();

@@ -1,11 +1,11 @@
-//! A set of nodes that tells at once how many of them come before a node.
+//! A set of node ids that can count the members before a given node in constant time (a rank query).
 //!
-//! It is a bitmap with running counts, small enough for the CPU's cache. A member's count is its place in an array, so nothing is sorted
-//! or searched, and no array has a place for every node.
+//! The set is a bitmap with running counts, small enough for the CPU cache. A member's rank serves as its index in a dense array of values,
+//! so no sorting or searching is needed, and no array needs an entry for every node.
 
 use std::sync::Arc;
 
-/// Some of the nodes of a call trie. Cheap to clone.
+/// A subset of the nodes of a call trie. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct NodeSet {
     words: Arc<[Word]>,
@@ -20,8 +20,8 @@ struct Word {
 }
 
 impl NodeSet {
-    /// Takes ids below `node_count`, in any order and with repetitions.
-    pub(super) fn of(nodes: impl Iterator<Item = u32>, node_count: usize) -> Self {
+    /// Builds a set from node ids below `node_count`. They may be in any order and may repeat.
+    pub(super) fn from_nodes(nodes: impl Iterator<Item = u32>, node_count: usize) -> Self {
         let mut words = vec![Word::default(); node_count.div_ceil(32)];
         let mut len = 0;
         nodes.for_each(|node| words[node as usize / 32].bits |= 1 << (node % 32));
@@ -54,7 +54,7 @@ impl NodeSet {
         })
     }
 
-    /// Counts the members with smaller ids.
+    /// Counts the members whose id is smaller than `node`.
     #[inline]
     pub(super) fn count_before(&self, node: u32) -> u32 {
         let Word { bits, before } = self.words[node as usize / 32];
@@ -85,7 +85,7 @@ mod tests {
     proptest! {
         #[test]
         fn it_answers_like_a_sorted_set(nodes in prop::collection::vec(0..200_u32, 0..40), last in 0..300_u32) {
-            let set = NodeSet::of(nodes.iter().copied(), 200);
+            let set = NodeSet::from_nodes(nodes.iter().copied(), 200);
             let model = BTreeSet::from_iter(nodes);
             prop_assert_eq!(set.len(), model.len());
             prop_assert!(set.iter().eq(model.iter().copied()));

@@ -1,14 +1,15 @@
-//! The nodes that wait to be expanded, the heaviest first.
+//! A priority queue of the nodes that have yet to be expanded, heaviest first.
 //!
 //! No child is heavier than its parent, so the heaviest weight only falls. That allows a radix heap: a push costs no comparison, and the
 //! many light nodes that are never shown are never sorted.
 
-/// Nodes with positive weights.
+/// A radix heap of nodes with positive weights, which returns the heaviest node first.
 pub(super) struct Queue {
-    /// No node is heavier, and none that is pushed may be.
+    /// An upper bound for the weights in the queue. A node that is pushed must not exceed it.
     top: i64,
-    /// Earlier buckets have heavier nodes. A weight with as many bits as `top` is placed by the highest bit in which it differs. A lighter
-    /// one is placed by its number of bits, so that it stays where it is while `top` is more than twice as heavy.
+    /// The nodes as `(weight, node)`, with heavier nodes in earlier buckets. A weight with the same bit length as `top` is placed by the
+    /// highest bit in which the two differ. A lighter weight is placed by its bit length, so that it need not move while `top` is more than
+    /// twice as large.
     buckets: [Vec<(i64, u32)>; 2 * i64::BITS as usize],
 }
 
@@ -17,7 +18,7 @@ impl Queue {
         Self { top: i64::MAX, buckets: std::array::from_fn(|_| Vec::new()) }
     }
 
-    /// Adds a node that is not heavier than any that was taken.
+    /// Adds a node. It must not be heavier than any node that was already popped.
     pub(super) fn push(&mut self, weight: i64, node: u32) {
         debug_assert!(0 < weight && weight <= self.top);
         let at = match weight.leading_zeros() {
@@ -27,8 +28,9 @@ impl Queue {
         self.buckets[at as usize].push((weight, node));
     }
 
-    /// Takes the heaviest node, if its weight is at least `weight_min`. Of equal ones it takes the newest, whose data is still in the CPU's
-    /// cache. When it comes to a new weight, it first calls `announce` for all nodes that have it.
+    /// Removes and returns the heaviest node, if its weight is at least `weight_min`. Among equal weights it picks the newest node, whose
+    /// data is still in the CPU cache. On reaching a new weight, it first calls `announce` for all nodes of that weight, so that the caller
+    /// can prefetch them.
     pub(super) fn pop(&mut self, weight_min: i64, mut announce: impl FnMut(u32)) -> Option<(i64, u32)> {
         if self.buckets[0].is_empty() {
             let at = self.buckets.iter().position(|bucket| !bucket.is_empty())?;

@@ -1,4 +1,4 @@
-//! The nodes that survive the cut, in the order in which they are drawn.
+//! The nodes that a truncated flame graph shows, in the order in which they are drawn.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::name_list::NameList;
 use crate::tree::{Drawable, Label, ROOT, Tree};
 
-/// Node 0 is the root. Siblings are stored together after their parent, in the order of their names.
+/// The shown nodes with their names. Node 0 is the root. Siblings are stored together after their parent, sorted by name.
 #[derive(Clone, Debug)]
 pub(super) struct ShownNodes<const SIDES: usize> {
     nodes: Vec<ShownNode<SIDES>>,
@@ -16,7 +16,7 @@ pub(super) struct ShownNodes<const SIDES: usize> {
 /// A node with its exact values on each side of a comparison.
 #[derive(Clone, Debug)]
 pub(super) struct ShownNode<const SIDES: usize> {
-    /// The root has none, whatever this says.
+    /// The node's name id. It is ignored for the root.
     name: u32,
     pub(super) children: Range<u32>,
     pub(super) values: [i64; SIDES],
@@ -24,7 +24,7 @@ pub(super) struct ShownNode<const SIDES: usize> {
 }
 
 impl<const SIDES: usize> ShownNode<SIDES> {
-    /// A node without children.
+    /// Creates a node without children.
     pub(super) fn new(name: u32, values: [i64; SIDES], totals: [i64; SIDES]) -> Self {
         Self { name, children: 0..0, values, totals }
     }
@@ -39,13 +39,13 @@ impl<const SIDES: usize> ShownNodes<SIDES> {
         &self.nodes
     }
 
-    /// The paths as a tree without values, with the same numbers.
+    /// Returns the paths as a tree without values, in which each node keeps its index.
     pub(super) fn paths(&self) -> Tree {
         let mut links: Vec<_> = self.nodes.iter().map(|node| (ROOT, node.name)).collect();
         for (parent, node) in (0..).zip(&self.nodes) {
             node.children.clone().for_each(|child| links[child as usize].0 = parent);
         }
-        Tree::of_paths(&links[1..], self.names.len(), |name| self.names.text(name))
+        Tree::from_paths(&links[1..], self.names.len(), |name| self.names.text(name))
     }
 }
 

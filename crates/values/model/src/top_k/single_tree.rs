@@ -1,7 +1,8 @@
-//! Finds the global top-k of a tree set that has a single whole tree, as that of one service in one block has.
+//! A fast path for the global top-k of a single complete tree, as in a query for one service in one block.
 //!
-//! Nothing must be merged by name here. So a *run* of single children with one total is taken in one step, and runs are not sorted by their
-//! totals, but only put into narrow *bands*. The last band that is taken decides the cut.
+//! A single tree needs no merging by name. A *run*, which is a chain of single children with the same total, can therefore be selected in
+//! one step. Runs are not sorted, but only grouped into *bands*, which are narrow ranges of totals. Only the last selected band is sorted,
+//! to find the smallest total that is shown.
 
 use std::sync::Arc;
 
@@ -12,17 +13,17 @@ use super::source_tree::Branch;
 
 /// Each doubling of a total is split into `2 ^ BAND_BITS` bands.
 const BAND_BITS: u32 = 4;
-/// The first room of a band. There are hundreds of bands, so growing each from nothing is slow.
+/// The initial capacity of a band. There are hundreds of bands, so growing each from zero capacity would be slow.
 const BAND_ROOM: usize = 64;
 
-/// Consecutive nodes of the call trie, of which each but the last has one child and no self value.
+/// A chain of consecutive nodes in the call trie. Each node except the last has exactly one child and no self value.
 #[derive(Clone, Copy)]
 struct Run {
     top: Branch,
     total: i64,
-    /// The number of its nodes. It is known once the run is taken.
+    /// The number of nodes in the run. It is set when the run is selected.
     len: u32,
-    /// The range of the runs below its last node. They are known once it is taken.
+    /// The index range of the runs below this run's last node. It is set when the run is selected.
     children: [u32; 2],
 }
 
@@ -32,8 +33,8 @@ impl Run {
     }
 }
 
-/// Returns the nodes that survive the cut, with the tree's values on every side. Returns `None` in the cases in which a lazy merge gives
-/// up.
+/// Returns the `max_nodes` heaviest nodes and their ties, with the tree's values on every side. Returns `None` if a child can be heavier
+/// than its parent, if there are too many nodes, or if two siblings have the same name.
 pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> Option<ShownNodes<SIDES>> {
     if !tree.is_ordered() {
         return None;
@@ -42,14 +43,15 @@ pub(super) fn find<const SIDES: usize>(tree: &SourceTree, max_nodes: usize) -> O
     copy_shown(tree, &runs, cut, count)
 }
 
-/// Takes runs until `max_nodes` nodes are known to be the heaviest. Returns the runs, the cut, and the number of nodes that reach it.
+/// Selects runs until the `max_nodes` heaviest nodes are known. Returns the runs, the smallest total that is shown, and the number of nodes
+/// that reach that total.
 fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usize)> {
     let mut bands = vec![Vec::new(); band_of(tree.total(tree.root())) + 1];
-    // Room that is never written costs nothing, and growing would copy everything.
+    // Reserve generously: capacity that is never written uses no physical memory, whereas growing would copy all runs.
     let mut runs = Vec::with_capacity(max_nodes.saturating_mul(4).min(tree.len()) + 1);
     runs.push(Run::new(tree, tree.root()));
     bands.last_mut()?.push(0_u32);
-    // The total and the length of each run of the current band. The count includes the root, which the limit does not.
+    // `taken` holds the total and the length of each run in the current band. `count` includes the root, but `max_nodes` does not.
     let mut taken = Vec::new();
     let mut count = 0;
     let wanted = max_nodes.saturating_add(1);
@@ -59,13 +61,13 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
         while !bands[band].is_empty() {
             wave.clear();
             std::mem::swap(&mut wave, &mut bands[band]);
-            // The runs lie far apart in the call trie. If they are loaded together, the CPU waits for many at once.
+            // The runs are far apart in the call trie. Prefetching them together lets the CPU overlap the cache misses.
             wave.iter().for_each(|at| tree.touch(runs[*at as usize].top));
             wave.iter().for_each(|at| tree.touch_run(runs[*at as usize].top));
             for &at in &wave {
                 let Run { top, total, .. } = runs[at as usize];
                 let start = runs.len() as u32;
-                // Only the root can be without a total, and nothing below it is shown then.
+                // Only the root can have a total of 0, in which case nothing below it is shown.
                 let len = if total > 0 { tree.run_len(top) } else { 1 };
                 for child in tree.children(tree.skip(top, len - 1)) {
                     let child = Run::new(tree, child);
@@ -101,7 +103,7 @@ fn take_runs(tree: &SourceTree, max_nodes: usize) -> Option<(Vec<Run>, i64, usiz
     Some((runs, 1, count))
 }
 
-/// A larger total never has a lower band.
+/// Returns the band of a total, on a logarithmic scale. A larger total never has a lower band.
 fn band_of(total: i64) -> usize {
     let shift = (total | 1).ilog2().saturating_sub(BAND_BITS);
     ((shift << BAND_BITS) as usize) + (total >> shift) as usize

@@ -1,5 +1,5 @@
-//! The values of one source on a call trie. A subtree is a range of ids, so its total is the difference of two running sums, and nothing
-//! is computed for the nodes that a query does not visit.
+//! The values of one source, such as a block's partition, attached to a call trie. A subtree is a range of ids, so its total is the
+//! difference of two prefix sums, and nothing is computed for the nodes that a query does not visit.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
@@ -11,37 +11,38 @@ use crate::function_series::FunctionMatch;
 use crate::function_sums::FunctionSums;
 use crate::tree::{ROOT, Tree};
 
-/// If fewer than one in this many nodes have a self value, the paths to them are likely a small part of the call trie.
+/// A tree is sparse if at most one in this many nodes has a self value. The paths to those nodes are then likely a small part of the call
+/// trie.
 const SPARSE_SHARE: usize = 32;
-/// If a query names fewer than one in this many functions of a tree, each is searched for.
+/// If a query names at most one in this many of a tree's functions, each name is found by binary search instead of a full scan.
 const SEARCHED_SHARE: usize = 8;
 
 /// The self value and the total of each name id.
 type SumsByName = Box<[[i64; 2]]>;
 
-/// A tree that can be walked from its root down. Cheap to clone.
+/// The tree of one source: a call trie with self values on some of its nodes. Cheap to clone.
 #[derive(Clone, Debug)]
 pub struct SourceTree {
     trie: Arc<CallTrie>,
-    /// Whether the call trie also has paths without a value.
+    /// Whether the call trie may be shared with other trees, and so may contain paths that have no value in this tree.
     is_shared: bool,
-    /// The nodes that have a self value. They can have children.
+    /// The nodes that have a self value. Despite the name, they can have children.
     leaves: NodeSet,
     /// The sum of the values before each leaf, followed by the sum of all.
     sums: Arc<[i64]>,
     /// For each leaf of a local top-k, the part of its value that belongs to children that were left out. Empty for a whole tree.
     rests: Vec<i64>,
-    /// No node that was left out has a larger total. 0 for a whole tree.
+    /// An upper bound for the total of any omitted node. It is 0 for a complete tree.
     bound: i64,
     /// Whether no child is heavier than its parent. Only negative values and sums that overflow break this.
     is_ordered: bool,
-    /// Computed once for all clones.
+    /// The self value and the total of each function. They are computed on first use and shared by all clones.
     functions: Arc<OnceLock<SumsByName>>,
-    /// The entry of a cache that accounts for the call trie. The cache does not evict it while it is held here.
+    /// The cache entry that accounts for the call trie's memory. Holding it prevents the cache from evicting the entry.
     keeper: Option<Arc<dyn Any + Send + Sync>>,
 }
 
-/// A node with the range of the leaves at or below it.
+/// A node, with the index range of the leaves (nodes with a self value) in its subtree.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Branch {
     place: Place,
@@ -50,7 +51,7 @@ pub(super) struct Branch {
 }
 
 impl Branch {
-    /// The id of its name in the call trie.
+    /// Returns the id of the node's name in the call trie.
     #[inline]
     pub(super) fn name(self) -> u32 {
         self.place.name
@@ -58,9 +59,10 @@ impl Branch {
 }
 
 impl SourceTree {
-    /// Puts self values on the nodes of a call trie. They can come in any order, and several for one node.
-    pub fn on(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
-        let leaves = NodeSet::of(values.iter().map(|(node, _)| *node), trie.node_count());
+    /// Builds a tree from `(node, self value)` pairs on a call trie. The pairs can be in any order, and values for the same node are added
+    /// up.
+    pub fn from_values(trie: Arc<CallTrie>, values: Vec<(u32, i64)>) -> Self {
+        let leaves = NodeSet::from_nodes(values.iter().map(|(node, _)| *node), trie.node_count());
         let mut self_values = vec![0_i64; leaves.len()];
         for (node, value) in values {
             let sum = &mut self_values[leaves.count_before(node) as usize];
@@ -69,9 +71,10 @@ impl SourceTree {
         Self::with_leaves(trie, leaves, &self_values)
     }
 
-    /// Like [`on`](Self::on), but faster, for nodes that are listed once each and in ascending order. `self_values` has one value per node.
+    /// Like [`from_values`](Self::from_values), but faster, for nodes that are distinct and in ascending order. `self_values` has one value
+    /// per node.
     pub fn from_sorted_values(trie: Arc<CallTrie>, nodes: &[u32], self_values: &[i64]) -> Self {
-        let leaves = NodeSet::of(nodes.iter().copied(), trie.node_count());
+        let leaves = NodeSet::from_nodes(nodes.iter().copied(), trie.node_count());
         assert_eq!(leaves.len(), self_values.len(), "each node must have exactly one value");
         Self::with_leaves(trie, leaves, self_values)
     }
@@ -99,38 +102,39 @@ impl SourceTree {
         }
     }
 
-    /// Marks its call trie as part of a cache, so that it does not count as memory of the query.
+    /// Attaches the cache entry that accounts for the tree's call trie, so that the trie does not count towards the query's memory.
     #[must_use]
     pub fn kept_by(self, keeper: Arc<dyn Any + Send + Sync>) -> Self {
         Self { keeper: Some(keeper), ..self }
     }
 
-    /// Releases the entry of the cache, before the tree becomes part of another one.
+    /// Releases the tree's cache entry. Call this before the tree is stored in another cache entry.
     pub(super) fn release_keeper(&mut self) {
         self.keeper = None;
     }
 
-    /// Like [`on`](Self::on), for a source without a call trie. It has `count` nodes, of which the root is 0 and parents come first.
-    /// `describe` returns a node's parent and the id of its name.
+    /// Like [`from_values`](Self::from_values), for a source without a call trie. The source has `count` nodes, numbered with the root as 0
+    /// and parents first. `describe` returns a node's parent and name id.
     pub fn new<'a>(
         mut values: Vec<(u32, i64)>,
         count: usize,
         describe: impl Fn(u32) -> (u32, u32),
         text: impl Fn(u32) -> &'a str,
     ) -> Self {
-        let trie = CallTrie::of_paths(&mut values, count, describe, text);
-        Self { is_shared: false, ..Self::on(Arc::new(trie), values) }
+        let trie = CallTrie::from_paths(&mut values, count, describe, text);
+        Self { is_shared: false, ..Self::from_values(Arc::new(trie), values) }
     }
 
-    /// Builds the tree of a local top-k from the self value and the rest of each node that has one of them.
+    /// Builds the tree of a local top-k. `values` holds `(node, [self value, total of omitted children])` for each node where either is not
+    /// 0.
     pub(super) fn with_bound(trie: CallTrie, mut values: Vec<(u32, [i64; 2])>, bound: i64) -> Self {
         values.sort_unstable_by_key(|(node, _)| *node);
         let rests = values.iter().map(|(_, [_, rest])| *rest).collect();
         let sums = values.into_iter().map(|(node, [value, rest])| (node, value + rest)).collect();
-        Self { is_shared: false, rests, bound, ..Self::on(Arc::new(trie), sums) }
+        Self { is_shared: false, rests, bound, ..Self::from_values(Arc::new(trie), sums) }
     }
 
-    /// Number of nodes without the root. Those of a shared call trie count even if they have no value.
+    /// Number of nodes, excluding the root. In a shared call trie, nodes without a value count too.
     pub(super) fn len(&self) -> usize {
         self.trie.node_count() - 1
     }
@@ -148,7 +152,7 @@ impl SourceTree {
         self.leaves.len()
     }
 
-    /// The lengths of all runs, of which the first includes the root.
+    /// Lists the lengths of all runs, which are chains of nodes with the same total. The first run includes the root.
     fn run_lens(&self) -> impl Iterator<Item = usize> + '_ {
         let mut open = vec![self.root()];
         std::iter::from_fn(move || {
@@ -159,17 +163,17 @@ impl SourceTree {
         })
     }
 
-    /// Whether it has no value, not even in nodes that were left out.
+    /// Whether the tree has no values at all, including in omitted nodes.
     pub(super) fn is_empty(&self) -> bool {
         self.leaves.len() == 0 && self.bound == 0
     }
 
-    /// The memory that no cache accounts for.
+    /// Returns the tree's memory, excluding its call trie if a cache accounts for that.
     pub(super) fn own_bytes(&self) -> usize {
         self.value_bytes() + if self.keeper.is_some() { 0 } else { self.trie.memory_bytes() }
     }
 
-    /// The memory besides its call trie, with that of its sums by function.
+    /// Returns the memory of the tree's values and of its sums per function, excluding the call trie.
     pub fn value_bytes(&self) -> usize {
         let functions = self.trie.name_count() * size_of::<[i64; 2]>();
         self.leaves.memory_bytes() + size_of_val(&self.sums[..]) + size_of_val(&self.rests[..]) + functions
@@ -183,7 +187,7 @@ impl SourceTree {
         self.is_ordered
     }
 
-    /// The paths that its values are on.
+    /// Returns the call trie that the tree's values are attached to.
     pub fn trie(&self) -> &Arc<CallTrie> {
         &self.trie
     }
@@ -223,11 +227,11 @@ impl SourceTree {
             && wanted.len() <= names.len() / SEARCHED_SHARE
         {
             let found = wanted.iter().filter_map(|text| Some((text.as_str(), sums_of(names.find(text.as_bytes())?))));
-            return FunctionSums::of_sorted(found);
+            return FunctionSums::from_sorted(found);
         }
         let all = names.in_order().map(|name| (name, sums_of(name)));
         let found = all.filter(|(_, sums)| *sums != [0; 2]).map(|(name, sums)| (self.trie.text(name), sums));
-        FunctionSums::of_sorted(found.filter(|(name, _)| functions.matches(name)))
+        FunctionSums::from_sorted(found.filter(|(name, _)| functions.matches(name)))
     }
 
     fn fold_functions(&self) -> SumsByName {
@@ -240,13 +244,13 @@ impl SourceTree {
         Branch { place: self.trie.root(), first: 0, end: self.leaves.len() as u32 }
     }
 
-    /// Loads what the call trie says about a node into the CPU's cache.
+    /// Prefetches a node's entry in the call trie's fork table into the CPU cache.
     #[inline]
     pub(super) fn touch(&self, branch: Branch) {
         std::hint::black_box(self.trie.next_fork(branch.place));
     }
 
-    /// The same for the rest of its run and for the list of the children below. This is quick only after [`touch`](Self::touch).
+    /// Prefetches the rest of a node's run and the children below the run. It is fast only after [`touch`](Self::touch).
     #[inline]
     pub(super) fn touch_run(&self, branch: Branch) {
         self.trie.touch_run(branch.place);
@@ -257,7 +261,7 @@ impl SourceTree {
         self.sums[branch.end as usize].wrapping_sub(self.sums[branch.first as usize])
     }
 
-    /// The self value.
+    /// Returns a node's self value.
     #[inline]
     pub(super) fn value(&self, branch: Branch) -> i64 {
         if !self.is_leaf(branch) {
@@ -279,13 +283,13 @@ impl SourceTree {
         self.leaves.next_or(branch.place.node, last) - branch.place.node + 1
     }
 
-    /// The node that is `steps` below this one in its run.
+    /// Returns the node that is `steps` levels below this one in the same run.
     #[inline]
     pub(super) fn skip(&self, branch: Branch, steps: u32) -> Branch {
         Branch { place: self.trie.skip(branch.place, steps), ..branch }
     }
 
-    /// The children that have a value at or below them.
+    /// Lists the children whose subtree contains a value.
     #[inline]
     pub(super) fn children(&self, parent: Branch) -> impl Iterator<Item = Branch> + '_ {
         let mut first = parent.first + u32::from(self.is_leaf(parent));
@@ -325,7 +329,7 @@ impl SourceTree {
         }
     }
 
-    /// Replaces a shared call trie of which it uses little by a copy of its own paths.
+    /// If the tree uses only a small part of a shared call trie, replaces that trie with a private copy of the used paths.
     pub(super) fn detach(&mut self) {
         if self.is_shared && self.leaves.len() * SPARSE_SHARE <= self.len() {
             *self = self.copy_paths();
@@ -343,7 +347,7 @@ impl SourceTree {
         Self::new(values, links.len(), |node| links[node as usize], |name| self.trie.text(name))
     }
 
-    /// Adds all nodes of a whole tree to another one by name.
+    /// Merges this tree into `tree` by function name. This tree must be complete, not a local top-k.
     pub fn merge_into(&self, tree: &mut Tree) {
         let mut names = vec![None; self.trie.name_count()];
         let mut current = ROOT;

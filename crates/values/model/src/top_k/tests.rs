@@ -18,14 +18,14 @@ const NAMES: [&str; 5] = ["a", "b", "c", "other", ""];
 /// A stack with its value, and the source that holds it.
 type Stack = (Vec<usize>, i64, usize);
 
-/// How the sources of a process reach the querier.
+/// How the trees of a process are passed to the querier.
 #[derive(Clone, Copy, Debug)]
 enum Link {
     InMemory,
     Detached,
     Shrunk,
     Remote,
-    /// It may send whole trees of this many bytes.
+    /// A remote process that may send complete trees of up to this many bytes.
     Whole(usize),
     OldRelease,
 }
@@ -36,19 +36,20 @@ fn tree<'a>(stacks: impl IntoIterator<Item = &'a Stack>) -> Tree {
     tree
 }
 
-/// Puts each value in two parts on a call trie with more paths. With `is_sparse`, it has all paths of five names.
+/// Puts the tree on a call trie that has additional paths, and splits each value into two entries. With `is_sparse`, the trie has all paths
+/// of five names.
 fn on_shared_trie(source: &Tree, is_sparse: bool) -> SourceTree {
     let mut all = source.clone();
     let paths = if is_sparse { 5_usize.pow(5) } else { 7 };
     (0..paths).for_each(|number| all.add((0..5).map(|digit| NAMES[number / 5_usize.pow(digit) % 5]), 0));
     let mut nodes: Vec<(u32, i64)> = (1..).zip(all.iter().map(|(_, _, value)| value)).collect();
-    let trie = CallTrie::of_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name(name));
+    let trie = CallTrie::from_paths(&mut nodes, all.len() + 1, |node| all.parent_and_name(node), |name| all.name(name));
     nodes.retain(|(_, value)| *value != 0);
     let halves = nodes.into_iter().flat_map(|(node, value)| [(node, value / 2), (node, value - value / 2)]);
-    SourceTree::on(Arc::new(trie), halves.collect())
+    SourceTree::from_values(Arc::new(trie), halves.collect())
 }
 
-/// Numbers the names in their order, as a block does.
+/// Puts the tree on a call trie whose name ids are in sort order, as in a block.
 fn on_sorted_names(source: &Tree) -> SourceTree {
     let mut names = NAMES;
     names.sort_unstable();
@@ -63,26 +64,30 @@ fn on_sorted_names(source: &Tree) -> SourceTree {
         values.push((id, value));
     }
     let ends = (1..=names.len()).map(|count| names[..count].concat().len()).collect();
-    SourceTree::on(Arc::new(CallTrie::in_preorder(parents, node_names, names.concat(), ends).unwrap()), values)
+    SourceTree::from_values(
+        Arc::new(CallTrie::from_preorder(parents, node_names, names.concat(), ends).unwrap()),
+        values,
+    )
 }
 
 fn top_k_of(source: SourceTree, max_nodes: usize) -> Option<GlobalTopK<1>> {
     let mut tree_set = TreeSet::default();
     tree_set.add(source);
     match GlobalTopK::find([tree_set], max_nodes, &Demand::first(max_nodes)) {
-        Verdict::Exact(top_k) => Some(top_k),
-        Verdict::NeedsWholeTrees => None,
-        Verdict::Open(_) => panic!("a whole tree leaves nothing open"),
+        TopKOutcome::Exact(top_k) => Some(top_k),
+        TopKOutcome::NeedsWholeTrees => None,
+        TopKOutcome::NeedsAnotherRound(_) => panic!("a whole tree leaves nothing open"),
     }
 }
 
 fn receive(tree: &SourceTree) -> SourceTree {
     let trie = CallTrie::decode(&tree.trie().encode()).unwrap();
     assert_eq!((trie.id(), trie.is_received()), (tree.trie().id(), true));
-    SourceTree::on(Arc::new(trie), tree.values().collect())
+    SourceTree::from_values(Arc::new(trie), tree.values().collect())
 }
 
-/// Asks every process, each of which has two sources. Returns the tree set of the querier, and the number of nodes that were sent.
+/// Runs one round of a query on every process, each of which has two sources. Returns the querier's tree set, and the number of nodes that
+/// were sent.
 fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
     let mut all = TreeSet::default();
     let mut sent = 0;
@@ -126,7 +131,8 @@ fn ask(stacks: &[Stack], links: &[Link], demand: &Demand) -> (TreeSet, usize) {
     (all, sent)
 }
 
-/// Repeats the query until it is decided. `sides` returns the stacks that exist in a round. Returns the last round too.
+/// Repeats the query until it has a final outcome. `sides` returns the stacks that exist in a given round. Also returns the number of the
+/// last round.
 fn settle<const SIDES: usize>(
     sides: impl Fn(usize) -> [Vec<Stack>; SIDES],
     links: &[Link],
@@ -135,15 +141,15 @@ fn settle<const SIDES: usize>(
     let mut demand = Demand::first(max_nodes);
     for round in 0..8 {
         match GlobalTopK::find(sides(round).map(|stacks| ask(&stacks, links, &demand).0), max_nodes, &demand) {
-            Verdict::Exact(top_k) => return (Some(top_k), round),
-            Verdict::Open(next) => demand = next,
-            Verdict::NeedsWholeTrees => return (None, round),
+            TopKOutcome::Exact(top_k) => return (Some(top_k), round),
+            TopKOutcome::NeedsAnotherRound(next) => demand = next,
+            TopKOutcome::NeedsWholeTrees => return (None, round),
         }
     }
     panic!("the rounds do not end");
 }
 
-/// Few different values make many ties.
+/// Generates random stacks. They have few distinct values, so that many nodes tie.
 fn stacks() -> impl Strategy<Value = Vec<Stack>> {
     let value = prop_oneof![3 => 1..4_i64, 1 => 1..1000_i64].prop_map(|value| value * 1000);
     prop::collection::vec((prop::collection::vec(0..NAMES.len(), 1..6), value, 0..24_usize), 0..150)
@@ -226,7 +232,7 @@ proptest! {
     #[test]
     fn common_paths_give_each_tree_its_own_stacks(parts in prop::collection::vec((stacks(), links()), 1..4)) {
         let mut common = CommonPaths::default();
-        // The second time, the call tries are known.
+        // Add each part twice, so that the second pass uses the cached id mappings of the call tries.
         for (stacks, links) in parts.iter().chain(&parts) {
             let mut trees = ask(stacks, links, &Demand::default()).0;
             let mut found = Tree::new();
@@ -253,12 +259,12 @@ proptest! {
         if let Ok(trie) = CallTrie::decode(&bytes) {
             let count = trie.node_count() as u32;
             let mut merged = Tree::new();
-            SourceTree::on(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
+            SourceTree::from_values(Arc::new(trie), (1..count).map(|node| (node, 1)).collect()).merge_into(&mut merged);
             prop_assert_eq!(merged.total(), i64::from(count) - 1);
         }
     }
 
-    /// Stacks come and go between the rounds, also by moving to another process.
+    /// Stacks appear, disappear and move to other processes between the rounds.
     #[test]
     fn the_answer_is_exact_for_the_stacks_of_the_last_round(
         rounds in [stacks(), stacks(), stacks()], links in links(), max_nodes in 1..14_usize,
@@ -282,8 +288,8 @@ fn sums_that_overflow_need_whole_trees() {
 #[test]
 fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
     let source = |parents: &[u32], values: Vec<(u32, i64)>| {
-        let trie = CallTrie::in_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
-        SourceTree::on(Arc::new(trie), values)
+        let trie = CallTrie::from_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1]).unwrap();
+        SourceTree::from_values(Arc::new(trie), values)
     };
     let run = |len: u32| source(&(0..=len).map(|node| node.saturating_sub(1)).collect::<Vec<_>>(), vec![(len, 1)]);
     assert_eq!(top_k_of(run(200_000), 5).map(|top_k| top_k.node_count()), Some(200_000));
@@ -294,10 +300,10 @@ fn a_single_tree_with_too_many_ties_or_equal_siblings_needs_whole_trees() {
 
 #[test]
 fn the_values_of_a_source_add_up_by_node_in_any_order() {
-    let trie = CallTrie::in_preorder(vec![0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
+    let trie = CallTrie::from_preorder(vec![0, 0, 1, 1], vec![0, 0, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     let values = vec![(3, i64::MAX), (1, 4), (2, -1), (3, 2), (1, 1)];
     let mut merged = Tree::new();
-    SourceTree::on(Arc::new(trie), values).merge_into(&mut merged);
+    SourceTree::from_values(Arc::new(trie), values).merge_into(&mut merged);
     let sums = [("a", 5), ("a;a", -1), ("a;b", i64::MIN + 1)].map(|(path, sum)| (path.to_owned(), sum));
     assert_eq!(merged.stacks(), sums.into());
 }
@@ -345,7 +351,7 @@ fn a_malformed_local_top_k_is_refused() {
 #[test]
 fn a_trie_must_be_in_preorder() {
     let forks = |parents: &[u32]| {
-        let trie = CallTrie::in_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1])?;
+        let trie = CallTrie::from_preorder(parents.to_vec(), vec![0; parents.len()], "a".to_owned(), vec![1])?;
         let mut forks = vec![Vec::new(); parents.len()];
         let mut open = vec![trie.root()];
         while let Some(place) = open.pop() {
@@ -458,14 +464,14 @@ fn whole_trees_are_sent_if_they_fit_and_are_merged_only_if_all_nodes_are_demande
         Some(vec![16; 3]),
         "only the paths in use are sent"
     );
-    let known = KnownTries::of_ids([sparse.trie().id()]);
+    let known = KnownTries::from_ids([sparse.trie().id()]);
     assert_eq!(sizes(&sparse, Demand::first(9), 1 << 20, known), Some(vec![sparse.len(); 3]));
 }
 
-/// Members of release 0.3.0 must decode it, and must get the same id for it.
+/// Members that run release 0.3.0 must be able to decode a call trie, and must compute the same id for it.
 #[test]
 fn the_encoding_of_a_call_trie_does_not_change() {
-    let trie = CallTrie::in_preorder(vec![0, 0, 1, 1, 0], vec![9, 0, 1, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
+    let trie = CallTrie::from_preorder(vec![0, 0, 1, 1, 0], vec![9, 0, 1, 0, 1], "ab".to_owned(), vec![1, 2]).unwrap();
     assert_eq!(trie.encode(), [2, 1, b'a', 1, b'b', 4, 0, 0, 1, 0, 0, 0, 1, 0, 3, 2, 1, 4]);
     assert_eq!([0, 1, 2, 3, 4].map(|node| trie.parent_of(node)), [0, 0, 1, 1, 0]);
 }

@@ -1,4 +1,5 @@
-//! Sends whole trees as values on call tries, of which the querier gets each only once (docs/design/queries.md#between-processes).
+//! Sends complete trees between processes as values on call tries. The querier caches the call tries, so each is sent only once
+//! (docs/design/queries.md#between-processes).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -6,47 +7,48 @@ use std::sync::Arc;
 use super::{CallTrie, SourceTree, TrieId};
 use crate::tree::Tree;
 
-/// Sending this many values costs a member about as much as the three rounds of a local top-k. So neither way costs much more than the
-/// other where the choice changes.
+/// Maximum number of values that a member sends as complete trees. Sending this many costs about as much as three rounds of local top-k, so
+/// the cost of a query does not jump at this threshold.
 const VALUES_MAX: usize = 2 << 20;
-/// No value is encoded in more bytes, and no tree besides its values and its call trie.
+/// Upper bounds for the encoded size of one value, and for the overhead of one tree besides its values and its call trie.
 const VALUE_BYTES: usize = 16;
 const TREE_BYTES: usize = 64;
-/// If fewer than one in this many nodes of an unknown call trie have a value, only the paths to them are sent.
+/// If the querier does not have a call trie, and at most one in this many of its nodes has a value, only the paths to those nodes are sent.
 const SPARSE_SHARE: usize = 256;
-/// A smaller call trie is sent again about as quickly as it is looked up.
+/// Minimum number of nodes for a call trie to be cached. Resending a smaller one is about as fast as looking it up.
 const KEPT_NODES_MIN: usize = 2000;
-/// Each query names all call tries that the querier keeps. Each counts as at least this much memory, so that they are few.
+/// Minimum size that a call trie is charged in the querier's cache. Each query lists the ids of all cached tries, so their number must stay
+/// small.
 const KEPT_BYTES_MIN: usize = 256 << 10;
 
 impl CallTrie {
-    /// What it counts in a querier's cache. Returns `None` if it is too small to be kept.
-    pub fn kept_bytes(&self) -> Option<usize> {
+    /// Returns the size that the call trie is charged in a querier's cache, or `None` if it is too small to be cached.
+    pub fn cache_charge_bytes(&self) -> Option<usize> {
         (self.node_count() >= KEPT_NODES_MIN).then(|| self.memory_bytes().max(KEPT_BYTES_MIN))
     }
 }
 
-/// What a querier accepts in place of a local top-k.
+/// The conditions under which a querier accepts complete trees in place of a local top-k.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WholeTrees {
     /// The maximum memory of the trees of one answer. Known call tries count too, because the querier must keep them all.
     pub bytes_max: usize,
-    /// The call tries that need not be sent.
+    /// The call tries that the querier already has, and that need not be sent.
     pub known: Arc<KnownTries>,
 }
 
-/// The call tries that a querier holds until its query ends. Members have only their ids.
+/// The call tries that a querier keeps in memory until its query ends. On other cluster members, the set holds only their ids.
 #[derive(Default)]
 pub struct KnownTries(BTreeMap<TrieId, Option<Arc<CallTrie>>>);
 
 impl KnownTries {
-    /// The querier's view.
+    /// Creates the set on the querier, which holds the call tries themselves.
     pub fn of_tries(tries: impl IntoIterator<Item = Arc<CallTrie>>) -> Self {
         Self(tries.into_iter().map(|trie| (trie.id(), Some(trie))).collect())
     }
 
-    /// A member's view.
-    pub fn of_ids(ids: impl IntoIterator<Item = TrieId>) -> Self {
+    /// Creates the set on a member that answers the query, which receives only the ids.
+    pub fn from_ids(ids: impl IntoIterator<Item = TrieId>) -> Self {
         Self(ids.into_iter().map(|id| (id, None)).collect())
     }
 
@@ -55,12 +57,13 @@ impl KnownTries {
         self.0.keys().copied()
     }
 
-    /// Whether the querier has this call trie. One whose id was never computed has never been sent from here, and counts as unknown.
+    /// Whether the querier has this call trie. A trie whose id was never computed has never been sent by this process, so it counts as
+    /// unknown.
     pub fn contains(&self, trie: &CallTrie) -> bool {
         trie.known_id().is_some_and(|id| self.0.contains_key(&id))
     }
 
-    /// Returns a call trie, which only the querier can.
+    /// Returns the call trie with this id. Always returns `None` for a set that was created from ids alone.
     pub fn get(&self, id: TrieId) -> Option<&Arc<CallTrie>> {
         self.0.get(&id)?.as_ref()
     }
@@ -81,16 +84,16 @@ impl std::fmt::Debug for KnownTries {
 }
 
 impl WholeTrees {
-    /// Returns the trees to send in place of a local top-k, or `None` if they are too large. It decides by their sizes alone, and visits
-    /// no node for that. `merge_bytes` is what the querier needs to merge them.
+    /// Returns the trees to send in place of a local top-k, or `None` if they are too large. The decision uses only their sizes and visits
+    /// no nodes. `merge_bytes` is the memory that the querier needs to merge them.
     pub(super) fn choose(&self, trees: &[SourceTree], merge_bytes: usize, wants_all: bool) -> Option<Vec<SourceTree>> {
         let mut bytes = merge_bytes;
         let mut values = 0;
         for tree in trees {
-            let kept_bytes = tree.trie().kept_bytes();
+            let kept_bytes = tree.trie().cache_charge_bytes();
             bytes += kept_bytes.unwrap_or_else(|| tree.trie().memory_bytes());
             bytes += TREE_BYTES + tree.value_count() * VALUE_BYTES;
-            // The nodes of a call trie that is not kept are sent with each answer.
+            // A call trie that the querier does not cache is sent with every response, so its nodes count too.
             values += tree.value_count() + if kept_bytes.is_some() { 0 } else { tree.len() };
         }
         if bytes <= self.bytes_max && (values <= VALUES_MAX || wants_all) {
@@ -99,7 +102,8 @@ impl WholeTrees {
         wants_all.then(|| Vec::from_iter(merge(trees, usize::MAX)))
     }
 
-    /// A tree keeps its call trie, which the next query will have too, unless it uses very little of it.
+    /// Returns the form of a tree to send. It normally keeps its shared call trie, which the querier can reuse for later queries. A tree
+    /// that uses very little of an uncached trie gets a copy of only its own paths.
     fn prepare(&self, tree: &SourceTree) -> SourceTree {
         let is_sparse = tree.is_shared() && tree.value_count() * SPARSE_SHARE <= tree.len();
         if is_sparse && !self.known.contains(tree.trie()) { tree.copy_paths() } else { tree.clone() }

@@ -6,7 +6,7 @@ use super::ROOT;
 /// The name of the node that sums up truncated siblings.
 pub const OTHER: &str = "other";
 
-/// The name of a drawn node, with a small number, so that it need not be hashed. Equal ids have equal texts.
+/// The name of a drawn node together with a small id, so that names can be looked up without hashing. Equal ids have equal texts.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Label<'a> {
     pub(crate) id: u32,
@@ -18,7 +18,7 @@ impl Label<'_> {
     pub(crate) const ROOT: Self = Self { id: 0, text: "" };
     /// The label of the node that sums up truncated siblings.
     pub(crate) const OTHER: Self = Self { id: 1, text: OTHER };
-    /// The id of a tree's first name.
+    /// The label id of a tree's first name. Smaller ids are reserved for the root and for `other`.
     pub(crate) const FIRST_NAME: u32 = 2;
 }
 
@@ -32,7 +32,7 @@ pub(crate) trait Drawable<'a> {
     /// Lists the children in the order of their names.
     fn children(&self, node: u32) -> impl Iterator<Item = u32>;
 
-    /// The bytes of the text, if possible without loading them.
+    /// Returns the bytes of a node's name. Implementations avoid reading the name from memory if they can.
     fn bytes(&self, node: u32) -> &'a [u8] {
         self.text(node).as_bytes()
     }
@@ -41,7 +41,7 @@ pub(crate) trait Drawable<'a> {
 /// A node as it is drawn.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Bar {
-    /// `None` if it only sums up truncated siblings.
+    /// The tree node, or `None` for a bar that only sums up truncated siblings.
     node: Option<u32>,
     pub(crate) value: i64,
     pub(crate) total: i64,
@@ -49,11 +49,11 @@ pub(crate) struct Bar {
 
 impl Bar {
     pub(crate) fn root<'a>(tree: &impl Drawable<'a>) -> Self {
-        Self::of(tree, ROOT)
+        Self::from_node(tree, ROOT)
     }
 
     #[inline]
-    fn of<'a>(tree: &impl Drawable<'a>, node: u32) -> Self {
+    fn from_node<'a>(tree: &impl Drawable<'a>, node: u32) -> Self {
         Self { node: Some(node), value: tree.value(node), total: tree.total(node) }
     }
 
@@ -74,12 +74,12 @@ impl Bar {
     /// Calls `draw` for the bars below this one, from left to right. A real function named `other` comes last and absorbs the total of the
     /// truncated siblings.
     #[inline]
-    pub(crate) fn each_below<'a>(self, tree: &impl Drawable<'a>, mut draw: impl FnMut(Self)) {
+    pub(crate) fn for_each_child<'a>(self, tree: &impl Drawable<'a>, mut draw: impl FnMut(Self)) {
         let Some(parent) = self.node else { return };
         let mut cut = self.total.wrapping_sub(self.value);
         let mut other = Self { node: None, value: 0, total: 0 };
         for child in tree.children(parent) {
-            let bar = Self::of(tree, child);
+            let bar = Self::from_node(tree, child);
             cut = cut.wrapping_sub(bar.total);
             if tree.bytes(child) == OTHER.as_bytes() { other = bar } else { draw(bar) }
         }

@@ -1,7 +1,7 @@
 //! The tree encoding of the public API (docs/compatibility/query.md#tree-encoding): nodes in pre-order, siblings from last to first, with
 //! self values only.
 
-use super::varint::Reader;
+use super::reader::Reader;
 use super::{OTHER, ROOT, Tree, TreeDecodeError, TreeView};
 use crate::varint::put_varint;
 
@@ -61,8 +61,8 @@ impl Tree {
             tree.add_value(own, value);
             path.push((own, children));
         }
-        if reader.left() > 0 {
-            return Err(reader.error("bytes follow its end"));
+        if reader.remaining() > 0 {
+            return Err(reader.error("unexpected bytes after the end of the tree"));
         }
         Ok(tree)
     }

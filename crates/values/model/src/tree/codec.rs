@@ -9,7 +9,7 @@
 //! Nodes are in pre-order, without the virtual root. `up` is the number of levels from the previous node up to this node's parent: 0 = its
 //! child, 1 = its sibling. Subtrees whose values are all 0 are omitted. Compression is left to the transport.
 
-use super::varint::Reader;
+use super::reader::Reader;
 use super::{ROOT, Tree, TreeDecodeError};
 use crate::varint::{put_varint, unzigzag, zigzag};
 
@@ -61,7 +61,7 @@ impl Tree {
     pub fn merge_encoded(&mut self, bytes: &[u8]) -> Result<(), TreeDecodeError> {
         let mut reader = Reader::new(bytes);
         if reader.byte()? != VERSION {
-            return Err(reader.error("its version is unknown"));
+            return Err(reader.error("unknown format version"));
         }
         let mut names = Vec::with_capacity(reader.clone().count(1)?);
         for _ in 0..reader.count(1)? {
@@ -79,8 +79,8 @@ impl Tree {
             nodes.push((id, path[path.len() - 1], name, unzigzag(reader.varint()?)));
             path.push(id);
         }
-        if reader.left() > 0 {
-            return Err(reader.error("bytes follow its end"));
+        if reader.remaining() > 0 {
+            return Err(reader.error("unexpected bytes after the end of the tree"));
         }
         self.merge_named(nodes.into_iter(), |name| names[name as usize]);
         Ok(())

@@ -9,7 +9,7 @@ const NOT_DRAWN: u32 = u32::MAX;
 /// The nodes that are drawn. Each has a slot, numbered in the tree's order from 0 for the root.
 #[derive(Debug)]
 pub(crate) struct DrawnNodes {
-    /// Slot of each node of the tree.
+    /// The slot of each node of the tree, or `NOT_DRAWN`.
     slots: Vec<u32>,
     /// The start offset of each slot's children in `runs`, followed by the end of the last.
     starts: Vec<u32>,

@@ -1,8 +1,8 @@
-//! Maps the ids of another numbering to a tree's own. The ids are nearly always dense.
+//! Maps a caller's node or name ids to a tree's own ids. The caller's ids are nearly always dense.
 
 use std::collections::HashMap;
 
-/// Ids below this index a plain vector. Larger ones go into a hash map.
+/// Ids below this limit are stored in a plain vector. Larger ones go into a hash map.
 const DENSE_MAX: u32 = 1 << 22;
 const UNKNOWN: u32 = u32::MAX;
 

@@ -16,7 +16,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Number of unread bytes.
-    pub(crate) fn left(&self) -> usize {
+    pub(crate) fn remaining(&self) -> usize {
         self.bytes.len() - self.at
     }
 
@@ -25,7 +25,7 @@ impl<'a> Reader<'a> {
     }
 
     pub(crate) fn byte(&mut self) -> Result<u8, TreeDecodeError> {
-        let byte = *self.bytes.get(self.at).ok_or_else(|| self.error("it ends too early"))?;
+        let byte = *self.bytes.get(self.at).ok_or_else(|| self.error("unexpected end of input"))?;
         self.at += 1;
         Ok(byte)
     }
@@ -33,7 +33,7 @@ impl<'a> Reader<'a> {
     /// Reads a varint of at most ten bytes. A value above 64 bits is an error.
     pub(crate) fn varint(&mut self) -> Result<u64, TreeDecodeError> {
         let (value, rest) = read_varint(&self.bytes[self.at..]).map_err(|error| match error {
-            VarintError::Truncated => TreeDecodeError { at: self.bytes.len(), what: "it ends too early" },
+            VarintError::Truncated => TreeDecodeError { at: self.bytes.len(), what: "unexpected end of input" },
             VarintError::Overflow | VarintError::TooLong => self.error("a number is longer than 64 bits"),
         })?;
         self.at = self.bytes.len() - rest.len();
@@ -43,13 +43,13 @@ impl<'a> Reader<'a> {
     /// Reads a count of items of at least `bytes_each` bytes. The items must fit into the remaining input, which bounds allocations.
     pub(crate) fn count(&mut self, bytes_each: usize) -> Result<usize, TreeDecodeError> {
         let count = self.varint()?;
-        let fits = usize::try_from(count).ok().filter(|count| *count <= self.left() / bytes_each);
-        fits.ok_or_else(|| self.error("a count is larger than what follows"))
+        let fits = usize::try_from(count).ok().filter(|count| *count <= self.remaining() / bytes_each);
+        fits.ok_or_else(|| self.error("a count exceeds the remaining input"))
     }
 
-    /// Reads a number of bytes.
+    /// Reads exactly `length` bytes.
     pub(crate) fn bytes(&mut self, length: usize) -> Result<&'a [u8], TreeDecodeError> {
-        let bytes = self.bytes[self.at..].get(..length).ok_or_else(|| self.error("it ends too early"))?;
+        let bytes = self.bytes[self.at..].get(..length).ok_or_else(|| self.error("unexpected end of input"))?;
         self.at += length;
         Ok(bytes)
     }

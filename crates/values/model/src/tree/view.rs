@@ -3,9 +3,9 @@
 use std::ops::Range;
 
 use super::drawn::DrawnNodes;
-use super::{Bar, Drawable, Tree, threshold};
+use super::{Bar, Drawable, Tree, truncation_threshold};
 
-/// A whole tree, and what its truncation leaves.
+/// A full tree with its totals and the nodes that survive truncation.
 struct Truncation<'a> {
     tree: &'a Tree,
     totals: Vec<i64>,
@@ -59,23 +59,24 @@ pub struct TreeView<'a> {
 impl<'a> TreeView<'a> {
     pub(super) fn new(tree: &'a Tree, max_nodes: Option<usize>) -> Self {
         let totals = tree.totals();
-        let min = threshold(&totals[1..], max_nodes);
+        let min = truncation_threshold(&totals[1..], max_nodes);
         let drawn = DrawnNodes::new(tree, |node| totals[node] != 0 && totals[node] >= min);
         let count = drawn.len();
-        Self::of(&Truncation { tree, totals, drawn }, count)
+        Self::from_drawable(&Truncation { tree, totals, drawn }, count)
     }
 
-    /// Draws all nodes of `tree`, which has `count` with the root.
-    pub(crate) fn of(tree: &impl Drawable<'a>, count: usize) -> Self {
-        // Each node can have a child that sums up the truncated ones. Room that is never written costs nothing.
+    /// Builds a view of all nodes of `tree`. `count` is their number, including the root.
+    pub(crate) fn from_drawable(tree: &impl Drawable<'a>, count: usize) -> Self {
+        // Each node can get an extra `other` child for its truncated children. Capacity that is never written uses no physical memory.
         let mut view = Self { nodes: Vec::with_capacity(2 * count), label_ids: Vec::with_capacity(2 * count) };
         let mut open = vec![view.push(tree, Bar::root(tree))];
         while let Some((at, bar)) = open.pop() {
             let start = view.nodes.len() as u32;
-            bar.each_below(tree, |child| open.push(view.push(tree, child)));
+            bar.for_each_child(tree, |child| open.push(view.push(tree, child)));
             let end = view.nodes.len() as u32;
             let node = &mut view.nodes[at];
-            (node.children_start, node.children_len) = (start, end - start);
+            node.children_start = start;
+            node.children_len = end - start;
         }
         view
     }
@@ -105,7 +106,7 @@ impl<'a> TreeView<'a> {
     }
 }
 
-/// A view leaves nothing out, and has `other` last, so it is drawn as it is.
+/// A view is already truncated and has `other` last, so its nodes are drawn unchanged.
 impl<'a> Drawable<'a> for TreeView<'a> {
     fn label_id(&self, node: u32) -> u32 {
         self.label_ids[node as usize]

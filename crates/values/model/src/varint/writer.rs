@@ -42,15 +42,17 @@ impl VarintWriter<'_> {
         self.put(zigzag(value));
     }
 
-    /// Like [`put`](Self::put), for numbers whose lengths follow no pattern. It does not branch on lengths up to eight bytes.
+    /// Like [`put`](Self::put), but faster for numbers of unpredictable size, because it has no branches for varints of up to eight bytes.
     #[inline(always)]
     pub fn put_irregular(&mut self, value: u64) {
         if value >= 1 << 56 || self.len > FULL_BYTES {
             return self.put(value);
         }
+        // Spread the 56 bits over eight bytes of seven bits each, by splitting them into groups of 28, 14 and 7 bits.
         let halves = value & 0x0fff_ffff | (value & 0x00ff_ffff_f000_0000) << 4;
         let pairs = halves & 0x0000_3fff_0000_3fff | (halves & 0x0fff_c000_0fff_c000) << 2;
         let sevens = pairs & 0x007f_007f_007f_007f | (pairs & 0x3f80_3f80_3f80_3f80) << 1;
+        // Set the continuation bit in every byte before the last one that is needed.
         let last = (sevens | 1).ilog2() / 8;
         let more = 0x0080_8080_8080_8080 >> (56 - 8 * last);
         self.buffer[self.len..self.len + 8].copy_from_slice(&(sevens | more).to_le_bytes());

@@ -1,4 +1,4 @@
-//! The encoding of a call trie between processes, and the identity that it gives.
+//! The encoding in which call tries are sent between processes, and the id that is derived from it.
 //!
 //! ```text
 //! varint(names) then per name: varint(length) bytes
@@ -14,34 +14,34 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::CallTrie;
 use super::columns::{NodeNames, SHORT_NAMES_MAX};
-use crate::varint::put_varint;
 use crate::tree::{Reader, TreeDecodeError};
+use crate::varint::put_varint;
 
-/// A 128-bit hash of an encoded call trie. In all processes, call tries with the same id have the same paths under the same numbers.
+/// A 128-bit hash of an encoded call trie. Call tries with the same id have the same paths and node ids in every process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct TrieId(pub [u8; 16]);
 
 impl TrieId {
-    fn of(encoded: &[u8]) -> Self {
+    fn from_encoded(encoded: &[u8]) -> Self {
         Self(xxh3_128(encoded).to_le_bytes())
     }
 }
 
 impl CallTrie {
-    /// Returns its identity, which is computed once.
+    /// Returns the call trie's id. The first call encodes and hashes the trie, and later calls reuse the result.
     pub fn id(&self) -> TrieId {
-        *self.id.get_or_init(|| TrieId::of(&self.write()))
+        *self.id.get_or_init(|| TrieId::from_encoded(&self.write()))
     }
 
-    /// Returns its identity if that has been computed.
+    /// Returns the call trie's id if it has already been computed.
     pub(in crate::top_k) fn known_id(&self) -> Option<TrieId> {
         self.id.get().copied()
     }
 
-    /// Encodes it for [`decode`](Self::decode).
+    /// Encodes the call trie in the format that [`decode`](Self::decode) reads.
     pub fn encode(&self) -> Vec<u8> {
         let bytes = self.write();
-        self.id.get_or_init(|| TrieId::of(&bytes));
+        self.id.get_or_init(|| TrieId::from_encoded(&bytes));
         bytes
     }
 
@@ -65,7 +65,8 @@ impl CallTrie {
         bytes
     }
 
-    /// Decodes what another process has sent. It is safe on untrusted input: memory use is bounded by a multiple of the input's length.
+    /// Decodes a call trie that another process sent. It is safe on untrusted input: memory use is bounded by a multiple of the input's
+    /// length.
     pub fn decode(bytes: &[u8]) -> Result<Self, TreeDecodeError> {
         let mut reader = Reader::new(bytes);
         let mut text = String::new();
@@ -86,19 +87,19 @@ impl CallTrie {
         if node_names[1..].iter().copied().max().is_some_and(|name| name as usize >= ends.len()) {
             return Err(reader.error("a node has an unknown name"));
         }
-        let count = u32::try_from(node_names.len()).map_err(|_| reader.error("it has too many nodes"))?;
+        let count = u32::try_from(node_names.len()).map_err(|_| reader.error("the call trie has too many nodes"))?;
         let mut parents = Vec::from_iter((0..count).map(|node| node.saturating_sub(1)));
         let mut node = 0_u64;
-        while reader.left() > 0 {
+        while reader.remaining() > 0 {
             node = node.saturating_add(reader.varint()?);
             let up = reader.varint()?;
             if node >= u64::from(count) || !(1..=node).contains(&up) {
-                return Err(reader.error("a node has no parent"));
+                return Err(reader.error("a node refers to a parent that does not exist"));
             }
             parents[node as usize] = (node - up) as u32;
         }
-        let trie = Self::in_preorder(parents, node_names, text, ends);
-        let trie = trie.ok_or_else(|| reader.error("its nodes are not in preorder"))?;
-        Ok(Self { id: OnceLock::from(TrieId::of(bytes)), is_received: true, ..trie })
+        let trie = Self::from_preorder(parents, node_names, text, ends);
+        let trie = trie.ok_or_else(|| reader.error("the nodes are not in preorder"))?;
+        Ok(Self { id: OnceLock::from(TrieId::from_encoded(bytes)), is_received: true, ..trie })
     }
 }

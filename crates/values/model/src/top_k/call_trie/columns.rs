@@ -1,11 +1,12 @@
-//! The parent and the name of each node, in little memory. The tries of a whole fleet are cached, and these columns are most of them.
+//! Compact columns for the parent and the name of each node. The call tries of all services are cached, and these columns take most of
+//! their memory.
 
 use crate::top_k::node_set::NodeSet;
 
-/// With at most this many names, the id of a name has two bytes.
+/// If a call trie has at most this many names, each name id is stored in two bytes.
 pub(super) const SHORT_NAMES_MAX: usize = 1 << 16;
 
-/// In preorder, most nodes directly follow their parent. Only the others have an entry.
+/// The parent of each node. In preorder, most nodes directly follow their parent, so only the parents of the other nodes are stored.
 #[derive(Clone, Debug)]
 pub(super) struct Parents {
     /// The root, and the nodes that do not follow their parent.
@@ -17,7 +18,7 @@ impl Parents {
     pub(super) fn new(parents: &[u32]) -> Self {
         let is_jump = |(node, parent): &(u32, &u32)| node.wrapping_sub(1) != **parent;
         let jumps = (0..).zip(parents).filter(is_jump).map(|(node, _)| node);
-        let jumps = NodeSet::of(jumps, parents.len());
+        let jumps = NodeSet::from_nodes(jumps, parents.len());
         let of_jumps = jumps.iter().map(|node| parents[node as usize]).collect();
         Self { jumps, of_jumps }
     }
@@ -37,7 +38,7 @@ impl Parents {
     }
 }
 
-/// The name id of each node. That of the root means nothing.
+/// The name id of each node. The entry for the root is unused.
 #[derive(Clone, Debug)]
 pub(super) enum NodeNames {
     Short(Box<[u16]>),

@@ -1,4 +1,5 @@
-//! Counts the nodes that members and querier visit for the flame graph of a fleet, which must grow no faster than the fleet.
+//! Counts the nodes that the members and the querier visit to build a flame graph of many services. The count must grow no faster than the
+//! data.
 
 use std::cell::Cell;
 
@@ -11,7 +12,7 @@ thread_local! {
     static VISITS: Cell<usize> = const { Cell::new(0) };
 }
 
-/// Records that a merge, lazy or by name, has come to a node of a source.
+/// Records that a merge, lazy or by name, has visited a node of a source.
 pub(in crate::top_k) fn count_visit() {
     VISITS.set(VISITS.get() + 1);
 }
@@ -21,11 +22,12 @@ struct Fleet {
     services: usize,
     stacks: usize,
     days: usize,
-    /// What a member may send as whole trees.
+    /// Maximum size of the complete trees that a member may send.
     offer_bytes: usize,
 }
 
-/// Each fifth stack is in a library that all services have. Costs fall with the number of the stack, and differ a little by day.
+/// Builds the tree of one service on one day. Every fifth stack is in a library that all services share. Later stacks cost less, and costs
+/// vary slightly by day.
 fn partition(service: usize, day: usize, stacks: usize) -> Tree {
     let mut tree = Tree::new();
     for stack in 0..stacks {
@@ -37,7 +39,7 @@ fn partition(service: usize, day: usize, stacks: usize) -> Tree {
     tree
 }
 
-/// Returns the nodes that were visited or sent, in all rounds.
+/// Returns the number of nodes that were visited or sent, over all rounds.
 fn count_work(fleet: Fleet) -> usize {
     let mut members = vec![Vec::new(); MEMBERS];
     let mut whole = Tree::new();
@@ -64,18 +66,18 @@ fn count_work(fleet: Fleet) -> usize {
             received.into_iter().for_each(|tree| all.add(tree));
         }
         match GlobalTopK::find([all], MAX_NODES, &demand) {
-            Verdict::Exact(top_k) => {
+            TopKOutcome::Exact(top_k) => {
                 assert_eq!(top_k.flame_graph(), FlameGraph::new(&whole.view(Some(MAX_NODES))), "{fleet:?}");
                 return VISITS.get() + sent;
             }
-            Verdict::Open(next) => demand = next,
-            Verdict::NeedsWholeTrees => break,
+            TopKOutcome::NeedsAnotherRound(next) => demand = next,
+            TopKOutcome::NeedsWholeTrees => break,
         }
     }
     panic!("three rounds do not decide {fleet:?}");
 }
 
-/// Each sequence crosses the size at which members stop sending whole trees.
+/// Each sequence of fleets crosses the size at which members stop sending complete trees.
 #[test]
 fn twice_the_fleet_or_half_the_memory_costs_at_most_two_and_a_half_times_the_work() {
     let small = Fleet { services: 4, stacks: 2000, days: 2, offer_bytes: 2 << 20 };
